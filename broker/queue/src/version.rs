@@ -39,7 +39,7 @@ impl MachineVersion {
     /// Adds topic permissions, limits, global parameters and message tracing.
     pub const MANAGEMENT: MachineVersion = MachineVersion(8);
     /// The newest version that this build supports.
-    pub const NEWEST: MachineVersion = MachineVersion(8);
+    pub const NEWEST: MachineVersion = MachineVersion(9);
 }
 
 /// The version of a new group, unless the cluster has an older one.
