@@ -38,6 +38,7 @@ pub mod seam;
 mod subject;
 
 pub use clients::INTERNAL_PEER;
+pub use clients::certificates::{CertificateUsers, CertifiedUser};
 pub use clients::flow::Budgets;
 pub use clients::places::take_place;
 pub use clients::queue_limits::QueueLimit;

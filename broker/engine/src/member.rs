@@ -312,6 +312,7 @@ impl Member {
     pub fn metrics(&self) -> Metrics {
         let mut metrics = self.cx.metrics;
         self.cluster.count_cluster(&mut metrics);
+        metrics.queues_lacking_replicas = self.cluster.queues_lacking_replicas();
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         metrics

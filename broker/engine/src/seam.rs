@@ -58,7 +58,7 @@ pub enum Input {
         /// The address and port, for the log.
         peer: String,
         /// The subject of the client's certificate, for SASL EXTERNAL.
-        tls_subject: Option<String>,
+        tls_subject: Option<crate::CertifiedUser>,
         /// Whether the connection is not encrypted.
         plain_port: bool,
     },

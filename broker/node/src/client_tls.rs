@@ -1,16 +1,15 @@
-//! TLS for AMQP clients, if their listeners have a certificate of their own. Also finds the user that a client's
-//! certificate names.
+//! TLS for clients, if their listeners have a certificate of their own, or ask for the clients' certificates.
 
 use std::path::Path;
 use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::PrivateKeyDer;
 use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use rustls::{RootCertStore, ServerConfig};
-use x509_parser::prelude::{FromDer, X509Certificate};
 
-use crate::config::{ClientTls, LoginFrom};
+use crate::config::{CertificateLogin, ClientTls};
 use crate::failure::Failure;
 use crate::text_file;
 use crate::tls::{Ends, bad, certificates, ends, mismatch, provider};
@@ -28,68 +27,44 @@ impl ClientPem {
     pub fn read(files: &ClientTls) -> Result<Self, Failure> {
         let text = |bytes: Vec<u8>| text_file::decode(&bytes).map_or(bytes, String::into_bytes);
         let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
-        let ca = files.ca.as_deref().map(read).transpose()?;
+        let ca = files.authorities().map(read).transpose()?;
         Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
     }
 
     /// When the certificates and their authorities end.
     pub fn ends(&self, files: &ClientTls) -> Result<Ends, Failure> {
-        let authorities = files.ca.as_deref().zip(self.ca.as_deref());
+        let authorities = files.authorities().zip(self.ca.as_deref());
         let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
         Ok(Ends { own: ends(&certificates(&files.cert, &self.cert)?), authorities: ends(&authorities) })
     }
 
-    /// The configuration of listeners for clients. If authorities are given, clients can log in with a certificate, but
-    /// need not.
-    pub fn server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
+    /// The configuration of the listener for AMQP. If authorities are given, it asks clients for a certificate.
+    pub fn amqp_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
+        let Some((path, pem)) = files.authorities().zip(self.ca.as_deref()) else { return self.http_server(files) };
+        let mut authorities = RootCertStore::empty();
+        for certificate in certificates(path, pem)? {
+            authorities.add(certificate).map_err(|error| bad(path, &error.to_string()))?;
+        }
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider());
+        let verifier = match files.login {
+            Some(CertificateLogin::Required) => verifier,
+            _ => verifier.allow_unauthenticated(),
+        };
+        self.server(files, verifier.build().map_err(|error| bad(path, &error.to_string()))?)
+    }
+
+    /// The configuration of the listener for the management API, where users log in with a password.
+    pub fn http_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
+        self.server(files, WebPkiClientVerifier::no_client_auth())
+    }
+
+    fn server(&self, files: &ClientTls, verifier: Arc<dyn ClientCertVerifier>) -> Result<Arc<ServerConfig>, Failure> {
         let chain = certificates(&files.cert, &self.cert)?;
         let key = PrivateKeyDer::from_pem_slice(&self.key).map_err(|error| bad(&files.key, &error.to_string()))?;
-        let builder = ServerConfig::builder_with_provider(provider())
+        let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
+            .and_then(|builder| builder.with_client_cert_verifier(verifier).with_single_cert(chain, key))
             .map_err(|error| mismatch(&error.to_string()))?;
-        let builder = match files.ca.as_deref().zip(self.ca.as_deref()) {
-            None => builder.with_no_client_auth(),
-            Some((path, pem)) => {
-                let mut authorities = RootCertStore::empty();
-                for certificate in certificates(path, pem)? {
-                    authorities.add(certificate).map_err(|error| bad(path, &error.to_string()))?;
-                }
-                let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider())
-                    .allow_unauthenticated()
-                    .build()
-                    .map_err(|error| bad(path, &error.to_string()))?;
-                builder.with_client_cert_verifier(verifier)
-            }
-        };
-        let config = builder.with_single_cert(chain, key).map_err(|error| mismatch(&error.to_string()))?;
         Ok(Arc::new(config))
-    }
-}
-
-/// The user that a client's certificate names. The handshake has verified the chain.
-pub fn user_of(chain: &[CertificateDer<'_>], login_from: LoginFrom) -> Option<String> {
-    let (_, certificate) = X509Certificate::from_der(chain.first()?).ok()?;
-    match login_from {
-        LoginFrom::DistinguishedName => Some(certificate.subject().to_string().replace(", ", ",")),
-        LoginFrom::CommonName => {
-            let name = certificate.subject().iter_common_name().next()?;
-            name.as_str().ok().map(str::to_owned)
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::dev::certificates::Authority;
-
-    #[test]
-    fn a_certificate_names_its_user() {
-        let dir = tempfile::tempdir().unwrap();
-        let files = Authority::load_or_create(dir.path()).unwrap().issue("orders", &["localhost"]).unwrap();
-        let chain = certificates(&files.cert, &std::fs::read(&files.cert).unwrap()).unwrap();
-        assert_eq!(user_of(&chain, LoginFrom::CommonName).as_deref(), Some("orders"));
-        assert_eq!(user_of(&chain, LoginFrom::DistinguishedName).as_deref(), Some("CN=orders"));
-        assert_eq!(user_of(&[], LoginFrom::CommonName), None);
     }
 }

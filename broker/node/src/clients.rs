@@ -19,7 +19,7 @@ use tokio::sync::{Semaphore, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use crate::client_tls::user_of;
+use crate::certificate_user::user_of;
 use crate::config::LoginFrom;
 use crate::inbox::{Arrival, CoreGone, Inbox};
 use crate::listen::accept;
@@ -228,7 +228,7 @@ pub enum Port {
     Plain,
     /// With TLS. `user` is the user whom the client's certificate names, if the client has presented one.
     Tls {
-        user: Option<String>,
+        user: Option<holdfast_engine::CertifiedUser>,
     },
 }
 

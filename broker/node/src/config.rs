@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
 
+use holdfast_engine::CertificateUsers;
 use holdfast_engine::MOST_WORKERS;
 use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -142,6 +143,38 @@ pub struct ClientTls {
     /// The part of a client's certificate that names its user.
     #[serde(default)]
     pub login_from: LoginFrom,
+    /// Whether clients log in with a certificate. By default they may, but only as users without a password.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<CertificateLogin>,
+    /// The user with whom the cluster was founded, and whom no certificate may name. `login` needs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_user: Option<String>,
+}
+
+impl ClientTls {
+    pub fn new(cert: PathBuf, key: PathBuf) -> Self {
+        Self { cert, key, ca: None, login_from: LoginFrom::default(), login: None, default_user: None }
+    }
+
+    /// The file of the authorities, unless clients are not asked for a certificate.
+    pub fn authorities(&self) -> Option<&Path> {
+        self.ca.as_deref().filter(|_| self.login != Some(CertificateLogin::Off))
+    }
+
+    /// Who can log in with a certificate.
+    pub fn users(&self) -> CertificateUsers {
+        self.login.and(self.default_user.clone()).map(CertificateUsers::AllBut).unwrap_or_default()
+    }
+}
+
+/// Whether AMQP clients log in with a certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum CertificateLogin {
+    Off,
+    Optional,
+    /// A client without a certificate cannot connect over TLS.
+    Required,
 }
 
 /// The part of a client's certificate that names its user.
@@ -356,7 +389,18 @@ impl Config {
             let ca = ca.exists().then_some(ca);
             let (cert, key) = (folder.join("tls.crt"), folder.join("tls.key"));
             let clients = self.clients.get_or_insert_default();
-            clients.tls.get_or_insert(ClientTls { cert, key, ca, login_from: LoginFrom::default() });
+            clients.tls.get_or_insert(ClientTls { ca, ..ClientTls::new(cert, key) });
+        }
+        if let Some(login) = environment("HOLDFAST_CERTIFICATE_LOGIN") {
+            let login = serde_json::from_value(Value::String(login.to_lowercase())).map_err(|_| {
+                let problem = format!("HOLDFAST_CERTIFICATE_LOGIN: `{login}` is not known");
+                Complaint::new(problem, "write off, optional or required")
+            })?;
+            let of_member = ClientTls::new(self.tls.cert.clone(), self.tls.key.clone());
+            let tls = self.clients.get_or_insert_default().tls.get_or_insert(of_member);
+            tls.login = Some(login);
+            tls.ca = environment("HOLDFAST_CLIENT_AUTHORITIES").map(PathBuf::from).or(tls.ca.take());
+            tls.default_user = environment("HOLDFAST_DEFAULT_USER").or(tls.default_user.take());
         }
         Ok(())
     }
@@ -388,6 +432,13 @@ impl Config {
             "write the name and port under which other members reach this one, such as \"demo-0-0.demo-nodes:5680\"",
         )?;
         need(self.listeners.peer != Listen::Off, "listeners.peer", "cannot be off", "write \"[::]:5680\"")?;
+        if let Some(tls) = self.client_tls().filter(|tls| tls.login.is_some_and(|it| it != CertificateLogin::Off)) {
+            let problem = "missing, and `clients.tls.login` needs it";
+            let authorities = "name the file with the authorities that sign the clients' certificates";
+            need(tls.ca.is_some(), "clients.tls.ca", problem, authorities)?;
+            let user = "name the user with whom the cluster was founded; no certificate can log in as that user";
+            need(tls.default_user.is_some(), "clients.tls.defaultUser", problem, user)?;
+        }
         need(self.limits.connections > 0, "limits.connections", "is 0", "write a number above 0")?;
         need(
             self.limits.queues != Some(0),
@@ -468,10 +519,10 @@ fn every_key() -> Value {
         management: Some(ManagementConfig { definitions: Some(PathBuf::new()), ..ManagementConfig::default() }),
         clients: Some(ClientsConfig {
             tls: Some(ClientTls {
-                cert: PathBuf::new(),
-                key: PathBuf::new(),
                 ca: Some(PathBuf::new()),
-                login_from: LoginFrom::default(),
+                login: Some(CertificateLogin::Off),
+                default_user: Some(String::new()),
+                ..ClientTls::new(PathBuf::new(), PathBuf::new())
             }),
             anonymous_user: Some(String::new()),
         }),
@@ -512,6 +563,28 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         let environment = |key: &str| (key == "HOLDFAST_ZONE").then(|| "zone-9".to_string());
         let config = Config::parse(GOOD, &environment).unwrap();
         assert_eq!((config.member.name.as_str(), config.member.zone.as_str()), ("demo-0-0", "zone-9"));
+    }
+
+    #[test]
+    fn the_log_in_by_certificate_comes_from_the_file_or_the_environment() {
+        let with =
+            |keys: &str| Config::parse(&format!("{GOOD}clients: {{tls: {{cert: c, key: k, {keys}}}}}"), &nothing);
+        assert_eq!(with("ca: a").unwrap().client_tls().unwrap().users(), CertificateUsers::WithoutPassword);
+        assert_eq!(with("ca: a, login: off").unwrap().client_tls().unwrap().authorities(), None);
+        assert!(with("login: optional, defaultUser: u").unwrap_err().problem.starts_with("clients.tls.ca: missing"));
+        assert!(with("ca: a, login: required").unwrap_err().problem.starts_with("clients.tls.defaultUser: missing"));
+
+        let environment = |key: &str| match key {
+            "HOLDFAST_CERTIFICATE_LOGIN" => Some("Required".to_owned()),
+            "HOLDFAST_CLIENT_AUTHORITIES" => Some("/logins/ca.crt".to_owned()),
+            "HOLDFAST_DEFAULT_USER" => Some("holdfast".to_owned()),
+            _ => None,
+        };
+        let config = Config::parse(GOOD, &environment).unwrap();
+        let tls = config.client_tls().unwrap();
+        assert_eq!((&tls.cert, tls.authorities()), (&config.tls.cert, Some(Path::new("/logins/ca.crt"))));
+        assert_eq!(tls.login, Some(CertificateLogin::Required));
+        assert_eq!(tls.users(), CertificateUsers::AllBut("holdfast".into()));
     }
 
     #[test]

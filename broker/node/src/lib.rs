@@ -14,6 +14,7 @@
 
 pub mod admin;
 mod backup_command;
+pub mod certificate_user;
 pub mod client_tls;
 pub mod clients;
 pub mod clock;

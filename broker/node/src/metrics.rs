@@ -45,6 +45,8 @@ pub struct NodeMetrics {
     pub disk_free_limit_bytes: AtomicU64,
     /// Expiry of the certificate for new connections, in seconds since 1970; 0 if unknown.
     pub certificate_expires_s: AtomicU64,
+    /// The same for the certificate that clients see; 0 if they see the member's own.
+    pub client_certificate_expires_s: AtomicU64,
     pub ready: AtomicBool,
     /// The engine's metrics, as last copied.
     pub engine: Mutex<Metrics>,
@@ -72,6 +74,7 @@ impl NodeMetrics {
             last_round_ms: AtomicU64::new(0),
             disk_free_limit_bytes: AtomicU64::new(0),
             certificate_expires_s: AtomicU64::new(0),
+            client_certificate_expires_s: AtomicU64::new(0),
             ready: AtomicBool::new(false),
             engine: Mutex::default(),
             member: OnceLock::new(),
@@ -136,6 +139,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         disk_free_bytes,
         disk_free_limit_bytes: m.disk_free_limit_bytes.load(Ordering::Relaxed),
         certificate_expires_s: m.certificate_expires_s.load(Ordering::Relaxed),
+        client_certificate_expires_s: m.client_certificate_expires_s.load(Ordering::Relaxed),
         ready,
         member: m.member.get().cloned().unwrap_or_default(),
         cluster: m.cluster.get().cloned().unwrap_or_default(),
@@ -188,6 +192,7 @@ struct Snapshot {
     disk_free_bytes: u64,
     disk_free_limit_bytes: u64,
     certificate_expires_s: u64,
+    client_certificate_expires_s: u64,
     ready: bool,
     member: String,
     cluster: String,
@@ -297,6 +302,11 @@ impl Snapshot {
                 "Messages that wait in queues without a consumer, of those led by this member",
                 e.messages_without_consumer,
             ),
+            (
+                "holdfast_queues_lacking_replicas",
+                "Queues of the cluster with fewer replicas than they should have, on the members that this one hears",
+                e.queues_lacking_replicas,
+            ),
             ("holdfast_groups", "Replicas of Raft groups on this member", e.groups),
             ("holdfast_groups_leading", "Raft groups led by this member", e.groups_leading),
             (
@@ -308,6 +318,11 @@ impl Snapshot {
                 "holdfast_certificate_expiration_timestamp_seconds",
                 "When the certificate in use expires, seconds since 1970",
                 self.certificate_expires_s,
+            ),
+            (
+                "holdfast_client_certificate_expiration_timestamp_seconds",
+                "When the certificate that clients see expires, seconds since 1970; 0 if they see the member's own",
+                self.client_certificate_expires_s,
             ),
             ("holdfast_ready", "1 once this member has been ready", u64::from(self.ready)),
             ("process_resident_memory_bytes", "Resident memory size in bytes", resident_bytes()),

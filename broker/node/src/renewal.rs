@@ -29,21 +29,29 @@ pub const LOOK_EVERY: Duration = Duration::from_secs(2);
 /// The TLS configurations made from one set of files.
 struct Configurations {
     clients: Arc<ServerConfig>,
+    management: Arc<ServerConfig>,
     peers: Arc<ServerConfig>,
     admin: Arc<ServerConfig>,
     dialler: Arc<ClientConfig>,
     expires_s: Option<u64>,
+    /// When the first certificate in the chain that clients see expires. None if they see the member's.
+    client_expires_s: Option<u64>,
     /// When the certificates end: first those of the listeners for clients, then those of the other listeners.
     ends: (Ends, Ends),
 }
 
 impl Configurations {
-    /// `clients` is the configuration of the listeners for clients, if these listeners have a certificate of their own.
-    fn of(certificates: &Certificates, clients: Option<(Arc<ServerConfig>, Ends)>) -> Result<Self, Failure> {
-        let as_members = || Ok((certificates.server_for_clients()?, certificates.ends()));
-        let (clients, client_ends) = clients.map_or_else(as_members, Ok)?;
+    /// `clients` are the files of the listeners for clients, if these listeners have files of their own.
+    fn of(certificates: &Certificates, clients: Option<(&ClientTls, &ClientPem)>) -> Result<Self, Failure> {
+        let (amqp, management, client_ends) = match clients {
+            Some((files, pem)) => (pem.amqp_server(files)?, pem.http_server(files)?, pem.ends(files)?),
+            None => (certificates.server_for_clients()?, certificates.server_for_clients()?, certificates.ends()),
+        };
+        let first_end = client_ends.own.iter().min().filter(|_| clients.is_some());
         Ok(Self {
-            clients,
+            clients: amqp,
+            management,
+            client_expires_s: first_end.and_then(|end| u64::try_from(*end).ok()),
             ends: (client_ends, certificates.ends()),
             peers: certificates.server_for_members(None)?,
             admin: certificates.server_for_members(Some(b"http/1.1"))?,
@@ -76,6 +84,11 @@ impl CurrentTls {
     /// For connections from AMQP clients.
     pub fn from_client(&self) -> TlsAcceptor {
         self.0.borrow().clients.clone().into()
+    }
+
+    /// For connections to the management API.
+    pub fn from_browser(&self) -> TlsAcceptor {
+        self.0.borrow().management.clone().into()
     }
 
     /// For links dialled by other members.
@@ -111,9 +124,7 @@ impl Files {
 
     fn parse(&self, (members, clients): &(Pem, Option<ClientPem>)) -> Result<(Certificates, Configurations), Failure> {
         let certificates = Certificates::parse(&self.members, members)?;
-        let clients = self.clients.as_ref().zip(clients.as_ref());
-        let clients = clients.map(|(files, pem)| Ok((pem.server(files)?, pem.ends(files)?))).transpose()?;
-        let configurations = Configurations::of(&certificates, clients)?;
+        let configurations = Configurations::of(&certificates, self.clients.as_ref().zip(clients.as_ref()))?;
         Ok((certificates, configurations))
     }
 }
@@ -137,11 +148,12 @@ impl Renewal {
         Ok((CurrentTls(receiver), Self { files, judged: Ok(found), seen: None, current }))
     }
 
-    /// Watches the files for ever, and updates the metric of the certificate's expiry.
+    /// Watches the files for ever, and updates the metrics of the certificates' expiry.
     pub async fn watch(mut self, metrics: Arc<NodeMetrics>) {
         loop {
-            let expires_s = self.current.borrow().expires_s.unwrap_or(0);
-            metrics.certificate_expires_s.store(expires_s, Ordering::Relaxed);
+            let current = self.current.borrow().clone();
+            metrics.certificate_expires_s.store(current.expires_s.unwrap_or(0), Ordering::Relaxed);
+            metrics.client_certificate_expires_s.store(current.client_expires_s.unwrap_or(0), Ordering::Relaxed);
             tokio::time::sleep(LOOK_EVERY).await;
             let files = self.files.clone();
             let Ok(found) = tokio::task::spawn_blocking(move || files.read()).await else { return };
@@ -217,6 +229,20 @@ mod tests {
         assert!(!takes_up(&mut renewal, 3), "a file is missing");
         std::fs::write(&files.key, new_key).unwrap();
         assert!(takes_up(&mut renewal, 2), "mended");
+    }
+
+    #[test]
+    fn the_expiry_of_the_certificate_for_clients_is_known() {
+        let dir = tempfile::tempdir().unwrap();
+        let members = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let (mut params, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().unwrap());
+        params.not_after = rcgen::date_time_ymd(2030, 1, 1);
+        let clients = ClientTls::new(dir.path().join("own.crt"), dir.path().join("own.key"));
+        std::fs::write(&clients.cert, params.self_signed(&key).unwrap().pem()).unwrap();
+        std::fs::write(&clients.key, key.serialize_pem()).unwrap();
+        let expiry = |clients| Renewal::begin(&members, clients).unwrap().1.current.borrow().client_expires_s;
+        assert_eq!(expiry(Some(&clients)), Some(1_893_456_000));
+        assert_eq!(expiry(None), None);
     }
 
     #[test]

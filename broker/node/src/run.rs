@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::admin;
 use crate::clients::Clients;
 use crate::clock::{Clock, random_u64, random_u128, wall_ms};
-use crate::config::{Config, Listen, host_and_port};
+use crate::config::{ClientTls, Config, Listen, host_and_port};
 use crate::core::{Core, Ended, Services};
 use crate::crew::{Threads, default_workers};
 use crate::data_dir::DataDir;
@@ -343,6 +343,7 @@ impl Process<'_> {
             replication,
             recovered_with: recovery_dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
+            certificate_users: self.config.client_tls().map(ClientTls::users).unwrap_or_default(),
             ..MemberConfig::default()
         }
     }
@@ -357,7 +358,7 @@ impl Process<'_> {
         ];
         let listener = |(protocol, listen, is_for_clients): (&'static str, Listen, bool)| {
             let (certificate, authorities) = match clients.filter(|_| is_for_clients) {
-                Some(own) => (own.cert.clone(), own.ca.clone()),
+                Some(own) => (own.cert.clone(), own.authorities().map(Path::to_path_buf)),
                 None => (members.cert.clone(), Some(members.ca.clone())),
             };
             Some(TlsListener { protocol, address: listen.address()?, certificate, authorities, is_for_clients })
@@ -404,7 +405,7 @@ impl Process<'_> {
         }
         if let Some(listener) = listeners.management_tls {
             let tls = self.tls.clone();
-            let acceptor: http_server::Acceptor = Box::new(move || tls.from_client());
+            let acceptor: http_server::Acceptor = Box::new(move || tls.from_browser());
             self.runtime.spawn(http_server::serve(listener, Some(acceptor), management.clone(), budget.http));
         }
         for listener in with_ipv6(listeners.amqp) {

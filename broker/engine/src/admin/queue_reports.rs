@@ -79,6 +79,18 @@ impl Cluster {
         voters().count() < expected || voters().any(|peer| !peer.live)
     }
 
+    /// Counts by the metadata, so that queues without a leader are among them.
+    pub(crate) fn queues_lacking_replicas(&self) -> u64 {
+        let Some(meta) = self.metadata() else { return 0 };
+        let is_heard = |voter: &&ReplicaId| {
+            voter.member == self.me() || self.peers.get(voter.member).is_some_and(|peer| !peer.suspected)
+        };
+        let lacking = meta
+            .groups()
+            .filter(|(group, info)| info.voters.iter().filter(is_heard).count() < meta.voters_expected(*group));
+        lacking.map(|(_, info)| info.queues.len() as u64).sum()
+    }
+
     /// Looks at the groups that this member leads. Returns each member whose voters are behind or do not answer, with
     /// the number of groups in which this is so.
     pub(crate) fn members_behind(&self, statuses: &[(GroupId, GroupStatus)]) -> BTreeMap<String, usize> {

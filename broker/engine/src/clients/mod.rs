@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `sessions`, `held`, `in_flight` | log-in; requests and answers in order; requests that wait for fresh metadata |
+//! | `certificates` | who may log in with a certificate |
 //! | `calls`, `arguments`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
 //! | `publishing`, `transactions` | routes, `basic.return`, confirms |
 //! | `copies` | refuses publishes that would have too few copies |
@@ -22,6 +23,7 @@ pub(crate) mod ack_timeouts;
 pub(crate) mod arguments;
 pub(crate) mod busiest;
 mod calls;
+pub(crate) mod certificates;
 pub(crate) mod consuming;
 mod copies;
 mod deletions;

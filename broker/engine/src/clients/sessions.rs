@@ -342,7 +342,13 @@ impl Clients {
         let hash = cluster.metadata().and_then(|meta| meta.user(&name)).map(|user| user.hash.clone());
         let plain_port = self.connected.get(&conn).is_some_and(|client| client.plain_port);
         let needs_no_password = match credentials.mechanism {
-            Mechanism::External => !plain_port,
+            Mechanism::External => {
+                let refusal = hash.as_ref().and_then(|hash| cx.config.certificate_users.refusal(&name, hash));
+                if let Some(why) = refusal {
+                    cx.event(Severity::Warning, format!("user {name:?} cannot log in with a certificate, since {why}"));
+                }
+                !plain_port && refusal.is_none()
+            }
             // The session offers this mechanism only if the configuration names a user for it.
             Mechanism::Anonymous => cx.config.anonymous_user.is_some(),
             Mechanism::Plain | Mechanism::AmqPlain => false,
@@ -573,10 +579,10 @@ impl Member {
         &mut self,
         conn: ConnId,
         peer: String,
-        tls_subject: Option<String>,
+        tls_subject: Option<crate::CertifiedUser>,
         plain_port: bool,
     ) {
-        let external_user = tls_subject.map(|subject| ShortStr::truncated(&subject));
+        let external_user = tls_subject.map(|user| ShortStr::truncated(&user.name_in(self.cluster.metadata())));
         let mut mechanisms = vec![Mechanism::Plain, Mechanism::AmqPlain];
         if external_user.is_some() {
             mechanisms.push(Mechanism::External);

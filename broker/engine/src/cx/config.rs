@@ -2,6 +2,7 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::time::Duration;
 use holdfast_replica::HostConfig;
 
+use crate::clients::certificates::CertificateUsers;
 use crate::clients::flow::Budgets;
 use crate::cluster::identity::MemberUuid;
 
@@ -26,6 +27,7 @@ pub struct MemberConfig {
     pub heartbeat_s: u16,
     /// The user of clients that log in with SASL ANONYMOUS. If `None`, such logins are refused.
     pub anonymous_user: Option<String>,
+    pub certificate_users: CertificateUsers,
     /// The memory budgets of all connections together.
     pub budgets: Budgets,
     /// The number of workers that share the groups, from 1 to [`crate::MOST_WORKERS`].
@@ -53,6 +55,7 @@ impl Default for MemberConfig {
             channel_max: 2047,
             heartbeat_s: 60,
             anonymous_user: None,
+            certificate_users: CertificateUsers::default(),
             budgets: Budgets::default(),
             workers: 1,
             recover_after: None,

@@ -69,6 +69,8 @@ pub struct Metrics {
     pub messages_without_consumer: u64,
     /// Messages of the same queues that were delivered and are not settled yet.
     pub messages_unacked: u64,
+    /// Queues of the whole cluster that have fewer voters than they should, on the members that this one hears.
+    pub queues_lacking_replicas: u64,
     pub groups_leading: u64,
     /// Replicas here.
     pub groups: u64,

@@ -95,3 +95,18 @@ fn grows_under_a_new_leader(waits: Duration) {
     let took = cluster.now.since(led);
     assert!(took < Duration::from_secs(1), "{took:?}");
 }
+
+#[test]
+fn a_queue_counts_as_lacking_replicas_until_it_has_them_all() {
+    let (mut cluster, _client) = founded_alone();
+    let lacking = |cluster: &Cluster, at: usize| cluster.member(at).metrics().queues_lacking_replicas;
+    assert_eq!(lacking(&cluster, 0), 1);
+    cluster.restart(1, |_| ());
+    cluster.restart(2, |_| ());
+    cluster.wait("it has three copies", |cluster| voters(cluster) == 3 && (0..3).all(|at| lacking(cluster, at) == 0));
+    cluster.kill(0);
+    cluster.wait("both others count it", |cluster| (1..3).all(|at| lacking(cluster, at) == 1));
+    cluster.kill(1);
+    cluster.wait("it has no leader", |cluster| !cluster.member(2).health().quorum);
+    assert_eq!(lacking(&cluster, 2), 1);
+}

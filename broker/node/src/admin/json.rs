@@ -126,6 +126,8 @@ pub fn health(health: &Health, version: &str, disk: Disk) -> serde_json::Value {
         "name": health.name,
         "zone": health.zone,
         "version": version,
+        // Settings that older builds ignore. The operator reports a spec that needs one of them.
+        "features": ["certificateLogin"],
         "bootId": format!("{:016x}", health.boot.0),
         "clusterId": health.cluster_id,
         "clusterEpoch": health.cluster_epoch,
