@@ -23,6 +23,8 @@ pub struct Health {
     pub name: String,
     pub zone: String,
     pub version: String,
+    /// Settings that the broker knows, and that older ones ignore.
+    pub features: Vec<String>,
     pub cluster_id: Option<String>,
     pub cluster_epoch: u64,
     pub state: MemberState,

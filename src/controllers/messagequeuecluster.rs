@@ -9,6 +9,7 @@ use crate::api::v1alpha1::MessageQueueCluster;
 
 mod apply;
 pub mod build;
+mod certificate_login;
 mod drained_zones;
 mod leave;
 pub mod members;

@@ -5,6 +5,7 @@ mod approved_recovery;
 mod backups;
 mod calls;
 mod changes;
+mod client_certificates;
 mod fewer_members;
 mod founding;
 mod health;

@@ -283,6 +283,35 @@ spec:
                         default: true
                         type: boolean
                     type: object
+                  certificateLogin:
+                    description: |-
+                      Log-in with a client's certificate. Default: only users without a password can, and only if the Secret of
+                      `clientTLS` has a `ca.crt`.
+                    nullable: true
+                    properties:
+                      mode:
+                        description: |-
+                          `Optional`: clients may show a certificate. `Required`: clients without one cannot connect to port 5671. `Off`
+                          (write it in quotes in YAML): no client is asked for one.
+                        enum:
+                        - "Off"
+                        - Optional
+                        - Required
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret whose `ca.crt` has the authorities that sign the clients' certificates. Changes of it are taken up
+                          without a restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - mode
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "certificateLogin needs secretName: a Secret whose ca.crt has the authorities of the clients' certificates"
+                      rule: self.mode == 'Off' || has(self.secretName)
                   clientTLS:
                     description: >-
                       A certificate for the listeners with TLS, instead of one of the cluster's own
@@ -292,8 +321,7 @@ spec:
                       secretName:
                         description: |-
                           A Secret with `tls.crt` and `tls.key`, as cert-manager makes it. A renewed certificate is taken up without a
-                          restart. With `ca.crt`, clients that show a certificate of that authority can log in without a password (SASL
-                          EXTERNAL), as the user whose name is the certificate's common name.
+                          restart. Its `ca.crt`, if it has one, is added to that of the connection Secret.
                         maxLength: 253
                         minLength: 1
                         type: string

@@ -303,6 +303,10 @@ pub struct ListenersSpec {
     /// A certificate for the listeners with TLS, instead of one of the cluster's own authority.
     #[serde(default, rename = "clientTLS", skip_serializing_if = "Option::is_none")]
     pub client_tls: Option<ClientTlsSpec>,
+    /// Log-in with a client's certificate. Default: only users without a password can, and only if the Secret of
+    /// `clientTLS` has a `ca.crt`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_login: Option<super::CertificateLoginSpec>,
     /// The Service that clients connect to.
     #[serde(default)]
     pub service: ServiceSpec,
@@ -329,8 +333,7 @@ pub struct ListenerSpec {
 #[serde(rename_all = "camelCase")]
 pub struct ClientTlsSpec {
     /// A Secret with `tls.crt` and `tls.key`, as cert-manager makes it. A renewed certificate is taken up without a
-    /// restart. With `ca.crt`, clients that show a certificate of that authority can log in without a password (SASL
-    /// EXTERNAL), as the user whose name is the certificate's common name.
+    /// restart. Its `ca.crt`, if it has one, is added to that of the connection Secret.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
 }

@@ -1,6 +1,7 @@
 //! `holdfast.dev/v1alpha1`: the data of each kind in `<kind>.rs`, pure methods in `<kind>_ext.rs`.
 
 mod bootstrap;
+mod certificate_login;
 mod definitions;
 mod messagequeuebackup;
 mod messagequeuebackup_ext;
@@ -18,6 +19,7 @@ mod reason;
 mod schema;
 
 pub use bootstrap::*;
+pub use certificate_login::*;
 pub use definitions::*;
 pub use messagequeuebackup::*;
 pub use messagequeuebackup_ext::*;

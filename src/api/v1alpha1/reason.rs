@@ -66,6 +66,8 @@ pub enum Reason {
 
     // A person has to act.
     InvalidSpec,
+    /// The spec sets a field that the brokers' version would ignore.
+    BrokerTooOld,
     /// Names that the cluster needs are taken by objects of something else.
     NameTaken,
     /// `spec.members` is lower than the number of members, but queues need the replicas on the members that would

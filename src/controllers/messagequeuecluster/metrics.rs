@@ -1,5 +1,5 @@
-//! The metric of clusters. It is computed from the watched clusters at every request, so it does not depend on whether
-//! any broker can be scraped.
+//! The metrics of clusters. They are computed from the watched clusters at every request, so they do not depend on
+//! whether any broker can be scraped.
 
 use std::fmt;
 
@@ -11,6 +11,16 @@ use prometheus_client::{
 };
 
 use crate::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason};
+
+/// The conditions that have a series. Those of backups have series of their schedules.
+const EXPORTED: [ConditionType; 6] = [
+    ConditionType::Ready,
+    ConditionType::Available,
+    ConditionType::Progressing,
+    ConditionType::Degraded,
+    ConditionType::Stalled,
+    ConditionType::ZoneFaultTolerant,
+];
 
 /// The clusters that the operator watches, as metrics.
 #[derive(Debug)]
@@ -35,8 +45,31 @@ impl Collector for ClusterMetrics {
                 ConstGauge::new(i64::from(quorum)).encode(family.encode_family(&labels)?)?;
             }
         }
+        let (name, help) = ("holdfast_cluster_condition", "1 if the cluster's condition is True, 0 if it is False");
+        let mut family = encoder.encode_descriptor(name, help, None, ConstGauge::new(0i64).metric_type())?;
+        for cluster in self.0.state() {
+            for type_ in EXPORTED {
+                let Some((is_true, reason)) = truth(&cluster, type_) else { continue };
+                let labels = [
+                    ("namespace", cluster.namespace().unwrap_or_default()),
+                    ("messagequeuecluster", cluster.name_any()),
+                    ("condition", type_.to_string()),
+                    ("reason", reason.to_owned()),
+                ];
+                ConstGauge::new(i64::from(is_true)).encode(family.encode_family(&labels)?)?;
+            }
+        }
         Ok(())
     }
+}
+
+/// Whether a condition is true, and its reason. None if it is not known.
+fn truth(cluster: &MessageQueueCluster, type_: ConditionType) -> Option<(bool, &str)> {
+    let Some(condition) = cluster.status.as_ref()?.condition(type_) else {
+        return (type_ == ConditionType::Stalled).then_some((false, ""));
+    };
+    let reason = condition.reason.as_str();
+    (condition.status != "Unknown").then_some((condition.status == "True", reason))
 }
 
 /// Has the cluster a majority, by its condition `Available`? None if it is not known, or if the cluster is not founded
@@ -92,5 +125,32 @@ mod tests {
             let found = text.lines().find_map(|line| line.strip_prefix(&series)?.parse::<i32>().ok());
             assert_eq!(found, expected, "{name} in\n{text}");
         }
+    }
+
+    #[test]
+    fn conditions_have_series_while_they_are_known() {
+        let conditions = [
+            ("Degraded", "True", "MemberLost"),
+            ("Ready", "False", "Scaling"),
+            ("ZoneFaultTolerant", "Unknown", "NoAnswer"),
+        ];
+        let conditions = conditions.map(|(type_, status, reason)| {
+            json!({ "type": type_, "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-11-22T10:00:00Z" })
+        });
+        let cluster: MessageQueueCluster = serde_json::from_value(json!({
+            "apiVersion": "holdfast.dev/v1alpha1", "kind": "MessageQueueCluster",
+            "metadata": { "name": "a", "namespace": "shop" }, "spec": {}, "status": { "conditions": conditions },
+        }))
+        .expect("a cluster");
+        let (clusters, mut writer) = reflector::store();
+        writer.apply_watcher_event(&watcher::Event::Apply(cluster));
+        let telemetry = Telemetry::default();
+        telemetry.add(ClusterMetrics::new(clusters));
+        let text = telemetry.render().expect("text");
+        let start = r#"holdfast_cluster_condition{namespace="shop",messagequeuecluster="a",condition="#;
+        let found: Vec<&str> = text.lines().filter_map(|line| line.strip_prefix(start)).collect();
+        let expected =
+            [r#""Ready",reason="Scaling"} 0"#, r#""Degraded",reason="MemberLost"} 1"#, r#""Stalled",reason=""} 0"#];
+        assert_eq!(found, expected);
     }
 }

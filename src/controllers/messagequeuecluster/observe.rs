@@ -38,6 +38,7 @@ use crate::{
 
 pub mod backups;
 mod brokers;
+mod client_tls;
 mod definitions;
 mod leaving;
 mod lost;
@@ -54,6 +55,8 @@ pub use names::Taken;
 pub struct ObservedCluster {
     pub members: BTreeMap<u32, MemberFacts>,
     pub secrets: SecretFacts,
+    /// The authorities of the certificate of `listeners.clientTLS`, as PEM. Empty if they are not known.
+    pub client_tls_authorities: String,
     /// Why the storage class cannot provide volumes; None if it can.
     pub storage_class_problem: Option<String>,
     /// Zones that have nodes. None if they are not needed, or if nodes cannot be listed.
@@ -314,6 +317,12 @@ impl ObservedCluster {
 }
 
 impl SecretFacts {
+    /// The name of the default user.
+    pub fn user_name(&self) -> String {
+        let name = self.user.as_ref().and_then(|secret| text(secret, "username"));
+        name.filter(|name| !name.is_empty()).unwrap_or_else(|| "holdfast".into())
+    }
+
     /// The authority, if it can sign.
     pub fn usable_authority(&self) -> Option<KeyedCertificate> {
         self.authority.as_ref().and_then(keyed_certificate).filter(KeyedCertificate::is_usable)
@@ -330,6 +339,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     let (mut observed, secrets) = try_join(children(ctx, mqc), read_secrets(ctx, &mqc.names())).await?;
     observed.secrets = observed.own_secrets(secrets, mqc);
     names::look(ctx, mqc, &mut observed).await?;
+    observed.client_tls_authorities = client_tls::authorities(ctx, mqc).await?;
     if observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound)) {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
     }

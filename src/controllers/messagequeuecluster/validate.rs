@@ -17,6 +17,7 @@ use sha2::{Digest, Sha256};
 
 use super::{
     super::{Settings, counted::counted},
+    certificate_login::{self, CertificateLogin},
     drained_zones,
     members::{self, Members},
     observe::{MemberFacts, ObservedCluster, authority_name},
@@ -105,6 +106,8 @@ pub struct Template {
     /// The Secret with the certificate for clients, if it is not the cluster's own.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub client_tls: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate_login: Option<CertificateLogin>,
     /// The user's partial pod template.
     pub overrides: Option<Value>,
 }
@@ -228,7 +231,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             health: mqc.spec.health.clone(),
             hibernate: mqc.spec.hibernate,
             paused: mqc.spec.paused,
-            template: template(mqc, settings),
+            template: template(mqc, observed, settings),
             frozen,
             proves_backup: mqc.labels().contains_key(VERIFICATION_LABEL),
         })
@@ -243,6 +246,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         }
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
+    blockers.extend(cluster.iter().filter_map(|cluster| certificate_login::ignored(cluster, observed)));
     blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });
@@ -375,7 +379,7 @@ fn check_overrides(mqc: &MessageQueueCluster) -> Result<(), Blocker> {
     })
 }
 
-fn template(mqc: &MessageQueueCluster, settings: &Settings) -> Template {
+fn template(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Template {
     let spec = &mqc.spec;
     Template {
         image: image(mqc, settings),
@@ -389,6 +393,7 @@ fn template(mqc: &MessageQueueCluster, settings: &Settings) -> Template {
         pod_ids: spec.pod_ids,
         management: spec.listeners.management.clone(),
         client_tls: spec.listeners.client_tls.as_ref().map(|tls| tls.secret_name.clone()),
+        certificate_login: CertificateLogin::of(&spec.listeners, observed),
         overrides: spec.pod.clone(),
     }
 }

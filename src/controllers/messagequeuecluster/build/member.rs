@@ -158,6 +158,9 @@ fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
     if let (Some(secret), Some(volumes)) = (&cluster.template.client_tls, spec["volumes"].as_array_mut()) {
         volumes.push(json!({ "name": "client-tls", "secret": { "secretName": secret, "defaultMode": 0o440 } }));
     }
+    if let Some(login) = &cluster.template.certificate_login {
+        login.add_to(&mut spec);
+    }
     if !cluster.template.image_pull_secrets.is_empty() {
         spec["imagePullSecrets"] = json!(cluster.template.image_pull_secrets);
     }

@@ -21,7 +21,6 @@ use crate::{
     certificates::{self, KeyedCertificate},
 };
 
-const USER: &str = "holdfast";
 const PASSWORD_LENGTH: usize = 24;
 
 /// The contents of a cluster's Secrets, with new values for missing ones.
@@ -57,10 +56,8 @@ pub fn settle(
     };
     let existing = observed.secrets.user.as_ref();
     let field = |key: &str| existing.and_then(|secret| text(secret, key)).filter(|value| !value.is_empty());
-    let user = Credentials {
-        name: field("username").unwrap_or_else(|| USER.into()),
-        password: field("password").unwrap_or_else(fresh_password),
-    };
+    let user =
+        Credentials { name: observed.secrets.user_name(), password: field("password").unwrap_or_else(fresh_password) };
     Ok(Secrets { authority, user, fresh_leaf })
 }
 
@@ -81,7 +78,7 @@ impl Secrets {
             let data = [("tls.crt", authority.certificate.clone()), ("tls.key", authority.key.clone())];
             let object = secret(cluster, cluster.names.authority_secret(), "kubernetes.io/tls", data);
             objects.push(read(object, &there.authority));
-            objects.push(read(self.connection(cluster, authority), &there.user));
+            objects.push(read(self.connection(cluster, observed, authority), &there.user));
             let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, authority, leaf));
             objects.extend(leaf.map(|leaf| read(leaf, &there.tls)));
         }
@@ -109,7 +106,12 @@ impl Secrets {
     }
 
     /// The connection Secret for clients, with the fields of servicebinding.io.
-    fn connection(&self, cluster: &ValidatedCluster, authority: &KeyedCertificate) -> Object {
+    fn connection(
+        &self,
+        cluster: &ValidatedCluster,
+        observed: &ObservedCluster,
+        authority: &KeyedCertificate,
+    ) -> Object {
         let (host, port, scheme) = cluster.client_address();
         let Credentials { name, password } = &self.user;
         let mut fields = vec![
@@ -120,7 +122,7 @@ impl Secrets {
             ("username", name.clone()),
             ("password", password.clone()),
             ("uri", format!("{scheme}://{}:{}@{host}:{port}", percent_encoded(name), percent_encoded(password))),
-            ("ca.crt", authority.certificate.clone()),
+            ("ca.crt", format!("{}{}", authority.certificate, observed.client_tls_authorities)),
         ];
         if cluster.listeners.management.enabled {
             fields.push(("managementUri", format!("http://{host}:15672")));
