@@ -98,6 +98,71 @@ tests:
     - labels: ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
       value: 1
 
+- name: a member is away for more than a day; the queues of calm get fewer replicas on purpose
+  interval: 4m
+  input_series:
+  - {series: 'holdfast_queues_lacking_replicas{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 0x14 100x400}
+  - {series: 'holdfast_queues_lacking_replicas{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 0x415}
+  - {series: 'holdfast_groups{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 300x14 100x400}
+  - {series: 'holdfast_groups_leading{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 100x415}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing"}', eval_time: 62m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing"}
+    eval_time: 75m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+  - expr: ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing"}
+    eval_time: 26h
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastTooFewReplicas", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+
+# The reason of a condition may change while it lasts.
+- name: conditions of clusters; calm is degraded for a moment, and has one member
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="orders", condition="Degraded", reason="MembersNotReady"}', values: 1x9 stale}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="orders", condition="Degraded", reason="MemberLost"}', values: _x10 1x40}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="orders", condition="Stalled", reason="InvalidSpec"}', values: _x10 1x40}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="orders", condition="ZoneFaultTolerant", reason="TooFewZones"}', values: 0x50}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="calm", condition="Degraded", reason="MembersNotReady"}', values: 1x9 stale}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="calm", condition="Degraded", reason="Healthy"}', values: _x10 0x40}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="calm", condition="Stalled", reason=""}', values: 0x50}
+  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="calm", condition="ZoneFaultTolerant", reason="TooFewMembers"}', values: 0x50}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastClusterDegraded", alertstate="firing"}', eval_time: 14m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastClusterDegraded", alertstate="firing"}
+    eval_time: 16m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastClusterDegraded", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+  - {expr: 'ALERTS{alertname="HoldfastClusterStalled", alertstate="firing"}', eval_time: 12m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastClusterStalled", alertstate="firing"}
+    eval_time: 20m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastClusterStalled", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+  - {expr: 'ALERTS{alertname="HoldfastNotZoneFaultTolerant", alertstate="firing"}', eval_time: 29m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastNotZoneFaultTolerant", alertstate="firing"}
+    eval_time: 35m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastNotZoneFaultTolerant", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+
+- name: the certificate for clients ends soon; calm has none of its own
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_client_certificate_expiration_timestamp_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 1213200x90}
+  - {series: 'holdfast_client_certificate_expiration_timestamp_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 0x90}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastClientCertificateExpires", alertstate="firing"}', eval_time: 59m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastClientCertificateExpires", alertstate="firing"}
+    eval_time: 75m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastClientCertificateExpires", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}
+      value: 1
+
 - name: one member is low on memory, another on disk
   interval: 1m
   input_series:

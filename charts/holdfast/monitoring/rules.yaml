@@ -33,24 +33,65 @@ groups:
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` names the members that are missing: bring them
         back, see docs/troubleshooting.md. If their disks are gone for good, see docs/disaster-recovery.md.
 
-  # The replicas for each group are a tenth below their median of the last day, and not because of new queues with few
-  # replicas: the sum of all replicas but the leaders' is a tenth below its highest level of the last day, too. A level counts once it has
-  # lasted for 10 minutes, since a member that restarts may be counted twice for a moment.
+  # Each member counts the queues of the whole cluster that have fewer replicas than they should.
+  #
+  # Earlier versions of the broker do not. For them, the replicas for each group are a tenth below their median of the
+  # last day, and not because of new queues with few replicas: the sum of all replicas but the leaders' is a tenth below
+  # its highest level of the last day, too. A level counts once it has lasted for 10 minutes, since a member that
+  # restarts may be counted twice for a moment.
   - alert: HoldfastTooFewReplicas
     expr: |
-      messagequeuecluster:holdfast_groups:sum / messagequeuecluster:holdfast_groups_leading:sum
-        < 0.9 * quantile_over_time(0.5, messagequeuecluster:holdfast_groups:sum[1d])
-          / quantile_over_time(0.5, messagequeuecluster:holdfast_groups_leading:sum[1d])
-      and messagequeuecluster:holdfast_further_replicas:sum
-        < 0.9 * max_over_time(min_over_time(messagequeuecluster:holdfast_further_replicas:sum[10m])[1d:5m])
+      max by (namespace, messagequeuecluster) (holdfast_queues_lacking_replicas) > 0
+      or (
+        messagequeuecluster:holdfast_groups:sum / messagequeuecluster:holdfast_groups_leading:sum
+          < 0.9 * quantile_over_time(0.5, messagequeuecluster:holdfast_groups:sum[1d])
+            / quantile_over_time(0.5, messagequeuecluster:holdfast_groups_leading:sum[1d])
+        and messagequeuecluster:holdfast_further_replicas:sum
+          < 0.9 * max_over_time(min_over_time(messagequeuecluster:holdfast_further_replicas:sum[10m])[1d:5m])
+        unless on (namespace, messagequeuecluster) holdfast_queues_lacking_replicas
+      )
     for: 5m
     labels: {severity: warning}
     annotations:
-      summary: "Queues of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} have only {{ $value | humanize }} replicas on average"
+      summary: "Queues of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} have fewer replicas than they should"
       description: >-
-        A member is missing, and another failure may stop queues.
+        A member is missing or replicas are still being copied, and another failure may stop queues.
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says which member and why: see
-        docs/troubleshooting.md. After a policy that asks for fewer replicas the alert ends by itself within a day.
+        docs/troubleshooting.md.
+
+  - alert: HoldfastClusterDegraded
+    expr: max by (namespace, messagequeuecluster) (holdfast_cluster_condition{condition="Degraded"}) == 1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: "Cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} needs attention"
+      description: >-
+        The condition Degraded in `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says what is wrong and
+        what to do. See "Conditions and Events" in docs/troubleshooting.md.
+
+  - alert: HoldfastClusterStalled
+    expr: max by (namespace, messagequeuecluster) (holdfast_cluster_condition{condition="Stalled"}) == 1
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The spec of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} does not take effect"
+      description: >-
+        The condition Stalled in `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says what is refused or
+        stuck, and what to change. See "Conditions and Events" in docs/troubleshooting.md.
+
+  # Clusters of one or two members, and those on nodes without zones, are not meant to survive the loss of a zone.
+  - alert: HoldfastNotZoneFaultTolerant
+    expr: |
+      max by (namespace, messagequeuecluster) (
+        holdfast_cluster_condition{condition="ZoneFaultTolerant", reason!~"TooFewMembers|UnknownZones|Hibernated"}
+      ) == 0
+    for: 30m
+    labels: {severity: warning}
+    annotations:
+      summary: "Cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} would not survive the loss of a zone"
+      description: >-
+        The condition ZoneFaultTolerant in `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says which
+        queues would stop, and how to spread the members. See docs/operate.md.
 
   - alert: HoldfastPublishersBlocked
     expr: |
@@ -137,6 +178,17 @@ groups:
       description: >-
         After that clients and other members cannot connect to it. The log of {{ $labels.pod }} says why a newer certificate is not used; if there
         is none, look whether the operator runs. See "Messages of a member" in docs/troubleshooting.md.
+
+  # The operator does not renew this one.
+  - alert: HoldfastClientCertificateExpires
+    expr: (holdfast_client_certificate_expiration_timestamp_seconds > 0) - time() < 14 * 86400
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "The certificate that clients of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} see expires in {{ $value | humanizeDuration }}"
+      description: >-
+        After that clients cannot connect with TLS. Renew the certificate in the Secret of `spec.listeners.clientTLS`. If that is done, the log
+        of {{ $labels.pod }} says why the new one is not used. See "Messages of a member" in docs/troubleshooting.md.
 
 - name: holdfast-backups
   rules:

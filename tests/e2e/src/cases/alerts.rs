@@ -54,8 +54,6 @@ async fn observe(context: &Context, brokers: &Brokers) -> Result<()> {
     let kubernetes = &context.kubernetes;
     let pods = kubernetes.broker_pods(CLUSTER).await?;
     let uris: Vec<String> = pods.iter().map(|pod| brokers.uri(pod)).collect();
-    // The alert `HoldfastTooFewReplicas` compares the present number of replicas with the median of the last day.
-    // Create this queue before Prometheus starts, so that its replicas count in the median.
     use_a_queue(&uris).await?;
     let prometheus = Prometheus::start(kubernetes, SELECTED).await?;
     every_pod_is_scraped(&prometheus, &pods).await?;
@@ -169,7 +167,7 @@ async fn a_queue_grows(prometheus: &Prometheus, uri: &str) -> Result<()> {
 /// Lets members end one after the other, on nodes that take no new pods, until a majority is away. They stay away.
 async fn members_are_away(kubernetes: &Kubernetes, prometheus: &Prometheus, members: &[Pod]) -> Result<()> {
     let faults = [
-        ("HoldfastTooFewReplicas", format!("Queues of cluster {NAMESPACE}/{CLUSTER} have only 2 replicas on average")),
+        ("HoldfastTooFewReplicas", format!("Queues of cluster {NAMESPACE}/{CLUSTER} have fewer replicas")),
         ("HoldfastNoQuorum", format!("Cluster {NAMESPACE}/{CLUSTER} has no majority of its members")),
     ];
     for (member, (name, summary)) in members.iter().zip(&faults) {
