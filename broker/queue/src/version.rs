@@ -38,6 +38,8 @@ impl MachineVersion {
     /// Members ask each other for the figures of the management API, and users may have password hashes of RabbitMQ.
     /// Adds topic permissions, limits, global parameters and message tracing.
     pub const MANAGEMENT: MachineVersion = MachineVersion(8);
+    /// A pattern with look-around may repeat `\w`, `\d` and `\s` as often as other classes, as in `(?!amq)\w{1,255}`.
+    pub const COUNTED_CLASSES: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -72,6 +72,9 @@ impl Cluster {
             let refusal = Refusal { code: 406, text: format!("this cannot be stored: {error}") };
             return self.to_self.push_back(ToSelf::Answer(waiter, MetaReply::Refused { refusal }));
         }
+        if let Err(refusal) = command.check_patterns() {
+            return self.to_self.push_back(ToSelf::Answer(waiter, MetaReply::Refused { refusal }));
+        }
         self.meta_stream.push(command, 256, Some(waiter));
         self.meta_dirty = true;
     }

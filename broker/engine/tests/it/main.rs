@@ -27,6 +27,7 @@ mod management;
 mod messages;
 mod next_incarnation;
 mod paged_out;
+mod patterns;
 mod policies;
 mod queue_limits;
 mod rebalance;

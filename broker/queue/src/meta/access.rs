@@ -147,12 +147,16 @@ impl MetaMachine {
         self.grant(vhost, user, grant, changes)
     }
 
-    /// Refuses patterns that members of the first release cannot read, while the cluster may still have such members.
+    /// Refuses patterns that members of an earlier release cannot read, while the cluster may still have such members.
     pub(super) fn check_pattern(&self, pattern: &Pattern) -> Result<(), Refusal> {
-        if self.version >= MachineVersion::MANAGEMENT || pattern.is_plain() {
+        let what = if self.version < MachineVersion::MANAGEMENT && !pattern.is_plain() {
+            "look-around"
+        } else if self.version < MachineVersion::COUNTED_CLASSES && pattern.needs_ascii_classes() {
+            "this use of \\w, \\d or \\s"
+        } else {
             return Ok(());
-        }
-        let text = format!("'{}': look-around is supported once all members run this release", pattern.text());
+        };
+        let text = format!("'{}': {what} is supported once all members run this release", pattern.text());
         Err(Refusal { code: 406, text })
     }
 

@@ -23,7 +23,7 @@ const DECLARED: [(&str, ExchangeKind); 6] = [
 ];
 
 /// An argument of exchanges, and a key of policies.
-const ALTERNATE: &str = "alternate-exchange";
+pub(super) const ALTERNATE: &str = "alternate-exchange";
 
 impl Vhost {
     /// The exchange that gets the messages which this one cannot route. The exchange's own argument takes precedence

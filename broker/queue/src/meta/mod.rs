@@ -39,6 +39,7 @@ pub use global_parameters::CLUSTER_NAME;
 pub use in_place::Restoring;
 pub use machine::MetaMachine;
 pub use next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
+pub use pattern::Pattern;
 pub use placement::{Chosen, Load, Wish, place};
 pub use policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
 pub use policy_keys::Promote;

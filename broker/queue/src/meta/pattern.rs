@@ -1,17 +1,24 @@
 //! Regular expressions for names, used by permissions and policies.
+//!
+//! A member checks the size of a pattern before it proposes the command that sets it. The machine itself accepts
+//! patterns of any size, so that those in old logs and snapshots keep their meaning.
 
-use fancy_regex::RegexBuilder;
-use regex_lite::Regex;
+mod backtracking;
+mod plain;
+
+use super::command::MetaCommand;
+use super::effect::Refusal;
+use backtracking::Backtracking;
+use plain::Plain;
 
 const ANYTHING: &str = ".*";
 
-/// Maximum number of steps for matching a pattern with look-around or back-references. A pattern that needs more steps
-/// counts as not matching, since some patterns would run practically for ever.
-const MOST_STEPS: usize = 10_000;
+/// The longest pattern that can be set. A permission may list many names.
+const MOST_TEXT_BYTES: usize = 16 << 10;
 
 /// A regular expression. As in RabbitMQ, it matches a name if any part of the name fits.
 #[derive(Clone, Debug)]
-pub(super) struct Pattern {
+pub struct Pattern {
     text: String,
     matcher: Matcher,
 }
@@ -20,26 +27,99 @@ pub(super) struct Pattern {
 enum Matcher {
     Everything,
     /// Takes time in proportion to the length of the name.
-    Plain(Regex),
+    Plain(Plain),
     /// A pattern with look-around or back-references, which needs a backtracking matcher. Definitions that were
     /// exported from RabbitMQ contain such patterns.
-    Perl(Box<fancy_regex::Regex>),
+    Perl(Box<Backtracking>),
 }
 
 impl Matcher {
     fn new(text: &str) -> Result<Matcher, String> {
-        let refused = match Regex::new(text) {
-            Ok(regex) => return Ok(Matcher::Plain(regex)),
-            Err(error) => error,
-        };
-        match RegexBuilder::new(text).backtrack_limit(MOST_STEPS).build() {
-            Ok(regex) => Ok(Matcher::Perl(Box::new(regex))),
-            Err(_) => Err(format!("'{text}' is not a regular expression: {refused}")),
+        if let Some(plain) = Plain::new(text) {
+            return Ok(Matcher::Plain(plain));
         }
+        Backtracking::new(text).map(|regex| Matcher::Perl(Box::new(regex))).map_err(|why| invalid(text, &why))
     }
 }
 
+/// The beginning of a pattern, for error texts.
+fn quoted(text: &str) -> String {
+    match text.char_indices().nth(255) {
+        Some((end, _)) => format!("'{}…'", &text[..end]),
+        None => format!("'{text}'"),
+    }
+}
+
+fn invalid(text: &str, why: &str) -> String {
+    format!("{} is not a regular expression: {why}", quoted(text))
+}
+
+fn too_large(text: &str) -> String {
+    format!(
+        "the pattern {} is too large once its repetitions are written out; use smaller counts in {{…}}, or * and + instead",
+        quoted(text)
+    )
+}
+
+impl MetaCommand {
+    /// Checks the patterns that the command sets, before it is proposed.
+    ///
+    /// # Errors
+    /// 406 for a pattern that [`Pattern::bounded`] refuses.
+    pub fn check_patterns(&self) -> Result<(), Refusal> {
+        let check = |text: &String| Pattern::bounded(text).map(drop);
+        let checked = match self {
+            MetaCommand::PutPolicy { name, policy, .. } => {
+                check(&policy.pattern).map_err(|why| format!("policy '{name}': {why}"))
+            }
+            MetaCommand::SetPermissions { configure, write, read, .. } => {
+                [configure, write, read].into_iter().try_for_each(check)
+            }
+            MetaCommand::SetTopicPermission { permission } => [&permission.write, &permission.read]
+                .into_iter()
+                .try_for_each(|text| check_length(text).and_then(|()| check(&permission.with_names(text)))),
+            _ => Ok(()),
+        };
+        checked.map_err(|text| Refusal { code: 406, text })
+    }
+}
+
+fn check_length(text: &str) -> Result<(), String> {
+    if text.len() <= MOST_TEXT_BYTES {
+        return Ok(());
+    }
+    Err(format!(
+        "the pattern {} is too large: it has {} bytes; at most {MOST_TEXT_BYTES} are allowed",
+        quoted(text),
+        text.len()
+    ))
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many names this thread has compared with a pattern.
+    pub(super) static COMPARED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 impl Pattern {
+    /// Creates a pattern from a user's text. An empty one matches everything; one that begins with `(?i)` ignores case.
+    ///
+    /// # Errors
+    /// A sentence that says why the text is not a regular expression, or that matching it would cost too much.
+    pub fn bounded(text: &str) -> Result<Pattern, String> {
+        check_length(text)?;
+        match plain::is_small(text) {
+            Some(true) => {}
+            Some(false) => return Err(too_large(text)),
+            None => backtracking::check_size(text)?,
+        }
+        let pattern = Pattern::new(text)?;
+        if let Matcher::Perl(regex) = &pattern.matcher {
+            regex.check_steps()?;
+        }
+        Ok(pattern)
+    }
+
     /// Creates the pattern of a permission. An empty one matches only the empty name.
     ///
     /// # Errors
@@ -67,21 +147,28 @@ impl Pattern {
         Pattern { text: ANYTHING.to_owned(), matcher: Matcher::Everything }
     }
 
-    pub(super) fn text(&self) -> &str {
+    pub fn text(&self) -> &str {
         &self.text
     }
 
-    pub(super) fn matches(&self, name: &str) -> bool {
+    pub fn matches(&self, name: &str) -> bool {
+        #[cfg(test)]
+        COMPARED.set(COMPARED.get() + 1);
         match &self.matcher {
             Matcher::Everything => true,
-            Matcher::Plain(regex) => regex.is_match(name),
-            Matcher::Perl(regex) => regex.is_match(name).unwrap_or(false),
+            Matcher::Plain(regex) => regex.matches(name),
+            Matcher::Perl(regex) => regex.matches(name),
         }
     }
 
     /// Whether members of the first release can read the pattern.
     pub(super) fn is_plain(&self) -> bool {
         !matches!(self.matcher, Matcher::Perl(_))
+    }
+
+    /// Whether only members with [`crate::MachineVersion::COUNTED_CLASSES`] can read the pattern.
+    pub(super) fn needs_ascii_classes(&self) -> bool {
+        matches!(&self.matcher, Matcher::Perl(regex) if regex.as_written().is_none())
     }
 }
 
@@ -113,6 +200,61 @@ mod tests {
             assert_eq!(Pattern::new(pattern).expect("a pattern").matches(name), expected, "{pattern} {name}");
         }
         assert!(Pattern::new("(").is_err());
+    }
+
+    #[test]
+    fn usual_patterns_can_be_set() {
+        let names: Vec<String> = (0..600).map(|number| format!("orders\\.eu-{number}")).collect();
+        let (listed, listed_unless) = (format!("^({})$", names.join("|")), format!("^(?!amq)({})$", names.join("|")));
+        let cases = [
+            (r"^(?!amq\.)\w+", "orders", "amq.gen"),
+            (r"^(?!amq\.)\w+$", "größe", "a-b"),
+            (r"^(?!amq\.)[\w.-]{1,255}$", "orders.eu-1", "a b"),
+            (r"^(?!amq\.)\w{1,255}$", "orders", "a.b"),
+            (r"^(?!\d)\S+\s\D\W$", "a b!", "1 b!"),
+            (r"^(?!x)[^\W\d]+\\w$", r"ab\w", r"a1\w"),
+            (r"(?i)^(?!AMQ\.)[a-z]+", "Orders", "amq.gen"),
+            (r"(?<!dead\.)\bletters\b", "my.letters", "newsletters"),
+            (r"^\p{L}+$", "größe", "a1"),
+            (r"^(\w+)\.\1$", "a.a", "a.b"),
+            (r"^((?!amq).)*$", "orders", "x.amq"),
+            (r".*\..*(?<!dlq)$", "a.b", "a.dlq"),
+            (r"^[a-z]{1,255}\.[a-z]{1,255}$", "a.b", "a.1"),
+            (r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "01234567-89ab-cdef-0123-456789abcdef", "0"),
+            (&listed, "orders.eu-599", "orders.eu-600"),
+            (&listed_unless, "orders.eu-599", "orders.eu-600"),
+        ];
+        for (text, fits, other) in cases {
+            let pattern = Pattern::bounded(text).unwrap_or_else(|why| panic!("{why}"));
+            assert!(pattern.matches(fits) && !pattern.matches(other), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_true_reason() {
+        let long = "a".repeat(MOST_TEXT_BYTES + 1);
+        let cases = [
+            ("(.?){9000}x", "too large"),
+            ("((.?){40}){40}x", "too large"),
+            (".?{9000}x", "too large"),
+            ("((a{1000}){1000}){1000}", "too large"),
+            ("(?=(.?){9000}x)", "too large"),
+            ("((?=a)){4000000000}", "too large"),
+            ("(?=a)((a{4000000000}){4000000000}){4000000000}", "too large"),
+            (r"\p{L}{500}", "too large"),
+            (&long, "at most 16384"),
+            ("(.*)*(?=!)x", "10000 steps"),
+            (r"(a)\k<99999999999>", "no such group"),
+            (r"(a)(?(+99999999999)b)", "no such group"),
+            (r"^(?:(a|\1)b)+$", "inside the group"),
+            ("^(?!amq)(", "parenthesis"),
+            ("^(?!amq)[z-a]", "range"),
+            ("(?<!a+)b", "constant size"),
+        ];
+        for (text, reason) in cases {
+            let why = Pattern::bounded(text).expect_err(text);
+            assert!(why.contains(reason) && !why.contains("not supported") && why.len() < 500, "{why}");
+        }
     }
 
     #[test]

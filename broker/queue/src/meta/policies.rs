@@ -1,6 +1,7 @@
 //! Policies: stored by virtual host, matched by name, and merged into the effective policy of each queue.
 
 use super::effect::{Change, MetaReply, Refusal};
+use super::exchanges::ALTERNATE;
 use super::machine::{MetaMachine, Outcome};
 use super::pattern::Pattern;
 use super::policy_keys::{self, Promote, Replication};
@@ -9,6 +10,7 @@ use crate::arguments::{Arguments, Value};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::QueueId;
 use crate::version::MachineVersion;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 /// Maximum length of a policy's name and pattern in bytes, the same as for the names that it matches (AMQP short
@@ -104,6 +106,10 @@ impl Policy {
         Ok(Policy { pattern: Pattern::new(&asked.pattern)?, asked })
     }
 
+    fn fits(&self, name: &str, covers: impl Fn(ApplyTo) -> bool) -> bool {
+        covers(self.asked.apply_to) && self.pattern.matches(name)
+    }
+
     /// The policy as it was set.
     pub fn asked(&self) -> &NewPolicy {
         &self.asked
@@ -153,11 +159,14 @@ impl Vhost {
     }
 
     /// The policy of this kind that applies to a queue or exchange: the matching one with the highest priority.
-    fn best(&self, kind: PolicyKind, name: &str, covers: impl Fn(ApplyTo) -> bool) -> Option<(&String, &Policy)> {
-        let all = self.policies_of(kind).iter();
-        let matching = all.filter(|(_, policy)| covers(policy.asked.apply_to) && policy.pattern.matches(name));
-        // `min_by_key` returns the first policy with the highest priority; `max_by_key` would return the last.
-        matching.min_by_key(|(_, policy)| std::cmp::Reverse(policy.asked.priority))
+    fn best(&self, kind: PolicyKind, name: &str, covers: impl Fn(ApplyTo) -> bool) -> Option<Named<'_>> {
+        let mut best: Option<Named<'_>> = None;
+        for named in self.policies_of(kind) {
+            if best.is_none_or(|best| rank(named) < rank(best)) && named.1.fits(name, &covers) {
+                best = Some(named);
+            }
+        }
+        best
     }
 
     /// The value of a key in the user policy that applies to an exchange.
@@ -170,20 +179,67 @@ impl Vhost {
     }
 
     fn effective(&self, name: &str, covers: impl Fn(ApplyTo) -> bool) -> Option<EffectivePolicy> {
-        let (user, operator) =
-            (self.best(PolicyKind::User, name, &covers), self.best(PolicyKind::Operator, name, &covers));
+        EffectivePolicy::of(self.best(PolicyKind::User, name, &covers), self.best(PolicyKind::Operator, name, &covers))
+    }
+}
+
+/// A policy with its name.
+type Named<'a> = (&'a String, &'a Policy);
+
+/// Of the policies that match, the one with the lowest rank applies.
+fn rank<'a>((name, policy): Named<'a>) -> (Reverse<i64>, &'a String) {
+    (Reverse(policy.asked.priority), name)
+}
+
+impl EffectivePolicy {
+    fn of(user: Option<Named<'_>>, operator: Option<Named<'_>>) -> Option<EffectivePolicy> {
         if user.is_none() && operator.is_none() {
             return None;
         }
         let nothing = Arguments::default();
-        let definition_of =
-            |found: Option<(&String, &'_ Policy)>| found.map(|(_, policy)| policy.asked.definition.clone());
-        let (of_user, of_operator) = (definition_of(user), definition_of(operator));
-        let definition =
-            policy_keys::merge(of_user.as_ref().unwrap_or(&nothing), of_operator.as_ref().unwrap_or(&nothing));
+        let [of_user, of_operator] =
+            [user, operator].map(|found| found.map_or(&nothing, |(_, policy)| &policy.asked.definition));
+        let definition = policy_keys::merge(of_user, of_operator);
         let replication = Replication::of(&definition);
-        let named = |found: Option<(&String, &Policy)>| found.map(|(name, _)| name.clone());
-        Some(EffectivePolicy { user: named(user), operator: named(operator), definition, replication })
+        let [user, operator] = [user, operator].map(|found| found.map(|(name, _)| name.clone()));
+        Some(EffectivePolicy { user, operator, definition, replication })
+    }
+}
+
+/// One policy that was set or deleted. It is compared with each queue once. Other policies are compared only with the
+/// queues that lose this one.
+struct Replaced<'a> {
+    name: &'a str,
+    before: Option<&'a Policy>,
+    now: Option<Named<'a>>,
+    /// The policies of this kind that can follow `before`, best first. Better ones did not match its queues.
+    successors: Vec<Named<'a>>,
+}
+
+impl<'a> Replaced<'a> {
+    fn new(name: &'a str, before: Option<&'a Policy>, all: &'a BTreeMap<String, Policy>) -> Replaced<'a> {
+        let was_below = |(other, policy): &Named<'_>| {
+            before.is_some_and(|before| {
+                (Reverse(policy.asked.priority), other.as_str()) >= (Reverse(before.asked.priority), name)
+            })
+        };
+        let mut successors: Vec<Named<'a>> = all.iter().filter(|named| named.0 == name || was_below(named)).collect();
+        successors.sort_unstable_by_key(|named| rank(*named));
+        Replaced { name, before, now: all.get_key_value(name), successors }
+    }
+
+    /// The policy of this kind for a queue to which `present` has applied so far.
+    fn best(&self, queue: &QueueInfo, present: Option<Named<'a>>, was_this: bool) -> Option<Named<'a>> {
+        let fits = |named: &Named<'_>| named.1.fits(&queue.name, |apply_to| apply_to.covers_queue(queue));
+        if was_this {
+            return self.successors.iter().copied().find(fits);
+        }
+        self.now.filter(|now| present.is_none_or(|present| rank(*now) < rank(present))).filter(fits).or(present)
+    }
+
+    fn concerns_exchange(&self, name: &str) -> bool {
+        let mut both = self.before.into_iter().chain(self.now.map(|(_, policy)| policy));
+        both.any(|policy| policy.fits(name, ApplyTo::covers_exchanges))
     }
 }
 
@@ -227,8 +283,8 @@ impl MetaMachine {
         let policy = Policy::new(&name, policy, kind == PolicyKind::Operator)
             .map_err(|text| Refusal { code: 406, text: format!("policy '{name}': {text}") })?;
         self.check_pattern(&policy.pattern)?;
-        self.policies_mut(kind, vhost)?.insert(name, policy);
-        self.apply_policies(vhost, changes);
+        let before = self.policies_mut(kind, vhost)?.insert(name.clone(), policy);
+        self.apply_policy(kind, vhost, &name, before.as_ref(), changes);
         Ok(MetaReply::Done)
     }
 
@@ -239,10 +295,10 @@ impl MetaMachine {
         name: &str,
         changes: &mut Vec<Change>,
     ) -> Outcome {
-        if self.policies_mut(kind, vhost)?.remove(name).is_none() {
+        let Some(before) = self.policies_mut(kind, vhost)?.remove(name) else {
             return Err(Refusal { code: 404, text: format!("no policy '{name}' in vhost '{vhost}'") });
-        }
-        self.apply_policies(vhost, changes);
+        };
+        self.apply_policy(kind, vhost, name, Some(&before), changes);
         Ok(MetaReply::Done)
     }
 
@@ -261,14 +317,40 @@ impl MetaMachine {
         self.vhost(&queue.vhost)?.effective(&queue.name, |apply_to| apply_to.covers_queue(queue))
     }
 
-    /// Recomputes the effective policies of the queues in a virtual host, and moves their replicas accordingly. Also
-    /// updates the alternate exchanges.
-    fn apply_policies(&mut self, vhost: &str, changes: &mut Vec<Change>) {
-        self.route_alternates(vhost);
-        let queues: Vec<QueueId> =
-            self.vhost(vhost).map(|vhost| vhost.queues.values().copied().collect()).unwrap_or_default();
-        for queue in queues {
-            let now = self.queues.get(&queue).and_then(|info| self.match_policies(info));
+    /// Recomputes the effective policies of the queues that the change of one policy concerns, and moves their replicas
+    /// accordingly. Also updates the alternate exchanges.
+    fn apply_policy(
+        &mut self,
+        kind: PolicyKind,
+        vhost: &str,
+        name: &str,
+        before: Option<&Policy>,
+        changes: &mut Vec<Change>,
+    ) {
+        let Some(state) = self.vhosts.get(vhost) else { return };
+        let replaced = Replaced::new(name, before, state.policies_of(kind));
+        let has_alternate = |policy: &Policy| policy.asked.definition.get(ALTERNATE).is_some();
+        if kind == PolicyKind::User && state.policies.values().chain(before).any(has_alternate) {
+            for (name, info) in state.exchanges.iter().filter(|(name, _)| replaced.concerns_exchange(name)) {
+                self.router.set_alternate(vhost, name, state.alternate_of(name, info).map(str::to_owned));
+            }
+        }
+        let changed = |queue: &QueueId| {
+            let (info, effective) = (self.queues.get(queue)?, self.effective.get(queue));
+            let name_of = |kind| match kind {
+                PolicyKind::User => effective?.user.as_deref(),
+                PolicyKind::Operator => effective?.operator.as_deref(),
+            };
+            let present = |kind| state.policies_of(kind).get_key_value(name_of(kind)?);
+            let was_this = name_of(kind) == Some(replaced.name);
+            let best = replaced.best(info, present(kind), was_this);
+            let is_this = best.is_some_and(|(name, _)| name == replaced.name);
+            (was_this || is_this).then(|| match kind {
+                PolicyKind::User => (*queue, EffectivePolicy::of(best, present(PolicyKind::Operator))),
+                PolicyKind::Operator => (*queue, EffectivePolicy::of(present(PolicyKind::User), best)),
+            })
+        };
+        for (queue, now) in state.queues.values().filter_map(changed).collect::<Vec<_>>() {
             let before = match now.clone() {
                 Some(now) => self.effective.insert(queue, now),
                 None => self.effective.remove(&queue),
@@ -298,4 +380,83 @@ impl MetaMachine {
 pub fn keys_not_honoured(definition: &Arguments, version: MachineVersion) -> Vec<String> {
     let matching = |name: &&str| policy_keys::find(name).is_some_and(|key| key.since > version);
     definition.iter().map(|(name, _)| name).filter(matching).map(str::to_owned).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{BootId, MemberId};
+    use crate::meta::pattern::COMPARED;
+    use crate::meta::{Owner, Placement};
+    use proptest::prelude::*;
+    use proptest::sample::select;
+
+    fn with_queues(names: impl IntoIterator<Item = String>) -> MetaMachine {
+        let mut meta = MetaMachine::new();
+        meta.put_vhost("/", &mut Vec::new()).expect("a virtual host");
+        for (id, name) in (1..).map(QueueId).zip(names) {
+            meta.vhost_mut("/").expect("created").queues.insert(name.clone(), id);
+            let placement = Placement::Transient { owner: Owner { member: MemberId(1), boot: BootId(1) } };
+            let (vhost, arguments) = ("/".to_owned(), Arguments::default());
+            let info =
+                QueueInfo { vhost, name, durable: false, exclusive: None, auto_delete: false, arguments, placement };
+            meta.queues.insert(id, info);
+        }
+        meta
+    }
+
+    fn policy(pattern: &str, priority: i64, length: i64) -> NewPolicy {
+        let definition = Arguments::from([("max-length", Value::I64(length))]);
+        NewPolicy { pattern: pattern.into(), apply_to: ApplyTo::All, priority, definition }
+    }
+
+    #[test]
+    fn a_change_of_one_policy_compares_each_queue_about_once() {
+        const QUEUES: usize = 500;
+        let mut meta = with_queues((0..QUEUES).map(|number| format!("q{}.{number}", number % 100)));
+        let mut compared = |name: &str, policy: Option<NewPolicy>| {
+            COMPARED.set(0);
+            let outcome = match policy {
+                Some(policy) => meta.put_policy(PolicyKind::User, "/", name.into(), policy, &mut Vec::new()),
+                None => meta.delete_policy(PolicyKind::User, "/", name, &mut Vec::new()),
+            };
+            assert_eq!(outcome, Ok(MetaReply::Done));
+            COMPARED.get()
+        };
+        for number in 0..100 {
+            assert!(compared(&format!("p{number}"), Some(policy(&format!("^q{number}\\."), 1, 1))) <= QUEUES);
+        }
+        assert!(compared("p7", Some(policy("^q7\\.", 1, 2))) <= QUEUES);
+        assert!(compared("p7", Some(policy("^other", 0, 2))) <= 2 * QUEUES);
+        assert!(compared("p8", None) <= QUEUES);
+        assert!(compared("all", Some(policy(".", 9, 1))) <= QUEUES);
+        assert!(compared("all", Some(policy(".", 9, 2))) <= QUEUES);
+    }
+
+    proptest! {
+        #[test]
+        fn single_changes_give_the_same_as_matching_everything_anew(
+            steps in prop::collection::vec(
+                (
+                    select(&[PolicyKind::User, PolicyKind::Operator][..]),
+                    select(&["p", "q", "r", "s"][..]),
+                    prop::option::weighted(0.8, (select(&["", "^a", "b", "c$", "^ab$"][..]), 0..3_i64, 0..4_i64)),
+                ),
+                1..30,
+            ),
+        ) {
+            let mut meta = with_queues(["a", "ab", "abc", "bc", "x"].map(str::to_owned));
+            for (kind, name, set) in steps {
+                let _ = match set {
+                    Some((pattern, priority, length)) => {
+                        let apply_to = if length == 3 { ApplyTo::QuorumQueues } else { ApplyTo::Queues };
+                        let policy = NewPolicy { apply_to, ..policy(pattern, priority, length) };
+                        meta.put_policy(kind, "/", name.into(), policy, &mut Vec::new())
+                    }
+                    None => meta.delete_policy(kind, "/", name, &mut Vec::new()),
+                };
+                prop_assert_eq!(&meta.effective, &meta.match_all_policies());
+            }
+        }
+    }
 }

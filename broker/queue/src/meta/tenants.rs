@@ -43,6 +43,13 @@ pub struct TopicPermission {
     pub read: String,
 }
 
+impl TopicPermission {
+    /// Fills the names of the user and the virtual host into one of the patterns.
+    pub(super) fn with_names(&self, text: &str) -> String {
+        text.replace("{username}", &self.user).replace("{vhost}", &self.vhost)
+    }
+}
+
 /// The patterns of a [`TopicPermission`]: the texts as they were set, and the regular expressions with the names filled
 /// in.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -53,8 +60,9 @@ struct TopicGrant {
 }
 
 impl TopicGrant {
-    fn new(vhost: &str, user: &str, texts: [String; 2]) -> Result<TopicGrant, String> {
-        let pattern = |text: &str| Pattern::of_permission(&text.replace("{username}", user).replace("{vhost}", vhost));
+    fn new(permission: &TopicPermission) -> Result<TopicGrant, String> {
+        let pattern = |text: &str| Pattern::of_permission(&permission.with_names(text));
+        let texts = [permission.write.clone(), permission.read.clone()];
         Ok(TopicGrant { write: pattern(&texts[0])?, read: pattern(&texts[1])?, texts })
     }
 }
@@ -87,7 +95,8 @@ impl Codec for Tenants {
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let mut tenants = Tenants::default();
         for permission in Vec::<TopicPermission>::decode(input)? {
-            tenants.set_topic(permission).map_err(|_| DecodeError::Invalid("a topic permission"))?;
+            let grant = TopicGrant::new(&permission).map_err(|_| DecodeError::Invalid("a topic permission"))?;
+            tenants.set_topic(permission, grant);
         }
         tenants.vhost_limits = Codec::decode(input)?;
         tenants.user_limits = Codec::decode(input)?;
@@ -97,11 +106,9 @@ impl Codec for Tenants {
 }
 
 impl Tenants {
-    fn set_topic(&mut self, permission: TopicPermission) -> Result<(), String> {
-        let TopicPermission { vhost, user, exchange, write, read } = permission;
-        let grant = TopicGrant::new(&vhost, &user, [write, read])?;
+    fn set_topic(&mut self, permission: TopicPermission, grant: TopicGrant) {
+        let TopicPermission { vhost, user, exchange, .. } = permission;
         self.topics.entry(vhost).or_default().entry(user).or_default().insert(exchange, grant);
-        Ok(())
     }
 
     fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
@@ -166,7 +173,10 @@ impl MetaMachine {
             return Err(Refusal { code: 404, text: format!("no user '{}'", permission.user) });
         }
         self.vhost_mut(&permission.vhost)?;
-        self.tenants.set_topic(permission).map_err(|text| Refusal { code: 406, text })?;
+        let grant = TopicGrant::new(&permission).map_err(|text| Refusal { code: 406, text })?;
+        self.check_pattern(&grant.write)?;
+        self.check_pattern(&grant.read)?;
+        self.tenants.set_topic(permission, grant);
         changes.push(Change::Access);
         Ok(MetaReply::Done)
     }

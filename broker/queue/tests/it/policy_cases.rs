@@ -462,3 +462,20 @@ fn queues_without_a_policy_follow_the_replication_factor() {
         assert_eq!(refusal(&mut group, MetaCommand::SetReplicationFactor { replicas }).0, 406);
     }
 }
+
+/// Members refuse to propose such a policy, but an old log may contain it.
+#[test]
+fn a_stored_policy_with_a_pattern_that_is_too_large_applies_and_can_be_deleted() {
+    let mut group = cluster(3);
+    let [fits, other] = ["box", "bag"].map(|name| declare(&mut group, name, Arguments::default()));
+    let command = put(PolicyKind::User, "costly", policy("(.?){9000}x", 0, exactly(1)));
+    assert!(command.check_patterns().is_err());
+    assert_eq!(ask(&mut group, command), MetaReply::Done);
+    let restored =
+        <MetaMachine as holdfast_queue::Machine>::restore(&holdfast_queue::Machine::snapshot(&group.machine));
+    let restored = restored.expect("a snapshot");
+    assert!(restored.policy_of(fits).is_some() && restored.policy_of(other).is_none());
+    let delete = MetaCommand::DeletePolicy { kind: PolicyKind::User, vhost: "/".into(), name: "costly".into() };
+    assert_eq!(ask(&mut group, delete), MetaReply::Done);
+    assert_eq!(group.machine.policy_of(fits), None);
+}
