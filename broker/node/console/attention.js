@@ -41,8 +41,8 @@ export const isLimit = (name) => LIMITS.includes(name);
 export function isByArgument(queue, name) {
   const [own, policy] = [queue.arguments?.[`x-${name}`], queue.effective_policy_definition?.[name]];
   if (own === undefined || !isLimit(name)) return own !== undefined;
-  // A negative argument sets no limit.
-  return own >= 0 && (policy === undefined || own <= policy);
+  // A negative number sets no limit.
+  return own >= 0 && (policy === undefined || policy < 0 || own <= policy);
 }
 
 /**

@@ -40,6 +40,8 @@ impl MachineVersion {
     pub const MANAGEMENT: MachineVersion = MachineVersion(8);
     /// A pattern with look-around may repeat `\w`, `\d` and `\s` as often as other classes, as in `(?!amq)\w{1,255}`.
     pub const COUNTED_CLASSES: MachineVersion = MachineVersion(9);
+    /// Policies take `target-group-size`, a negative `delivery-limit`, and the keys that only tune RabbitMQ's internals.
+    pub const MORE_POLICY_KEYS: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -93,7 +93,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    fn new(name: &str, asked: NewPolicy, is_operator: bool) -> Result<Policy, String> {
+    fn new(name: &str, asked: NewPolicy, is_operator: bool, version: MachineVersion) -> Result<Policy, String> {
         for (what, text) in [("name", name), ("pattern", asked.pattern.as_str())] {
             if text.len() > MAX_TEXT_BYTES {
                 return Err(format!("the {what} has {} bytes; at most {MAX_TEXT_BYTES} are allowed", text.len()));
@@ -102,7 +102,7 @@ impl Policy {
         if name.is_empty() {
             return Err("the policy needs a name".to_owned());
         }
-        policy_keys::check(&asked.definition, is_operator)?;
+        policy_keys::check(&asked.definition, is_operator, version)?;
         Ok(Policy { pattern: Pattern::new(&asked.pattern)?, asked })
     }
 
@@ -280,7 +280,7 @@ impl MetaMachine {
         policy: NewPolicy,
         changes: &mut Vec<Change>,
     ) -> Outcome {
-        let policy = Policy::new(&name, policy, kind == PolicyKind::Operator)
+        let policy = Policy::new(&name, policy, kind == PolicyKind::Operator, self.version)
             .map_err(|text| Refusal { code: 406, text: format!("policy '{name}': {text}") })?;
         self.check_pattern(&policy.pattern)?;
         let before = self.policies_mut(kind, vhost)?.insert(name.clone(), policy);
@@ -378,8 +378,8 @@ impl MetaMachine {
 
 /// Keys of a definition that have no effect in this machine version. Members refuse a policy with such a key.
 pub fn keys_not_honoured(definition: &Arguments, version: MachineVersion) -> Vec<String> {
-    let matching = |name: &&str| policy_keys::find(name).is_some_and(|key| key.since > version);
-    definition.iter().map(|(name, _)| name).filter(matching).map(str::to_owned).collect()
+    let too_new = definition.iter().filter(|(name, value)| policy_keys::is_too_new(name, value, version));
+    too_new.map(|(name, _)| name.to_owned()).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use crate::version::MachineVersion;
 /// Which value applies if both a user policy and an operator policy set a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Merge {
-    /// The smaller one, for limits, as in RabbitMQ.
+    /// The smaller one, for limits, as in RabbitMQ. A negative one means no limit, and does not lift the other.
     Smaller,
     /// The smaller one, for limits of which 0 means no limit. A 0 does not lift the limit of the other policy.
     SmallerButZero,
@@ -52,13 +52,14 @@ const fn key(name: &'static str, kind: Kind, merge: Merge, since: MachineVersion
 const FIRST: MachineVersion = MachineVersion::OLDEST;
 /// The keys that the first release lacked all take effect from the same version on.
 const SECOND: MachineVersion = MachineVersion::QUEUE_LIMITS;
+const THIRD: MachineVersion = MachineVersion::MORE_POLICY_KEYS;
 
 const NOT_NEGATIVE: Kind = Kind::Number { least: 0, most: i64::MAX };
 const POSITIVE: Kind = Kind::Number { least: 1, most: i64::MAX };
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
-static KEYS: [Key; 25] = [
+static KEYS: [Key; 33] = [
     key("alternate-exchange", Kind::Text, Merge::UserOnly, SECOND),
     key("consumer-timeout", NOT_NEGATIVE, Merge::SmallerButZero, SECOND),
     key("dead-letter-exchange", Kind::Text, Merge::UserOnly, SECOND),
@@ -73,7 +74,12 @@ static KEYS: [Key; 25] = [
     key("ha-params", Kind::HaParams, Merge::Operator, FIRST),
     key("ha-promote-on-failure", PROMOTE, Merge::Operator, FIRST),
     key("ha-promote-on-shutdown", PROMOTE, Merge::Operator, FIRST),
+    key("ha-sync-batch-size", POSITIVE, Merge::UserOnly, THIRD),
     key("ha-sync-mode", Kind::OneOf(&["automatic", "manual"]), Merge::Operator, FIRST),
+    key("initial-cluster-size", NOT_NEGATIVE, Merge::UserOnly, THIRD),
+    key("max-age", Kind::Text, Merge::UserOnly, THIRD),
+    key("max-in-memory-bytes", NOT_NEGATIVE, Merge::Smaller, THIRD),
+    key("max-in-memory-length", NOT_NEGATIVE, Merge::Smaller, THIRD),
     key("max-length", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("max-length-bytes", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("message-ttl", NOT_NEGATIVE, Merge::Smaller, SECOND),
@@ -84,10 +90,28 @@ static KEYS: [Key; 25] = [
     key("queue-master-locator", Kind::OneOf(&["client-local", "min-masters", "random"]), Merge::Operator, FIRST),
     key("queue-mode", Kind::OneOf(&["default", "lazy"]), Merge::UserOnly, FIRST),
     key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::UserOnly, FIRST),
+    key("stream-filter-size-bytes", POSITIVE, Merge::UserOnly, THIRD),
+    key("stream-max-segment-size-bytes", NOT_NEGATIVE, Merge::UserOnly, THIRD),
+    key("target-group-size", POSITIVE, Merge::Larger, THIRD),
 ];
 
-pub(super) fn find(name: &str) -> Option<&'static Key> {
-    KEYS.iter().find(|key| key.name == name)
+/// Keys of [`KEYS`] that permit more from a later version on.
+static WIDENED: [Key; 2] = [
+    key("delivery-limit", Kind::Number { least: i64::MIN, most: i64::MAX }, Merge::Smaller, THIRD),
+    key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::Operator, THIRD),
+];
+
+/// The keys that a machine of this version stores. The first release stored those of the second without an effect.
+fn keys_of(version: MachineVersion) -> impl Iterator<Item = &'static Key> {
+    let widened = move |key: &'static Key| WIDENED.iter().find(|it| it.name == key.name && it.since <= version);
+    KEYS.iter().filter(move |key| key.since <= version.max(SECOND)).map(move |key| widened(key).unwrap_or(key))
+}
+
+/// True if only a later machine version honours this key, or this value of it.
+pub(super) fn is_too_new(name: &str, value: &Value, version: MachineVersion) -> bool {
+    let permits = |key: &Key| key.name == name && key.kind.broken_by(value).is_none();
+    KEYS.iter().any(|key| key.name == name && key.since > version)
+        || WIDENED.iter().any(permits) && !keys_of(version).any(permits)
 }
 
 impl Kind {
@@ -96,6 +120,7 @@ impl Kind {
         match self {
             Kind::Number { least, most } => match value.as_integer() {
                 Some(number) if (least..=most).contains(&number) => None,
+                _ if least == i64::MIN => Some("must be a whole number".to_owned()),
                 _ if most == i64::MAX => Some(format!("must be a number of at least {least}")),
                 _ => Some(format!("must be a number from {least} to {most}")),
             },
@@ -121,12 +146,12 @@ impl Kind {
 ///
 /// # Errors
 /// Says what is wrong and what is permitted.
-pub(super) fn check(definition: &Arguments, is_operator: bool) -> Result<(), String> {
+pub(super) fn check(definition: &Arguments, is_operator: bool, version: MachineVersion) -> Result<(), String> {
     for (at, (name, value)) in definition.iter().enumerate() {
         let known = |key: &&Key| !is_operator || key.merge != Merge::UserOnly;
-        let Some(key) = find(name).filter(known) else {
+        let Some(key) = keys_of(version).filter(known).find(|key| key.name == name) else {
             let kind = if is_operator { "an operator policy" } else { "a policy" };
-            let names: Vec<&str> = KEYS.iter().filter(known).map(|key| key.name).collect();
+            let names: Vec<&str> = keys_of(version).filter(known).map(|key| key.name).collect();
             return Err(format!("'{name}' is not a key of {kind}; there are: {}", names.join(", ")));
         };
         if definition.0[..at].iter().any(|(earlier, _)| earlier == name) {
@@ -146,7 +171,8 @@ fn check_replicas(definition: &Arguments) -> Result<(), String> {
     let replicas = match (mode, params) {
         (None, Some(_)) => return Err("ha-params needs ha-mode (exactly or nodes)".to_owned()),
         (Some("all"), Some(_)) => return Err("ha-mode all takes no ha-params".to_owned()),
-        (None | Some("all"), None) => None,
+        (None, None) => definition.get("target-group-size").and_then(Value::as_integer),
+        (Some("all"), None) => None,
         (Some("exactly"), _) => match params.and_then(Value::as_integer).filter(|count| in_range(*count)) {
             Some(count) => Some(count),
             None => return Err(format!("ha-mode exactly needs ha-params: a number from 1 to {MAX_REPLICAS}")),
@@ -167,7 +193,7 @@ fn check_replicas(definition: &Arguments) -> Result<(), String> {
     Ok(())
 }
 
-/// The members that should hold a queue, according to `ha-mode` and `ha-params`.
+/// The members that should hold a queue, according to `ha-mode` and `ha-params`, or else `target-group-size`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum HaMode {
     All,
@@ -227,11 +253,13 @@ impl Replication {
             ("nodes", Some(names)) => Some(HaMode::Nodes(texts(names))),
             _ => None,
         });
+        let size = definition.get("target-group-size").and_then(Value::as_integer);
+        let size = size.and_then(|size| usize::try_from(size.min(i64::from(MAX_REPLICAS))).ok());
         let min_in_sync = definition.get("min-in-sync-replicas").and_then(Value::as_integer);
         let always = |key: &str| definition.get(key).and_then(Value::as_text) == Some("always");
         let locator = definition.get("queue-leader-locator").or_else(|| definition.get("queue-master-locator"));
         Replication {
-            mode,
+            mode: mode.or(size.map(HaMode::Exactly)),
             min_in_sync: min_in_sync.and_then(|count| u32::try_from(count).ok()),
             leader_locator: locator.and_then(LeaderLocator::of),
             leader_zones: definition.get("queue-leader-zones").map(texts).unwrap_or_default(),
@@ -249,17 +277,18 @@ fn texts(list: &Value) -> Vec<String> {
     all.iter().filter_map(Value::as_text).map(str::to_owned).collect()
 }
 
-/// Merges the definitions of a user policy and an operator policy, sorted by key. If the operator policy has `ha-mode`,
-/// `ha-params` of the user policy is ignored too.
+/// Merges the definitions of a user policy and an operator policy, sorted by key. If the operator policy has `ha-mode`
+/// or `target-group-size`, `ha-mode` and `ha-params` of the user policy are ignored.
 pub(super) fn merge(user: &Arguments, operator: &Arguments) -> Arguments {
-    let operator_places = operator.get("ha-mode").is_some();
+    let operator_places = operator.get("ha-mode").or(operator.get("target-group-size")).is_some();
+    let size = |value: &Value| value.as_integer().and_then(|it| u64::try_from(it).ok()).unwrap_or(u64::MAX);
     let limit = |value: &Value| value.as_integer().filter(|limit| *limit > 0).unwrap_or(i64::MAX);
     let merged = KEYS.iter().filter_map(|key| {
         let is_place = key.name == "ha-mode" || key.name == "ha-params";
         let of_user = user.get(key.name).filter(|_| !(is_place && operator_places));
         let value = match (of_user, operator.get(key.name)) {
             (Some(user), Some(operator)) => match key.merge {
-                Merge::Smaller if user.as_integer() <= operator.as_integer() => user,
+                Merge::Smaller if size(user) <= size(operator) => user,
                 Merge::SmallerButZero if limit(user) < limit(operator) => user,
                 Merge::Larger if user.as_integer() >= operator.as_integer() => user,
                 _ => operator,

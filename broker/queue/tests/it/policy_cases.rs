@@ -1,10 +1,12 @@
 //! Policies: which one applies to a queue, which values they accept, and where they place replicas.
 
 use crate::support::*;
+use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId, SessionId};
 use holdfast_queue::meta::{
     ApplyTo, Change, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember, NewPolicy, Placement, PolicyKind,
+    keys_not_honoured,
 };
 
 fn boot(member: u64) -> BootId {
@@ -478,4 +480,95 @@ fn a_stored_policy_with_a_pattern_that_is_too_large_applies_and_can_be_deleted()
     let delete = MetaCommand::DeletePolicy { kind: PolicyKind::User, vhost: "/".into(), name: "costly".into() };
     assert_eq!(ask(&mut group, delete), MetaReply::Done);
     assert_eq!(group.machine.policy_of(fits), None);
+}
+
+/// A released build refused these, and wrote the refused command to its log.
+#[test]
+fn keys_of_a_later_version_are_refused_until_the_cluster_has_it() {
+    let (user, operator) = (PolicyKind::User, PolicyKind::Operator);
+    let cases = [
+        (user, "ha-sync-batch-size", number(100)),
+        (user, "max-in-memory-length", number(0)),
+        (operator, "max-in-memory-bytes", number(1000)),
+        (user, "max-age", Value::string("7D")),
+        (user, "initial-cluster-size", number(3)),
+        (user, "stream-max-segment-size-bytes", number(1000)),
+        (user, "stream-filter-size-bytes", number(16)),
+        (operator, "target-group-size", number(3)),
+        (user, "delivery-limit", number(-1)),
+        (operator, "queue-version", number(2)),
+    ];
+    for (kind, key, value) in cases {
+        let definition = Arguments::from([(key, value), ("max-length", number(5))]);
+        let command = || put(kind, "p", policy("", 0, definition.clone()));
+        for version in [MachineVersion(7), MachineVersion(8)] {
+            let mut old = founded_in(MetaMachine::new().of_version(version), 3, 3, member);
+            let (_, text) = refusal(&mut old, command());
+            assert!(text.contains(key) && !text.contains(", target-group-size"), "{text}");
+        }
+        if key != "queue-version" {
+            assert_eq!(keys_not_honoured(&definition, MachineVersion(8)), [key]);
+        }
+        assert!(keys_not_honoured(&definition, MachineVersion::MORE_POLICY_KEYS).is_empty());
+        let mut group = cluster(3);
+        let queue = declare(&mut group, "q", Arguments::default());
+        assert_eq!(ask(&mut group, command()), MetaReply::Done, "{key}");
+        assert_eq!(group.machine.settings_of(queue).expect("declared").1.max_length, Some(5), "{key}");
+    }
+}
+
+#[test]
+fn a_negative_delivery_limit_is_no_limit_and_lifts_no_other() {
+    // The limits of the argument, the policy and the operator policy, and the one that counts.
+    let cases = [
+        (None, Some(-1), None, None),
+        (None, Some(-1), Some(-1), None),
+        (Some(4), Some(-1), None, Some(4)),
+        (None, Some(-1), Some(3), Some(3)),
+        (None, Some(2), Some(-1), Some(2)),
+        (None, Some(0), Some(3), Some(0)),
+    ];
+    for (argument, user, operator, expected) in cases {
+        let only =
+            |key: &str, limit: Option<i64>| Arguments(limit.iter().map(|it| (key.into(), number(*it))).collect());
+        let mut group = cluster(3);
+        let queue = declare(&mut group, "q", only("x-delivery-limit", argument));
+        for (kind, limit) in [(PolicyKind::User, user), (PolicyKind::Operator, operator)] {
+            let command = put(kind, "p", policy("", 0, only("delivery-limit", limit)));
+            assert_eq!(ask(&mut group, command), MetaReply::Done);
+        }
+        let (settings, _) = group.machine.settings_of(queue).expect("declared");
+        assert_eq!(settings.delivery_limit, expected, "{argument:?} {user:?} {operator:?}");
+    }
+}
+
+#[test]
+fn the_target_group_size_sets_the_replicas() {
+    let size = |count| Arguments::from([("target-group-size", number(count))]);
+    let none = Arguments::default;
+    // The policy, the operator policy, and the replicas.
+    let cases = [
+        (size(5), none(), 5),
+        (size(1), none(), 1),
+        (size(99), none(), 7),
+        (size(5), size(2), 5),
+        (size(2), size(5), 5),
+        (exactly(1), size(5), 5),
+        (size(5), exactly(2), 2),
+        (Arguments([exactly(2).0, size(5).0].concat()), none(), 2),
+    ];
+    for (user, operator, replicas) in cases {
+        let mut group = cluster(8);
+        let before = declare(&mut group, "before", none());
+        for (kind, definition) in [(PolicyKind::User, &user), (PolicyKind::Operator, &operator)] {
+            assert_eq!(ask(&mut group, put(kind, "p", policy("", 0, definition.clone()))), MetaReply::Done);
+        }
+        for queue in [before, declare(&mut group, "after", none())] {
+            assert_eq!(target(&group, queue).0.len(), replicas, "{user:?} {operator:?}");
+        }
+    }
+    let too_few = Arguments([size(2).0, vec![("min-in-sync-replicas".into(), number(3))]].concat());
+    for definition in [size(0), too_few] {
+        assert_eq!(refusal(&mut cluster(3), put(PolicyKind::User, "p", policy("", 0, definition))).0, 406);
+    }
 }
