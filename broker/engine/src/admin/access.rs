@@ -1,7 +1,7 @@
 //! Carries out the requests of the management API.
 
 use bytes::Bytes;
-use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::SessionId;
 use holdfast_queue::meta::{Binding, Destination, Limits, MetaCommand, MetaMachine, NewUser, PolicyKind, Vhost};
@@ -10,6 +10,7 @@ use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_session::Refusal;
 
 use crate::admin::gathering::{ExchangeCounts, Wanted};
+use crate::admin::imported_bindings::as_declared;
 use crate::admin::member_report::Question;
 use crate::admin::requests::refused;
 use crate::admin::{
@@ -130,6 +131,9 @@ impl Member {
                 return now(ManagementReply::Route(self.cluster.route(&vhost, &exchange, &routing_key, &headers)?));
             }
             ManagementAction::Purge { vhost, name } => return self.purge(request, &vhost, &name).map(|()| None),
+            ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
+                return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
+            }
             ManagementAction::Messages { vhost, name, user, skip, count } => {
                 let question = |queue| Question::Messages { queue, skip, count };
                 let wanted = Wanted::Messages { request };
@@ -277,35 +281,22 @@ impl Cluster {
                 self.check_room_for_exchange(&vhost, &name, durable && !auto_delete, cx).map_err(refusal)?;
                 Ok(MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments })
             }
-            Declared::Queue { name, durable, auto_delete, arguments } => {
+            Declared::Queue { name, durable, auto_delete, mut arguments } => {
+                let known = self.metadata().and_then(|meta| meta.vhost(&vhost)?.queues.get(&name));
+                if durable && known.is_none() {
+                    self.add_default_type(&vhost, &mut arguments);
+                }
                 self.check_room_for_queue(&vhost, &name, durable && !auto_delete, cx).map_err(refusal)?;
                 let exclusive = false;
                 Ok(MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session })
             }
             Declared::Binding(binding) => {
-                let binding = self.as_declared(&vhost, binding);
+                let present = self.metadata().and_then(|meta| meta.vhost(&vhost)?.bindings.get(&binding.destination));
+                let binding = as_declared(binding, |from| present?.range::<Binding, _>(from..).next());
                 self.check_room_for_binding(&vhost, &binding, cx).map_err(refusal)?;
                 Ok(MetaCommand::Bind { vhost, binding, session })
             }
         }
-    }
-
-    /// Returns an existing binding if it differs from the given one only in number types or field order, which JSON
-    /// does not preserve. Otherwise, returns the given one.
-    fn as_declared(&self, vhost: &str, binding: Binding) -> Binding {
-        let present = self.bindings(&Vhosts::Named(vec![vhost.to_owned()]), Some(&binding.destination));
-        let is_same = |it: &Binding| {
-            let has = |(name, value): (&str, &Value)| {
-                let theirs = it.arguments.get(name);
-                let is_same_number =
-                    || value.as_integer().is_some() && theirs.and_then(Value::as_integer) == value.as_integer();
-                theirs == Some(value) || is_same_number()
-            };
-            (&it.source, &it.routing_key) == (&binding.source, &binding.routing_key)
-                && it.arguments.0.len() == binding.arguments.0.len()
-                && binding.arguments.iter().all(has)
-        };
-        present.into_iter().map(|(_, it)| it).find(is_same).unwrap_or(binding)
     }
 
     /// Returns the names of the queues that a message with this routing key and these headers would reach. The message

@@ -85,6 +85,13 @@ pub enum ManagementAction {
         vhost: String,
         name: String,
     },
+    /// Deletes a queue if its own group finds the conditions met. The engine checks no permissions here.
+    DeleteQueueIf {
+        vhost: String,
+        name: String,
+        if_unused: bool,
+        if_empty: bool,
+    },
     /// Returns exchanges. If `counted` is set, all members are asked how much their clients have published to each.
     Exchanges {
         vhosts: Vhosts,

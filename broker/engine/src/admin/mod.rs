@@ -3,9 +3,13 @@
 //! cluster. `management` contains the types of the management API, and `access` carries out its requests. `gathering`
 //! asks the other members for data that only they have; `member_report` describes these data, and `last_known` keeps
 //! their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults` puts this into words.
+//! `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a queue if it is empty
+//! or unused.
 
 mod access;
+mod conditional_delete;
 pub(crate) mod gathering;
+mod imported_bindings;
 mod last_known;
 mod management;
 pub(crate) mod member_report;

@@ -81,7 +81,7 @@ impl Cluster {
     }
 
     /// Adds the virtual host's default queue type to a declare without a type.
-    fn add_default_type(&self, vhost: &str, arguments: &mut Arguments) {
+    pub(crate) fn add_default_type(&self, vhost: &str, arguments: &mut Arguments) {
         let kind = self.metadata().map(|meta| meta.vhost_details(vhost).default_queue_type).unwrap_or_default();
         if !kind.is_empty() && arguments.get("x-queue-type").is_none() {
             arguments.0.push(("x-queue-type".into(), Value::string(kind)));

@@ -52,6 +52,11 @@ pub(crate) enum Waiter {
     Admin(AdminRequestId),
     /// A step of an admin request, but not the last one. Nobody waits for the answer, but the step can be withdrawn.
     AdminStep(AdminRequestId),
+    /// An administrator's delete with a condition, which the queue's group checks.
+    AdminDelete {
+        request: AdminRequestId,
+        queue: QueueId,
+    },
     /// The leader that has sent a dead letter to a target queue. The fields are those of [`Tracked::DeadLetter`].
     DeadLetter {
         group: GroupId,

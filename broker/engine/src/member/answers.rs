@@ -15,6 +15,7 @@ impl Member {
             // An admin request with several steps waits only for the answer to the last one, as `Waiter::Admin`.
             Waiter::Nobody
             | Waiter::AdminStep(_)
+            | Waiter::AdminDelete { .. }
             | Waiter::InPlace { .. }
             | Waiter::DeadLetter { .. }
             | Waiter::Offer { .. } => {}
@@ -85,6 +86,7 @@ impl Member {
                 _ => self.leaders.dead_letters.stored(group, number, attempt),
             },
             Waiter::Admin(request) => self.placement.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
+            Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
             _ => {}
         }
     }

@@ -97,7 +97,8 @@ impl AdminClient {
         Ok((status, parsed(&bytes)?))
     }
 
-    async fn answer(
+    /// Sends a request, and returns the status and the body, whatever the status is.
+    pub async fn answer(
         &self,
         method: Method,
         path: &str,

@@ -9,7 +9,8 @@ use axum::http::HeaderMap;
 use axum::response::IntoResponse;
 use axum::routing::{delete, get, post, put};
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, AdminReply, PolicyReport as Listed, QueueAction, QueueReplica, QueueReport,
+    AdminAction, AdminErrorKind, AdminReply, ManagementAction, PolicyReport as Listed, QueueAction, QueueReplica,
+    QueueReport,
 };
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
@@ -111,9 +112,30 @@ async fn get_queues(State(admin): Shared, headers: HeaderMap, RawQuery(query): R
     }
 }
 
-/// Deletes a queue with its messages, whether or not its replicas answer.
-async fn delete_queue(State(admin): Shared, headers: HeaderMap, Path((vhost, name)): Path<(String, String)>) -> Answer {
-    admin.ask(&headers, AdminAction::DeleteQueue { vhost, name }).await?;
+/// Deletes a queue with its messages, whether or not its replicas answer. With a condition they must answer.
+async fn delete_queue(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path((vhost, name)): Path<(String, String)>,
+    RawQuery(query): RawQuery,
+) -> Answer {
+    let (mut if_unused, mut if_empty) = (false, false);
+    for condition in query.iter().flat_map(|query| query.split('&')) {
+        match condition {
+            "if-unused=true" => if_unused = true,
+            "if-empty=true" => if_empty = true,
+            "" | "if-unused=false" | "if-empty=false" => {}
+            other => {
+                let (error, hint) = (format!("cannot read the query `{other}`"), "write ?if-empty=true&if-unused=true");
+                return Err(Refusal::new(AdminErrorKind::BadRequest, error, hint));
+            }
+        }
+    }
+    let action = match if_unused || if_empty {
+        true => AdminAction::Manage(ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty }),
+        false => AdminAction::DeleteQueue { vhost, name },
+    };
+    admin.ask(&headers, action).await?;
     done()
 }
 

@@ -1,0 +1,46 @@
+//! Deletes a queue for an administrator, if it is empty or unused. As for a client, the queue's own group checks the
+//! condition and deletes the queue in one step. Then the queue is removed from the metadata.
+
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::MetaCommand;
+use holdfast_queue::queue::{QueueCommand, QueueReply};
+
+use crate::admin::requests::refused;
+use crate::admin::{AdminError, AdminErrorKind};
+use crate::clients::publishing::group_of;
+use crate::clients::requests::Waiter;
+use crate::member::Member;
+use crate::seam::AdminRequestId;
+
+impl Member {
+    pub(super) fn delete_queue_if(
+        &mut self,
+        request: AdminRequestId,
+        (vhost, name): (&str, &str),
+        if_unused: bool,
+        if_empty: bool,
+    ) -> Result<(), AdminError> {
+        let known = self.cluster.metadata().and_then(|meta| Some((meta, *meta.vhost(vhost)?.queues.get(name)?)));
+        let Some((meta, queue, group)) = known.and_then(|(meta, queue)| Some((meta, queue, group_of(meta, queue)?)))
+        else {
+            let error = format!("there is no queue '{name}' in vhost '{vhost}'");
+            return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
+        };
+        self.cluster.need_leader(meta, queue)?;
+        self.placement.expect_answer(request, &self.cx);
+        let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };
+        self.clients.ask(group, command, Waiter::AdminDelete { request, queue }, &mut self.cluster);
+        Ok(())
+    }
+
+    pub(crate) fn conditional_delete_answered(&mut self, request: AdminRequestId, queue: QueueId, reply: QueueReply) {
+        let (error, hint) = match reply {
+            QueueReply::InUse => ("Queue is in use", "stop its consumers first"),
+            QueueReply::NotEmpty => ("Queue is not empty", "consume or purge its messages first"),
+            _ => return self.cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, Waiter::Admin(request)),
+        };
+        if self.placement.is_expected(request) {
+            self.placement.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, hint)), &mut self.cx);
+        }
+    }
+}
