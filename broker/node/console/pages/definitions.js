@@ -28,7 +28,7 @@ export function page() {
     if (!file) return;
     try {
       const text = (await file.text()).replace(/^\uFEFF/, "");
-      await post("definitions", JSON.parse(text));
+      await post("definitions?report_differences=true", JSON.parse(text));
       fill(result, h("p", { class: "good" }, `${file.name} is imported. Objects that it does not name have stayed.`));
     } catch (error) {
       const refused = error instanceof ApiError ? error.refused : [];
@@ -41,7 +41,7 @@ export function page() {
               ? error.message
               : String(error);
       const rows = refused.map((it) =>
-        h("li", {}, `${it.kind} `, h("b", {}, it.name ?? it.user ?? it.source), `: ${it.reason}`),
+        h("li", {}, `${it.kind} `, h("b", {}, it.name ?? it.user ?? it.source ?? it.place), `: ${it.reason}`),
       );
       const others = rows.length > 0 && h("p", {}, "All others are imported.");
       fill(result, h("p", { class: "failure" }, why), h("ul", {}, rows), others);

@@ -21,6 +21,7 @@ use super::lists::{Asked, list, one};
 use super::queues::stats_json;
 use super::refusal::Refusal;
 use super::tenants::{details_from, limits_json, vhost_json};
+use super::user_extras::UserExtras;
 use super::{Answer, Management, Shared, done, json as answer, parse, put};
 use crate::passwords::{self, RABBITMQ_HASHES};
 
@@ -193,7 +194,9 @@ impl UserBody {
             _ => return Err(Refusal::bad("tags_not_present")),
         };
         let tags: Vec<String> = tags;
-        let hash = match (self.password, self.password_hash) {
+        // Programs that print base64 end it with a line end, and wrap long lines.
+        let password_hash = self.password_hash.map(|hash| hash.split_ascii_whitespace().collect::<String>());
+        let hash = match (self.password, password_hash) {
             (Some(_), Some(_)) => return Err(Refusal::bad("both_password_and_password_hash_are_provided")),
             (Some(password), None) if password.is_empty() => String::new(),
             (Some(password), None) => {
@@ -212,9 +215,12 @@ impl UserBody {
 
 async fn put_user(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> Answer {
     caller.need_administrator()?;
+    let access = management.access().await?;
+    let was_there = access.users.iter().any(|known| known.name == name);
+    let limits = access.user_limits.iter().find(|(user, _)| *user == name).map(|(_, limits)| limits);
+    let extras = parse::<UserExtras>(&body)?.changes(&name, limits, |vhost| caller.has_vhost(vhost))?;
     let user = parse::<UserBody>(&body)?.into_user(name).await?;
-    let was_there = management.access().await?.users.iter().any(|known| known.name == user.name);
-    management.change(ManagementAction::PutUser(user)).await?;
+    management.put_user(user, extras).await?;
     put(was_there)
 }
 

@@ -77,7 +77,7 @@ fn connection_name(member: &str, peer: &str) -> String {
     format!("{peer} -> {member}")
 }
 
-fn name_of((member, client): &Known) -> String {
+pub(super) fn name_of((member, client): &Known) -> String {
     connection_name(member, &client.peer)
 }
 

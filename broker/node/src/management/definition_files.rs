@@ -11,7 +11,7 @@ use futures::stream;
 use serde_json::{Map, Value as Json};
 
 use super::Management;
-use super::definitions::Import;
+use super::importing::Import;
 use super::refusal::Refusal;
 use crate::text_file;
 
@@ -53,7 +53,11 @@ pub async fn load(management: Arc<Management>, file: &Path) {
             return tracing::error!(?file, "cannot load definitions: {error}: {hint}");
         }
     };
-    let imported = Import { management: &management, vhost: None }.run(&definitions).await;
+    let import = Import { management, vhost: None, importer: None, reports_differences: true };
+    let imported = match import.run(&definitions).await {
+        Ok(imported) => imported,
+        Err(refusal) => return tracing::error!(?file, "cannot load definitions: {}", refusal.reason()),
+    };
     for refused in &imported.refused {
         tracing::warn!(?file, "cannot load a part of the definitions: {refused}");
     }

@@ -12,6 +12,8 @@
 //! | `connections` | connections, channels and consumers of all members |
 //! | `paths` | who publishes to an exchange or a queue, and who gets the messages |
 //! | `definitions`, `definition_files` | export and import; the file of an import |
+//! | `importing`, `imported_objects`, `user_extras` | the steps of an import; how its objects are read; the limits and permissions that come with a user |
+//! | `closing` | closing many connections with one request |
 //! | `overview`, `health`, `expiration` | the cluster and its members; checks for load balancers and monitoring; the check of certificates |
 //! | `history` | samples of the past, for charts |
 //! | `cluster`, `moving` | paths that RabbitMQ does not have: zones, and the queues that stop if a zone fails; looking at messages, moving them and deleting chosen ones |
@@ -26,6 +28,7 @@ mod batches;
 mod bindings;
 mod caller;
 mod chosen;
+mod closing;
 mod cluster;
 mod connections;
 mod console;
@@ -36,6 +39,8 @@ mod feature_flags;
 mod global_parameters;
 mod health;
 mod history;
+mod imported_objects;
+mod importing;
 mod lists;
 mod messages;
 mod moving;
@@ -48,6 +53,7 @@ mod refusal;
 mod tables;
 mod tenants;
 mod topology;
+mod user_extras;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -111,6 +117,7 @@ pub fn router(management: Arc<Management>) -> Router {
         .merge(queues::router())
         .merge(messages::router())
         .merge(connections::router())
+        .merge(closing::router())
         .merge(definitions::router())
         .merge(overview::router())
         .merge(parameters::router())

@@ -604,6 +604,79 @@ async fn definitions_come_back(at: &[SocketAddr]) {
     assert_eq!(root.get("cluster-name").await["name"], "rabbit");
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_import_takes_what_rabbitmq_takes_and_names_the_place_of_the_rest() {
+    let cluster = Cluster::start().await;
+    cluster.ready().await;
+    let member = &cluster.members()[0];
+    let root = guest(member.management);
+    let all = json!({"configure": ".*", "write": ".*", "read": ".*"});
+    let tuned = json!({"max-length": 9, "ha-sync-batch-size": 50, "delivery-limit": -1, "target-group-size": 1});
+    let definitions = json!({
+        "vhosts": [{"name": "new", "default_queue_type": "quorum"}, {"name": "narrow"}],
+        "users": [{"name": "hashed", "password_hash": "kI3GCqW5JLMJa4iX1lo7X4D6\nXbYqlLgxIs30+P6tENUV2POR\r\n",
+            "tags": "management", "limits": []}],
+        "permissions": [{"vhost": "narrow", "user": "guest", "configure": "", "write": "", "read": "^a"}],
+        "policies": [{"vhost": "new", "name": "p", "pattern": "^q", "definition": tuned}],
+        "exchanges": [{"vhost": "new", "name": "", "type": "direct"}, {"vhost": "new", "name": "x", "type": "fanout"},
+            {"vhost": "new", "name": "amq.rabbitmq.log", "type": "topic", "internal": true}],
+        "queues": [{"vhost": "new", "name": "q", "arguments": {"x-max-length": 3}}],
+        "bindings": [{"vhost": "new", "source": "x", "destination": "q", "destination_type": "queue"}],
+    });
+    let differing = json!({
+        "queues": [{"vhost": "new", "name": "q", "arguments": {"x-max-length": 4}}],
+        "exchanges": [{"vhost": "new", "name": "x", "type": "topic"}],
+    });
+    root.steps(&[
+        ("POST", "definitions", definitions.clone(), 204),
+        ("POST", "definitions?report_differences=true", definitions, 204),
+        ("PUT", "queues/new/declared", json!({"durable": true}), 201),
+        ("GET", "exchanges/new/amq.rabbitmq.log", NONE, 404),
+        ("POST", "definitions", differing.clone(), 204),
+        ("POST", "definitions?report_differences=true", differing.clone(), 400),
+    ])
+    .await;
+    let queue = root.get("queues/new/q").await;
+    assert_eq!((&queue["durable"], &queue["copies_wanted"]), (&json!(true), &json!(1)));
+    assert_eq!(queue["arguments"], json!({"x-max-length": 3, "x-queue-type": "quorum"}));
+    assert_eq!(root.get("exchanges/new/x").await["type"], "fanout");
+    assert_eq!(root.get("bindings/new/e/x/q/q").await[0]["routing_key"], "");
+    assert_eq!(root.get("permissions/narrow/guest").await["read"], "^a");
+    User { at: member.management, name: "hashed", password: "test12" }.get("whoami").await;
+
+    // The operator sends its token, and reads the status and the list.
+    let (admin, sent) = (cluster.admin(member), (differing.to_string().into(), Some(7)));
+    let (status, body) =
+        admin.answer(hyper::Method::POST, "/api/definitions", sent, crate::cluster::PATIENCE).await.unwrap();
+    let refused = &serde_json::from_slice::<Value>(&body).unwrap()["refused"][1];
+    assert_eq!((status, &refused["kind"], &refused["name"]), (400, &json!("queues"), &json!("q")));
+    assert!(refused["reason"].as_str().unwrap().contains("inequivalent arg 'x-max-length'"), "{refused}");
+
+    let to_exchange = json!({"source": "amq.topic", "destination": "q", "destination_type": "Exchange"});
+    let wrong = [
+        (json!({"queues": {"name": "q"}}), "queues: `queues` must be a list"),
+        (json!({"queues": [{"name": "q"}, "r"]}), "queues[1]: it must be an object"),
+        (json!({"queues": [{"name": "q", "arguments": 1}]}), "queues[0]: `arguments`"),
+        (json!({"bindings": [to_exchange]}), "bindings[0]: `destination_type`"),
+    ];
+    for (definitions, expected) in wrong {
+        let answer = root.call("POST", "definitions/new", definitions).await;
+        assert!(answer.status == 400 && answer.body["reason"].as_str().unwrap().contains(expected), "{}", answer.body);
+    }
+    assert_eq!(root.get("bindings/new/e/amq.topic/q/q").await, json!([]));
+
+    root.steps(&[
+        ("PUT", "users/u", json!({"tags": "", "permissions": {"none": all}}), 400),
+        ("PUT", "users/u", json!({"tags": "", "permissions": {"new": {"read": ".*"}}}), 400),
+        ("PUT", "users/u", json!({"tags": "", "limits": {"max-queues": 1}}), 400),
+        ("PUT", "users/u", json!({"tags": "", "limits": {"max-connections": 2}, "permissions": {"new": all}}), 201),
+        ("PUT", "users/u", json!({"tags": "", "limits": {"max-channels": 3}}), 204),
+    ])
+    .await;
+    assert_eq!(root.get("users/u").await["limits"], json!({"max-connections": 2, "max-channels": 3}));
+    assert_eq!(root.get("permissions/new/u").await["write"], ".*");
+}
+
 /// The form is the one that `curl -F file=@definitions.json` sends.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn files_of_definitions_are_loaded_at_the_start_and_from_forms() {

@@ -1,0 +1,77 @@
+//! The limits and permissions that come with a user, in the body of `PUT /api/users/{name}` or in definitions.
+
+use std::collections::BTreeMap;
+
+use holdfast_engine::admin::{ManagementAction, PermissionRecord};
+use holdfast_queue::meta::{Limits, NewUser};
+use serde::Deserialize;
+use serde_json::{Map, Value as Json};
+
+use super::Management;
+use super::refusal::Refusal;
+use super::tenants::{limits_json, user_limits_from};
+
+#[derive(Deserialize)]
+pub(super) struct UserExtras {
+    #[serde(default)]
+    limits: Json,
+    /// Patterns by virtual host.
+    #[serde(default)]
+    permissions: Json,
+}
+
+#[derive(Deserialize)]
+struct Patterns {
+    configure: String,
+    write: String,
+    read: String,
+}
+
+impl UserExtras {
+    /// Returns the changes that follow the user's own. Limits and permissions that are not named stay.
+    pub(super) fn changes(
+        self,
+        user: &str,
+        limits_before: Option<&Limits>,
+        has_vhost: impl Fn(&str) -> bool,
+    ) -> Result<Vec<ManagementAction>, Refusal> {
+        let mut changes = Vec::new();
+        let named = fields("limits", self.limits)?;
+        if !named.is_empty() {
+            let mut all = fields("limits", limits_before.map(limits_json).unwrap_or_default())?;
+            all.extend(named);
+            changes.push(ManagementAction::SetUserLimits { user: user.to_owned(), limits: user_limits_from(&all)? });
+        }
+        let permissions = BTreeMap::<String, Patterns>::deserialize(fields("permissions", self.permissions)?);
+        let permissions = permissions.map_err(|error| Refusal::bad(format!("`permissions`: {error}")))?;
+        for (vhost, Patterns { configure, write, read }) in permissions {
+            if !has_vhost(&vhost) {
+                return Err(Refusal::bad(format!("`permissions`: there is no vhost '{vhost}'")));
+            }
+            let user = user.to_owned();
+            changes.push(ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }));
+        }
+        Ok(changes)
+    }
+}
+
+/// Older exports of RabbitMQ have `[]` for an empty object.
+fn fields(name: &str, value: Json) -> Result<Map<String, Json>, Refusal> {
+    match value {
+        Json::Object(fields) => Ok(fields),
+        Json::Null => Ok(Map::new()),
+        Json::Array(items) if items.is_empty() => Ok(Map::new()),
+        _ => Err(Refusal::bad(format!("`{name}` must be an object"))),
+    }
+}
+
+impl Management {
+    /// Creates or replaces a user, and then makes the changes of [`UserExtras::changes`].
+    pub(super) async fn put_user(&self, user: NewUser, extras: Vec<ManagementAction>) -> Result<(), Refusal> {
+        self.change(ManagementAction::PutUser(user)).await?;
+        for change in extras {
+            self.change(change).await?;
+        }
+        Ok(())
+    }
+}
