@@ -1,60 +1,62 @@
-//! Commands that change something, and commands that report the state of the cluster.
+//! Commands that change something.
+
+use std::io::IsTerminal;
 
 use http::Method;
 use serde_json::{Value as Json, json};
 
-use super::{Api, Asked, FAILED, RETRY_AFTER, Trouble, limits, segment};
-use crate::text_file;
-
-/// The commands in this file that `rabbitmq-diagnostics` has too.
-pub const READS: [&str; 5] = ["version", "await_startup", "await_online_nodes", "status", "cluster_status"];
+use super::{Api, Asked, FAILED, Trouble, limits, segment};
+use crate::admin::client::CallError;
 
 /// Carries out the command. Returns what to print.
 pub async fn make(asked: &Asked, api: &Api) -> Result<String, Trouble> {
-    let words: Vec<&str> = asked.arguments.iter().map(String::as_str).collect();
+    let words = asked.words();
     let vhost = segment(&asked.vhost);
     let done = match (asked.command.as_str(), words.as_slice()) {
-        ("version", _) => return Ok(format!("{}\n", crate::management::RABBITMQ_VERSION)),
-        ("await_startup" | "await_online_nodes", _) => await_startup(api).await,
-        ("status" | "cluster_status", _) => return status(asked, api).await,
-        ("add_user", [user, password]) => {
+        ("add_user", [user, given @ ..]) => {
+            let field = if asked.pre_hashed_password { "password_hash" } else { "password" };
+            let body = json!({ field: password(given)?, "tags": "" });
             is_free(api, &format!("users/{}", segment(user)), &format!("user \"{user}\" already exists")).await?;
-            put(api, &format!("users/{}", segment(user)), json!({ "password": password, "tags": "" })).await
+            api.put(&format!("users/{}", segment(user)), body).await
         }
-        ("change_password", [user, password]) => {
+        ("change_password", [user, given @ ..]) => {
+            let password = password(given)?;
             let tags = api.get(&format!("users/{}", segment(user))).await?["tags"].clone();
-            put(api, &format!("users/{}", segment(user)), json!({ "password": password, "tags": tags })).await
+            api.put(&format!("users/{}", segment(user)), json!({ "password": password, "tags": tags })).await
         }
         ("set_user_tags", [user, tags @ ..]) => {
             let path = format!("users/{}", segment(user));
             let hash = api.get(&path).await?;
             let body = json!({ "password_hash": hash["password_hash"], "hashing_algorithm": hash["hashing_algorithm"],
                 "tags": tags });
-            put(api, &path, body).await
+            api.put(&path, body).await
         }
-        ("authenticate_user", [user, password]) => authenticate(api, user, password).await,
+        ("authenticate_user", [user, given @ ..]) => authenticate(api, user, &password(given)?).await,
         ("clear_password", [user]) => {
             let path = format!("users/{}", segment(user));
             let tags = api.get(&path).await?["tags"].clone();
-            put(api, &path, json!({ "password": "", "tags": tags })).await
+            api.put(&path, json!({ "password": "", "tags": tags })).await
         }
         ("delete_user", [user]) => api.remove_if_there(&format!("users/{}", segment(user))).await,
         ("add_vhost", [name]) => {
             let body = json!({ "description": asked.description, "tags": asked.tags,
                 "default_queue_type": asked.default_queue_type });
-            put(api, &format!("vhosts/{}", segment(name)), without_nulls(body)).await
+            api.put(&format!("vhosts/{}", segment(name)), without_nulls(body)).await
         }
-        ("delete_vhost", [name]) => remove(api, &format!("vhosts/{}", segment(name))).await,
+        ("delete_vhost", [name]) => api.remove(&format!("vhosts/{}", segment(name))).await,
         ("set_permissions", [user, configure, write, read]) => {
             let body = json!({ "configure": configure, "write": write, "read": read });
-            put(api, &format!("permissions/{vhost}/{}", segment(user)), body).await
+            api.put(&format!("permissions/{vhost}/{}", segment(user)), body).await
         }
         ("clear_permissions", [user]) => api.remove_if_there(&format!("permissions/{vhost}/{}", segment(user))).await,
         ("set_topic_permissions", [user, exchange, write, read]) => {
             let body = json!({ "exchange": exchange, "write": write, "read": read });
-            put(api, &format!("topic-permissions/{vhost}/{}", segment(user)), body).await
+            api.put(&format!("topic-permissions/{vhost}/{}", segment(user)), body).await
         }
         ("clear_topic_permissions", [user, exchange @ ..]) => {
+            if exchange.first().is_some_and(|name| name.is_empty()) {
+                return Err(Trouble::usage("the name of the exchange is empty: leave it out to clear all"));
+            }
             let path = format!("topic-permissions/{vhost}/{}", segment(user));
             let only = exchange.first().map(|exchange| json!({ "exchange": exchange }));
             api.unless_missing(Method::DELETE, &path, only).await.map(drop)
@@ -62,11 +64,11 @@ pub async fn make(asked: &Asked, api: &Api) -> Result<String, Trouble> {
         (command @ ("set_policy" | "set_operator_policy"), [name, pattern, definition]) => {
             let definition = read(definition)?;
             let body = json!({ "pattern": pattern, "definition": definition, "priority": asked.priority,
-                "apply-to": if command == "set_policy" { &asked.apply_to } else { "queues" } });
-            put(api, &format!("{}/{vhost}/{}", policies(command), segment(name)), body).await
+                "apply-to": asked.apply_to });
+            api.put(&format!("{}/{vhost}/{}", policies(command), segment(name)), body).await
         }
         (command @ ("clear_policy" | "clear_operator_policy"), [name]) => {
-            remove(api, &format!("{}/{vhost}/{}", policies(command), segment(name))).await
+            api.remove(&format!("{}/{vhost}/{}", policies(command), segment(name))).await
         }
         ("set_vhost_limits", [wanted]) => limits::set_for_vhost(api, &vhost, wanted).await,
         ("clear_vhost_limits", []) => limits::set_for_vhost(api, &vhost, "{}").await,
@@ -74,56 +76,72 @@ pub async fn make(asked: &Asked, api: &Api) -> Result<String, Trouble> {
         ("clear_user_limits", [user, limit]) => limits::clear_for_user(api, user, limit).await,
         ("set_parameter", [component, name, value]) => {
             let path = format!("parameters/{}/{vhost}/{}", segment(component), segment(name));
-            put(api, &path, json!({ "value": read(value)? })).await
+            api.put(&path, json!({ "value": read(value)? })).await
         }
         ("clear_parameter", [component, name]) => {
-            remove(api, &format!("parameters/{}/{vhost}/{}", segment(component), segment(name))).await
+            api.remove(&format!("parameters/{}/{vhost}/{}", segment(component), segment(name))).await
         }
         ("set_global_parameter", [name, value]) => {
-            put(api, &format!("global-parameters/{}", segment(name)), json!({ "value": read(value)? })).await
+            api.put(&format!("global-parameters/{}", segment(name)), json!({ "value": read(value)? })).await
         }
-        ("clear_global_parameter", [name]) => remove(api, &format!("global-parameters/{}", segment(name))).await,
+        ("clear_global_parameter", [name]) => api.remove(&format!("global-parameters/{}", segment(name))).await,
         ("set_vm_memory_high_watermark", wanted) => {
             let body = watermark(wanted)?;
             let call = api.member.call(Method::PUT, "/v1/memory-watermark", Some(&body), api.patience);
             call.await.map(drop).map_err(Trouble::from)
         }
-        ("stop_app", []) => stop(api).await,
-        ("start_app", []) => await_startup(api).await,
-        ("set_cluster_name", [name]) => put(api, "cluster-name", json!({ "name": name })).await,
-        ("trace_on", []) => put(api, &format!("vhosts/{vhost}"), json!({ "tracing": true })).await,
-        ("trace_off", []) => put(api, &format!("vhosts/{vhost}"), json!({ "tracing": false })).await,
-        ("close_connection", [name, ..]) => remove(api, &format!("connections/{}", segment(name))).await,
-        ("close_all_connections", _) => close_all(api).await,
-        ("delete_queue", [name]) => {
-            let path = format!("/v1/queues/{vhost}/{}", segment(name));
-            let deleted = api.member.call(Method::DELETE, &path, None, api.patience).await;
-            deleted.map(drop).map_err(|error| Trouble { code: FAILED, message: error.to_string() })
-        }
-        ("purge_queue", [name]) => remove(api, &format!("queues/{vhost}/{}/contents", segment(name))).await,
-        ("export_definitions", [file]) => {
-            let text = format!("{:#}\n", api.get("definitions").await?);
-            match *file {
-                "-" => return Ok(text),
-                file => std::fs::write(file, text).map_err(|error| cannot(file, &error)),
+        ("set_cluster_name", [name]) => api.put("cluster-name", json!({ "name": name })).await,
+        ("trace_on", []) => api.put(&format!("vhosts/{vhost}"), json!({ "tracing": true })).await,
+        ("trace_off", []) => api.put(&format!("vhosts/{vhost}"), json!({ "tracing": false })).await,
+        ("delete_queue", [name]) => delete_queue(asked, api, name).await,
+        ("purge_queue", [name]) => api.remove(&format!("queues/{vhost}/{}/contents", segment(name))).await,
+        (command @ ("sync_queue" | "cancel_sync_queue"), [name]) => {
+            let path = format!("/v1/queues/{vhost}/{}/actions", segment(name));
+            let body = json!({ "action": command.trim_end_matches("_queue") });
+            match api.member.call(Method::POST, &path, Some(&body), api.patience).await {
+                // As in RabbitMQ, it is no error if there is nothing to cancel.
+                Err(CallError::Refused { status: 409, error, .. }) if command == "cancel_sync_queue" => {
+                    return Ok(asked.progress(&format!("There is nothing to cancel: {error}")));
+                }
+                answer => answer.map(drop).map_err(Trouble::from),
             }
         }
-        ("import_definitions", [file]) => {
-            let text = std::fs::read(file).map_err(|error| cannot(file, &error))?;
-            let body = read(&text_file::decode(&text).map_err(|error| cannot(file, &error))?)?;
-            api.call(Method::POST, "definitions", Some(body)).await.map(drop)
-        }
-        ("eval" | "eval_file", _) => Err(Trouble::usage("eval runs Erlang code, and there is no Erlang here")),
         ("enable_feature_flag", ["all"]) => Ok(()),
-        ("enable_feature_flag", [name]) => {
-            put(api, &format!("feature-flags/{}/enable", segment(name)), json!({})).await
-        }
-        (command, _) => Err(Trouble::usage(format!("{command} is unknown, or has other arguments: see --help"))),
+        ("enable_feature_flag", [name]) => api.put(&format!("feature-flags/{}/enable", segment(name)), json!({})).await,
+        _ => Err(Trouble::other_arguments(asked)),
     };
-    done.map(|()| match asked.quiet || asked.silent {
-        true => String::new(),
-        false => format!("{}: done\n", asked.command),
-    })
+    done.map(|()| asked.progress(&format!("{}: done", asked.command)))
+}
+
+/// The password on the command line, or else the first line of the standard input, without the spaces around it.
+fn password(given: &[&str]) -> Result<String, Trouble> {
+    if let Some(password) = given.first() {
+        return Ok((*password).to_owned());
+    }
+    if std::io::stdin().is_terminal() {
+        eprint!("Password: ");
+    }
+    let mut line = String::new();
+    match std::io::stdin().read_line(&mut line) {
+        Ok(0) => Err(Trouble::usage("the password is missing: give it as an argument, or on the standard input")),
+        Ok(_) if !line.contains('\0') => Ok(line.trim_start_matches('\u{feff}').trim().to_owned()),
+        _ => Err(Trouble::usage("the password on the standard input cannot be read: write it in UTF-8")),
+    }
+}
+
+async fn delete_queue(asked: &Asked, api: &Api, name: &str) -> Result<(), Trouble> {
+    let (vhost, name, Asked { if_empty, if_unused, .. }) = (segment(&asked.vhost), segment(name), asked);
+    let path = format!("/v1/queues/{vhost}/{name}?if-empty={if_empty}&if-unused={if_unused}");
+    match api.member.call(Method::DELETE, &path, None, api.patience).await {
+        Ok(_) => Ok(()),
+        // RabbitMQ has this exit code for a condition that is not met.
+        Err(CallError::Refused { status: 409, error, .. }) => Err(Trouble::usage(error)),
+        Err(CallError::Refused { status: 404, error, .. }) => Err(Trouble::failed(error)),
+        Err(CallError::Refused { status: 503, error, .. }) if *if_empty || *if_unused => Err(Trouble::failed(format!(
+            "{error}. The queue may still be deleted once its replicas answer, if it meets the condition then"
+        ))),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// The body for `/v1/memory-watermark`: from a part such as `0.4`, or `absolute` and a size such as `2GB`.
@@ -153,14 +171,6 @@ fn size_bytes(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(factor.pow(power))
 }
 
-async fn put(api: &Api, path: &str, body: Json) -> Result<(), Trouble> {
-    api.call(Method::PUT, path, Some(body)).await.map(drop)
-}
-
-async fn remove(api: &Api, path: &str) -> Result<(), Trouble> {
-    api.call(Method::DELETE, path, None).await.map(drop)
-}
-
 /// Fails with `message` if the object already exists. A second `add_user`, for example, must not change the user.
 async fn is_free(api: &Api, path: &str, message: &str) -> Result<(), Trouble> {
     match api.exists(path).await? {
@@ -184,75 +194,10 @@ fn without_nulls(mut body: Json) -> Json {
     body
 }
 
-fn cannot(file: &str, error: &dyn std::fmt::Display) -> Trouble {
-    Trouble { code: FAILED, message: format!("{file}: {error}") }
-}
-
-async fn close_all(api: &Api) -> Result<(), Trouble> {
-    for connection in api.get("connections").await?.as_array().into_iter().flatten() {
-        let name = connection["name"].as_str().unwrap_or_default();
-        // An error is ignored, since the connection may have ended in the meantime.
-        let _ = remove(api, &format!("connections/{}", segment(name))).await;
-    }
-    Ok(())
-}
-
-/// Waits until the member answers, for as long as `--timeout` says.
-async fn await_startup(api: &Api) -> Result<(), Trouble> {
-    let until = tokio::time::Instant::now() + api.patience;
-    loop {
-        match api.get("overview").await {
-            Err(_) if tokio::time::Instant::now() < until => tokio::time::sleep(RETRY_AFTER).await,
-            done => return done.map(drop),
-        }
-    }
-}
-
-/// Stops the member's process, and waits until it has ended. Kubernetes starts it again at once.
-async fn stop(api: &Api) -> Result<(), Trouble> {
-    let boot = api.health().await?["bootId"].clone();
-    api.member.call(Method::POST, "/v1/restart", None, api.patience).await?;
-    let until = tokio::time::Instant::now() + api.patience;
-    while api.health().await.is_ok_and(|health| health["bootId"] == boot) {
-        if tokio::time::Instant::now() > until {
-            return Err(Trouble { code: FAILED, message: "the member still runs: see its log".to_owned() });
-        }
-        tokio::time::sleep(RETRY_AFTER).await;
-    }
-    Ok(())
-}
-
 /// Checks a user's password through the management API.
 async fn authenticate(api: &Api, user: &str, password: &str) -> Result<(), Trouble> {
     let body = json!({ "name": user, "password": password });
     api.call(Method::POST, "holdfast/authenticate", Some(body)).await.map(drop)
-}
-
-async fn status(asked: &Asked, api: &Api) -> Result<String, Trouble> {
-    let mut found = api.get("holdfast/cluster").await?;
-    let version = crate::management::RABBITMQ_VERSION;
-    if asked.formatter == "json" {
-        let members: Vec<&Json> = found["members"].as_array().into_iter().flatten().collect();
-        let names = |of: &[&Json]| of.iter().map(|member| member["name"].clone()).collect::<Json>();
-        let running: Vec<&Json> = members.iter().copied().filter(|member| member["live"] == true).collect();
-        let as_in_rabbitmq = [
-            ("rabbitmq_version", json!(version)),
-            ("is_under_maintenance", json!(false)),
-            ("disk_nodes", names(&members)),
-            ("running_nodes", names(&running)),
-        ];
-        as_in_rabbitmq.into_iter().for_each(|(name, value)| found[name] = value);
-        return Ok(format!("{found}\n"));
-    }
-    let mut text = format!("Cluster {}\n", found["cluster_name"].as_str().unwrap_or_default());
-    for member in found["members"].as_array().into_iter().flatten() {
-        let is = |field: &str| member[field] == true;
-        let state = if is("ready") && is("live") { "running" } else { "not running" };
-        let [name, zone] = ["name", "zone"].map(|field| member[field].as_str().unwrap_or_default());
-        text += &format!("{name}\t{state}\t{zone}\n");
-    }
-    // Tools look for this line.
-    Ok(text + &format!("RabbitMQ version: {version}\n"))
 }
 
 #[cfg(test)]

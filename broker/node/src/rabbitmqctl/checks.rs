@@ -8,21 +8,13 @@ use serde_json::{Value as Json, json};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use super::{Api, Asked, Trouble, UNAVAILABLE};
+use super::options::Formatter;
+use super::{Api, Asked, Trouble, UNAVAILABLE, segment};
 use crate::config::Config;
 use crate::listen;
 use crate::management::{RABBITMQ_VERSION, listener_protocol};
 
-pub const HELP: &str = "Commands:
-  ping, is_running, is_booting, check_running
-  check_port_connectivity [--address HOST], check_port_listener PORT, check_protocol_listener PROTOCOL, listeners
-  check_alarms, check_local_alarms, alarms, check_virtual_hosts
-  check_if_node_is_quorum_critical, check_if_node_is_mirror_sync_critical
-  check_certificate_expiration [--within 4] [--unit weeks]
-  status, cluster_status, server_version, list_feature_flags, and the lists of rabbitmqctl
-A check that fails ends with code 69.";
-
-/// Time limit for a connection to one of the member's ports.
+/// Time limit for a connection to one of the member's ports, unless `--timeout` is given.
 const CONNECT: Duration = Duration::from_secs(10);
 
 /// What a command has found.
@@ -51,7 +43,7 @@ impl Found {
     fn told(mut self, asked: &Asked, banner: &str) -> Result<(u8, String), Trouble> {
         let code = if self.passed { 0 } else { UNAVAILABLE };
         let text = self.lines.join("\n");
-        if asked.formatter == "json" {
+        if asked.formatter == Formatter::Json {
             self.details["result"] = json!(if self.passed { "ok" } else { "error" });
             self.details["message"] = json!(text);
             return Ok((code, format!("{}\n", self.details)));
@@ -59,14 +51,17 @@ impl Found {
         if !self.passed {
             return Err(Trouble { code, message: text });
         }
-        let banner = if asked.quiet || asked.silent { String::new() } else { format!("{banner} ...\n") };
-        Ok((code, if asked.silent { String::new() } else { format!("{banner}{text}\n") }))
+        let banner = if asked.is_quiet() { String::new() } else { format!("{banner} ...\n") };
+        // The exit code says all that a check has to say.
+        let is_check =
+            !["listeners", "alarms", "server_version", "is_running", "is_booting"].contains(&asked.command.as_str());
+        Ok((code, if asked.silent && is_check { String::new() } else { format!("{banner}{text}\n") }))
     }
 }
 
-/// Carries out the command if it is a check. Returns the exit code and what to print.
-pub async fn check(asked: &Asked, api: &Api, config: &Config) -> Result<Option<(u8, String)>, Trouble> {
-    let words: Vec<&str> = asked.arguments.iter().map(String::as_str).collect();
+/// Carries out the command. Returns the exit code and what to print.
+pub async fn check(asked: &Asked, api: &Api, config: &Config) -> Result<(u8, String), Trouble> {
+    let words = asked.words();
     let node = config.member.name.as_str();
     let (banner, found) = match (asked.command.as_str(), words.as_slice()) {
         ("ping", []) => {
@@ -95,7 +90,7 @@ pub async fn check(asked: &Asked, api: &Api, config: &Config) -> Result<Option<(
         }
         ("check_port_connectivity", []) => {
             let banner = format!("Testing TCP connections to all active listeners on node {node}");
-            (banner, connectivity(asked.address.as_deref(), node, config).await)
+            (banner, connectivity(asked.address.as_deref(), asked.patience(CONNECT), node, config).await)
         }
         ("check_virtual_hosts", []) => {
             let (passed, body) = api.judge("health/checks/virtual-hosts").await?;
@@ -109,7 +104,8 @@ pub async fn check(asked: &Asked, api: &Api, config: &Config) -> Result<Option<(
         }
         ("check_certificate_expiration", []) => {
             let (within, unit) = (asked.within, asked.unit.as_str());
-            let (_, body) = api.judge(&format!("health/checks/certificate-expiration/{within}/{unit}")).await?;
+            let (_, body) =
+                api.judge(&format!("health/checks/certificate-expiration/{within}/{}", segment(unit))).await?;
             let none = format!("No certificates are expiring within {within} {unit}.");
             (format!("Checking certificate expiration on node {node}"), expiring(&body, none))
         }
@@ -120,9 +116,9 @@ pub async fn check(asked: &Asked, api: &Api, config: &Config) -> Result<Option<(
         ("node_health_check", []) => {
             ("Checking nothing".to_owned(), Found::new(true, "node_health_check checks nothing: use another check"))
         }
-        _ => return Ok(None),
+        _ => return Err(Trouble::other_arguments(asked)),
     };
-    found.told(asked, &banner).map(Some)
+    found.told(asked, &banner)
 }
 
 fn reason(body: &Json) -> String {
@@ -203,16 +199,16 @@ fn joined<T: ToString>(items: &[T]) -> String {
 }
 
 /// Connects to each port for clients, at `host` or where this machine reaches the member.
-async fn connectivity(host: Option<&str>, node: &str, config: &Config) -> Found {
+async fn connectivity(host: Option<&str>, patience: Duration, node: &str, config: &Config) -> Found {
     let (mut reached, mut failed) = (Vec::new(), Vec::new());
     for (protocol, address) in listen::client_listeners(config) {
         let here = listen::from_here(address);
         let host = host.map_or_else(|| here.ip().to_string(), str::to_owned);
-        match timeout(CONNECT, TcpStream::connect((host.as_str(), here.port()))).await {
+        match timeout(patience, TcpStream::connect((host.as_str(), here.port()))).await {
             Ok(Ok(_)) => reached.push(here.port()),
             Ok(Err(error)) => failed.push(format!("{protocol} at {host}, port {}: {error}", here.port())),
             Err(_) => {
-                failed.push(format!("{protocol} at {host}, port {}: no connection within {CONNECT:?}", here.port()))
+                failed.push(format!("{protocol} at {host}, port {}: no connection within {patience:?}", here.port()))
             }
         }
     }

@@ -3,12 +3,13 @@
 use http::Method;
 use serde_json::{Value as Json, json};
 
+use super::options::Formatter;
 use super::{Api, Asked, Trouble, changes, segment};
 
 /// Returns the limits of one virtual host or user in one line, as RabbitMQ prints them. Returns `None` if the limits of
 /// all virtual hosts or users were requested, or another format than a table.
 pub async fn show(asked: &Asked, api: &Api) -> Result<Option<String>, Trouble> {
-    if asked.global || asked.formatter != "table" {
+    if asked.global || asked.formatter != Formatter::Table {
         return Ok(None);
     }
     let (title, path, unset) = match (asked.command.as_str(), &asked.user) {
@@ -35,7 +36,7 @@ pub async fn show(asked: &Asked, api: &Api) -> Result<Option<String>, Trouble> {
         _ if asked.user.is_some() => "{}".to_owned(),
         _ => String::new(),
     };
-    let title = if asked.quiet || asked.silent { String::new() } else { title };
+    let title = if asked.is_quiet() { String::new() } else { title };
     Ok(Some(format!("{title}{line}\n")))
 }
 
@@ -47,7 +48,10 @@ pub async fn set_for_vhost(api: &Api, vhost: &str, limits: &str) -> Result<(), T
 
 /// Sets the limits in `limits`, and keeps all other limits of the user.
 pub async fn set_for_user(api: &Api, user: &str, limits: &str) -> Result<(), Trouble> {
-    for (name, value) in changes::read(limits)?.as_object().into_iter().flatten() {
+    let Json::Object(limits) = changes::read(limits)? else {
+        return Err(Trouble::usage(r#"the limits must be an object, such as {"max-connections": 10}"#));
+    };
+    for (name, value) in &limits {
         let path = format!("user-limits/{}/{}", segment(user), segment(name));
         api.call(Method::PUT, &path, Some(json!({ "value": value }))).await?;
     }

@@ -4,20 +4,9 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-use super::{Api, Asked, Trouble, segment, table};
-
-pub const HELP: &str = "Commands:
-  list_queues | list_exchanges | list_bindings | list_consumers | list_channels | list_connections  [COLUMN...]
-  list_users, add_user, delete_user, change_password, clear_password, authenticate_user, set_user_tags
-  list_vhosts, add_vhost, delete_vhost
-  list_permissions, list_user_permissions, set_permissions, clear_permissions, and the same with topic_permissions
-  list_policies, set_policy, clear_policy, and the same with operator_policy
-  list_vhost_limits, set_vhost_limits, clear_vhost_limits, list_user_limits, set_user_limits, clear_user_limits
-  list_parameters, set_parameter, clear_parameter, and the same with global_parameter; set_cluster_name
-  close_connection, close_all_connections, delete_queue, purge_queue
-  export_definitions, import_definitions
-  set_vm_memory_high_watermark, stop_app, start_app
-  status, cluster_status, version, ping, await_startup, list_feature_flags, enable_feature_flag";
+use super::options::Formatter;
+use super::tables::table;
+use super::{Api, Asked, Trouble, limits, segment};
 
 /// A list: its source in the management API, and its columns.
 pub struct List {
@@ -25,9 +14,12 @@ pub struct List {
     title: &'static str,
     /// Path below `/api/`. `{vhost}` stands for the virtual host, `{0}` for the first argument.
     path: &'static str,
-    /// Columns that are shown by default. If `takes_columns` is set, the arguments can name others.
+    /// Columns that are shown by default. If there are `others`, the arguments can name columns.
     shown: &'static [&'static str],
-    takes_columns: bool,
+    /// The other columns, separated by spaces. Any field that the management API has answered can be named, too.
+    others: &'static str,
+    /// Columns of RabbitMQ whose values Holdfast does not have. They stay empty, so that scripts get the other ones.
+    lacking: &'static str,
     /// Columns with another name in the management API, each with the JSON pointer of its value, or with `=` and a
     /// constant.
     renamed: &'static [(&'static str, &'static str)],
@@ -39,7 +31,15 @@ const LISTS: &[List] = &[
         title: "Listing queues for vhost {vhost}",
         path: "queues/{vhost}",
         shown: &["name", "messages"],
-        takes_columns: true,
+        others: "vhost durable auto_delete exclusive arguments type state policy operator_policy \
+                 effective_policy_definition pid node leader members online slave_pids synchronised_slave_pids \
+                 mirror_pids synchronised_mirror_pids messages_ready messages_unacknowledged messages_dlx \
+                 message_bytes message_bytes_ready message_bytes_unacknowledged consumers message_stats \
+                 oldest_message_age_ms stale_since_ms group copies copies_wanted moving_to head_message_timestamp \
+                 single_active_consumer_tag",
+        lacking: "owner_pid exclusive_consumer_pid exclusive_consumer_tag messages_ready_ram \
+                 messages_unacknowledged_ram messages_ram messages_persistent message_bytes_ram \
+                 message_bytes_persistent disk_reads disk_writes consumer_utilisation consumer_capacity memory",
         renamed: &[("pid", "/leader")],
     },
     List {
@@ -47,7 +47,8 @@ const LISTS: &[List] = &[
         title: "Listing exchanges for vhost {vhost}",
         path: "exchanges/{vhost}",
         shown: &["name", "type"],
-        takes_columns: true,
+        others: "vhost durable auto_delete internal arguments policy message_stats",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -55,7 +56,8 @@ const LISTS: &[List] = &[
         title: "Listing bindings for vhost {vhost}",
         path: "bindings/{vhost}",
         shown: &["source_name", "source_kind", "destination_name", "destination_kind", "routing_key", "arguments"],
-        takes_columns: true,
+        others: "vhost source destination destination_type properties_key",
+        lacking: "",
         renamed: &[
             ("source_name", "/source"),
             ("source_kind", "=exchange"),
@@ -68,7 +70,11 @@ const LISTS: &[List] = &[
         title: "Listing connections",
         path: "connections",
         shown: &["user", "peer_host", "peer_port", "state"],
-        takes_columns: true,
+        others: "pid name node vhost ssl protocol type channels client_properties user_provided_name connected_at \
+                 message_stats recv_oct recv_oct_details send_oct send_oct_details auth_mechanism timeout frame_max \
+                 ssl_protocol peer_cert_subject",
+        lacking: "host port ssl_key_exchange ssl_cipher ssl_hash peer_cert_issuer peer_cert_validity channel_max \
+                 recv_cnt send_cnt send_pend",
         renamed: &[("pid", "/name")],
     },
     List {
@@ -76,7 +82,9 @@ const LISTS: &[List] = &[
         title: "Listing channels",
         path: "channels",
         shown: &["pid", "user", "consumer_count", "messages_unacknowledged"],
-        takes_columns: true,
+        others: "connection name number node vhost state confirm transactional prefetch_count global_prefetch_count \
+                 messages_unconfirmed connection_details message_stats",
+        lacking: "messages_uncommitted acks_uncommitted",
         renamed: &[("pid", "/name"), ("connection", "/connection_details/name")],
     },
     List {
@@ -84,7 +92,8 @@ const LISTS: &[List] = &[
         title: "Listing consumers in vhost {vhost}",
         path: "consumers/{vhost}",
         shown: &["queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active", "arguments"],
-        takes_columns: true,
+        others: "activity_status exclusive messages_unacknowledged consumer_timeout queue channel_details",
+        lacking: "",
         renamed: &[("queue_name", "/queue/name"), ("channel_pid", "/channel_details/name")],
     },
     List {
@@ -92,7 +101,8 @@ const LISTS: &[List] = &[
         title: "Listing users",
         path: "users",
         shown: &["user", "tags"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[("user", "/name")],
     },
     List {
@@ -100,7 +110,9 @@ const LISTS: &[List] = &[
         title: "Listing vhosts",
         path: "vhosts",
         shown: &["name"],
-        takes_columns: true,
+        others: "description tags default_queue_type tracing metadata messages messages_ready \
+                 messages_unacknowledged message_stats",
+        lacking: "cluster_state",
         renamed: &[],
     },
     List {
@@ -108,7 +120,8 @@ const LISTS: &[List] = &[
         title: "Listing permissions for vhost \"{vhost}\"",
         path: "vhosts/{vhost}/permissions",
         shown: &["user", "configure", "write", "read"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -116,7 +129,8 @@ const LISTS: &[List] = &[
         title: "Listing permissions for user \"{0}\"",
         path: "users/{0}/permissions",
         shown: &["vhost", "configure", "write", "read"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -124,7 +138,8 @@ const LISTS: &[List] = &[
         title: "Listing topic permissions for vhost \"{vhost}\"",
         path: "vhosts/{vhost}/topic-permissions",
         shown: &["user", "exchange", "write", "read"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -132,7 +147,8 @@ const LISTS: &[List] = &[
         title: "Listing topic permissions for user \"{0}\"",
         path: "users/{0}/topic-permissions",
         shown: &["vhost", "exchange", "write", "read"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -140,7 +156,8 @@ const LISTS: &[List] = &[
         title: "Listing policies for vhost \"{vhost}\"",
         path: "policies/{vhost}",
         shown: POLICY,
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -148,7 +165,8 @@ const LISTS: &[List] = &[
         title: "Listing operator policy overrides for vhost \"{vhost}\"",
         path: "operator-policies/{vhost}",
         shown: POLICY,
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -156,7 +174,8 @@ const LISTS: &[List] = &[
         title: "Listing runtime parameters for vhost \"{vhost}\"",
         path: "parameters",
         shown: &["component", "name", "value"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -164,7 +183,8 @@ const LISTS: &[List] = &[
         title: "Listing global runtime parameters",
         path: "global-parameters",
         shown: &["name", "value"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[],
     },
     List {
@@ -172,7 +192,8 @@ const LISTS: &[List] = &[
         title: "Listing limits for vhost \"{vhost}\"",
         path: "vhost-limits/{vhost}",
         shown: &["vhost", "limits"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[("limits", "/value")],
     },
     List {
@@ -180,7 +201,8 @@ const LISTS: &[List] = &[
         title: "Listing limits of users",
         path: "user-limits",
         shown: &["user", "limits"],
-        takes_columns: false,
+        others: "",
+        lacking: "",
         renamed: &[("limits", "/value")],
     },
     List {
@@ -188,7 +210,8 @@ const LISTS: &[List] = &[
         title: "Listing feature flags",
         path: "feature-flags",
         shown: &["name", "state"],
-        takes_columns: true,
+        others: "stability provided_by desc doc_url",
+        lacking: "",
         renamed: &[],
     },
 ];
@@ -199,40 +222,83 @@ pub fn named(command: &str) -> Option<&'static List> {
     LISTS.iter().find(|list| list.name == command)
 }
 
-pub async fn show(list: &List, asked: &Asked, api: &Api) -> Result<String, Trouble> {
-    let first = asked.arguments.first().map(String::as_str);
-    if list.path.contains("{0}") && first.is_none() {
-        return Err(Trouble::usage(format!("{} needs the name of a user", list.name)));
+pub async fn show(asked: &Asked, api: &Api, own_name: &str) -> Result<String, Trouble> {
+    if let Some(text) = limits::show(asked, api).await? {
+        return Ok(text);
     }
+    let list = named(&asked.command).ok_or_else(|| Trouble::other_arguments(asked))?;
+    let first = asked.arguments.first().or(asked.user.as_ref()).map(String::as_str);
     let filled = |text: &str, name: fn(&str) -> String| {
         text.replace("{vhost}", &name(&asked.vhost)).replace("{0}", &name(first.unwrap_or_default()))
     };
-    let found = api.get(&filled(list.path, segment)).await?;
-    let columns: Vec<String> = match list.takes_columns && !asked.arguments.is_empty() {
-        true => asked.arguments.clone(),
-        false => list.shown.iter().map(ToString::to_string).collect(),
+    let (title, path) = match list.name {
+        "list_connections" if asked.has("vhost") => (list.title, "vhosts/{vhost}/connections"),
+        "list_channels" if asked.has("vhost") => (list.title, "vhosts/{vhost}/channels"),
+        "list_vhost_limits" if asked.global => ("Listing limits of all vhosts", "vhost-limits"),
+        "list_user_limits" if asked.user.is_some() => (list.title, "user-limits/{0}"),
+        _ => (list.title, list.path),
     };
-    // The management API returns the parameters of all virtual hosts, so those of other virtual hosts are left out
-    // here.
-    let is_asked = |object: &&Json| list.name != "list_parameters" || object["vhost"] == asked.vhost.as_str();
+    let found = api.get(&filled(path, segment)).await?;
+    let found = found.as_array().map(Vec::as_slice).unwrap_or_default();
+    let columns = list.columns(asked, found)?;
+    let is_asked = |object: &&Json| match list.name {
+        // The management API returns the parameters of all virtual hosts, so those of other virtual hosts are left out
+        // here.
+        "list_parameters" => object["vhost"] == asked.vhost.as_str(),
+        _ if asked.local => object["leader"] == own_name,
+        _ if asked.online || asked.offline => (object["state"] == "down") == asked.offline,
+        _ => true,
+    };
     let rows: Vec<BTreeMap<String, Json>> = found
-        .as_array()
-        .into_iter()
-        .flatten()
+        .iter()
         .filter(is_asked)
         .map(|object| columns.iter().map(|column| (column.clone(), list.shown(object, column, asked))).collect())
         .collect();
-    table(asked, &filled(list.title, str::to_owned), &columns, &rows)
+    for column in columns.iter().filter(|column| list.lacking.split(' ').any(|it| it == *column)) {
+        if !asked.is_quiet() && !rows.is_empty() && rows.iter().all(|row| row[column].is_null()) {
+            eprintln!("Note: Holdfast has no values for the column {column}");
+        }
+    }
+    Ok(table(asked, &filled(title, str::to_owned), &columns, &rows))
+}
+
+/// The replicas of a queue besides its leader, or only those that are synchronised. Only the leader knows which replica
+/// lags; for other members, one that votes and runs is synchronised.
+fn followers(queue: &Json, only_synchronised: bool) -> Json {
+    let runs = |name: &Json| queue["online"].as_array().is_some_and(|online| online.contains(name));
+    let is_synchronised =
+        |copy: &Json| copy["synchronised"].as_bool().unwrap_or(copy["voter"] == true) && runs(&copy["name"]);
+    let followers = queue["copies"].as_array().into_iter().flatten().filter(|copy| copy["name"] != queue["leader"]);
+    followers.filter(|copy| !only_synchronised || is_synchronised(copy)).map(|copy| copy["name"].clone()).collect()
 }
 
 impl List {
+    /// The columns to show. Arguments may also separate them with commas.
+    fn columns(&self, asked: &Asked, found: &[Json]) -> Result<Vec<String>, Trouble> {
+        let named = asked.arguments.iter().flat_map(|argument| argument.split(',')).map(str::trim);
+        let named: Vec<&str> = named.filter(|column| !column.is_empty() && !self.others.is_empty()).collect();
+        let known = || self.shown.iter().copied().chain(self.others.split(' '));
+        let exists = |column: &str| {
+            known().chain(self.lacking.split(' ')).any(|it| it == column)
+                || found.iter().any(|it| it.get(column).is_some())
+        };
+        if let Some(column) = named.iter().find(|column| !exists(column)) {
+            let known = known().collect::<Vec<_>>().join(", ");
+            return Err(Trouble::usage(format!("{} has no column {column}; there are: {known}", self.name)));
+        }
+        let columns: &[&str] = if named.is_empty() { self.shown } else { &named };
+        Ok(columns.iter().map(ToString::to_string).collect())
+    }
+
     /// Returns the value of a column. Tools read the values of parameters as JSON, even in a table, and the properties
     /// of clients as Erlang terms.
     fn shown(&self, object: &Json, column: &str, asked: &Asked) -> Json {
         let value = self.value(object, column);
-        let is_term = column == "value" && asked.formatter != "json" && self.name.ends_with("_parameters");
+        let is_term = column == "value" && asked.formatter != Formatter::Json && self.name.ends_with("_parameters");
         match column {
-            "client_properties" if asked.formatter != "json" => json!(erlang_term(&value)),
+            "client_properties" if asked.formatter != Formatter::Json => json!(erlang_term(&value)),
+            "slave_pids" | "mirror_pids" => followers(object, false),
+            "synchronised_slave_pids" | "synchronised_mirror_pids" => followers(object, true),
             _ if is_term => json!(value.to_string()),
             _ => value,
         }
@@ -276,13 +342,46 @@ mod tests {
             let list = named(&asked.command).expect("a list");
             let columns: Vec<String> = list.shown.iter().take(2).map(ToString::to_string).collect();
             let row = columns.iter().map(|column| (column.clone(), list.value(&object, column))).collect();
-            table(&asked, list.title, &columns, &[row]).ok().expect("a table")
+            table(&asked, list.title, &columns, &[row])
         };
         assert_eq!(shown(&["list_users"]), "Listing users ...\nuser\ttags\na\t[administrator]\n");
         assert_eq!(shown(&["-q", "list_users"]), "user\ttags\na\t[administrator]\n");
         assert_eq!(shown(&["list_queues", "-s", "-p", "x"]), "a\t3\n");
         assert_eq!(shown(&["list_queues", "--formatter", "json"]), "[{\"messages\":3,\"name\":\"a\"}]\n");
         assert_eq!(shown(&["list_bindings", "-q", "--no-table-headers"]), "\texchange\n");
+        assert_eq!(shown(&["list_queues", "--formatter", "csv"]), "name,messages\na,3\n");
+        let framed = "┌───┬───┐\n│ a │ 3 │\n└───┴───┘\n";
+        assert_eq!(shown(&["list_queues", "-s", "--formatter", "pretty_table"]), framed);
+    }
+
+    #[test]
+    fn columns_are_separated_by_spaces_or_commas_and_must_exist() {
+        let columns = |arguments: &[&str]| {
+            let asked = Asked::parse_from([&["rabbitmqctl"], arguments].concat());
+            let columns = named(&asked.command).expect("a list").columns(&asked, &[json!({ "answered": 1 })]);
+            columns.map(|columns| columns.join(" ")).map_err(|trouble| trouble.code)
+        };
+        assert_eq!(columns(&["list_queues", "name,", "consumers,type"]).as_deref(), Ok("name consumers type"));
+        assert_eq!(columns(&["list_queues", "memory", "answered"]).as_deref(), Ok("memory answered"));
+        assert_eq!(columns(&["list_user_permissions", "u"]).as_deref(), Ok("vhost configure write read"));
+        for list in LISTS.iter().filter(|list| !list.others.is_empty()) {
+            assert_eq!(columns(&[list.name, "mesages"]), Err(64), "{}", list.name);
+        }
+    }
+
+    #[test]
+    fn followers_are_synchronised_if_they_run_and_have_all_messages() {
+        let copy = |name, voter, synchronised: Option<bool>| json!({ "name": name, "voter": voter, "synchronised": synchronised });
+        let copies = [
+            copy("leads", true, Some(true)),
+            copy("votes", true, None),
+            copy("lags", true, Some(false)),
+            copy("learns", false, None),
+            copy("down", true, None),
+        ];
+        let queue = json!({ "leader": "leads", "copies": copies, "online": ["leads", "votes", "lags", "learns"] });
+        assert_eq!(followers(&queue, false), json!(["votes", "lags", "learns", "down"]));
+        assert_eq!(followers(&queue, true), json!(["votes"]));
     }
 
     #[test]

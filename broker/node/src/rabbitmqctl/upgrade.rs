@@ -10,14 +10,6 @@ use super::{Api, Asked, RETRY_AFTER, Trouble, UNAVAILABLE};
 use crate::config::Config;
 use crate::pre_stop;
 
-pub const HELP: &str = "Commands:
-  await_online_quorum_plus_one, await_online_synchronized_mirror
-      wait until each queue and the metadata keep their majority without this member, for --timeout seconds (120)
-  drain
-      hand over what this member leads. Clients stay connected until it stops
-  revive, post_upgrade
-      nothing is left to do: a member takes part again when it has started, and leaders are spread all the time";
-
 /// How long `await_online_quorum_plus_one` waits unless `--timeout` is given.
 const WAIT: Duration = Duration::from_secs(120);
 
@@ -43,11 +35,9 @@ pub async fn make(asked: &Asked, api: &Api, config: &Config) -> Result<String, T
             api.call(Method::POST, "rebalance/queues", None).await?;
             "Leaders and replicas are spread evenly all the time: nothing is left to do".to_owned()
         }
-        (command, _) => {
-            return Err(Trouble::usage(format!("{command} is unknown, or has other arguments: see --help")));
-        }
+        _ => return Err(Trouble::other_arguments(asked)),
     };
-    Ok(if asked.quiet || asked.silent { String::new() } else { format!("{banner}\n") })
+    Ok(asked.progress(&banner))
 }
 
 async fn await_spare_replicas(node: &str, api: &Api, patience: Duration) -> Result<(), Trouble> {

@@ -1,10 +1,16 @@
 //! The program under the names of RabbitMQ's tools, as scripts and probes call it.
 
+use std::io::Write;
 use std::os::unix::fs::symlink;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
-use crate::cluster::Cluster;
+use futures::StreamExt;
+use lapin::options::{BasicConsumeOptions, BasicPublishOptions, ConfirmSelectOptions};
+use lapin::types::FieldTable;
+use lapin::{BasicProperties, Connection, ConnectionProperties};
+
+use crate::cluster::{Cluster, PATIENCE, eventually, uri};
 
 struct Ctl<'a> {
     folder: &'a Path,
@@ -20,14 +26,31 @@ impl<'a> Ctl<'a> {
 
     /// The exit code, and what was printed.
     fn run(&self, words: &[&str]) -> (i32, String) {
+        self.fed(words, b"")
+    }
+
+    /// The same with a standard input.
+    fn fed(&self, words: &[&str], input: &[u8]) -> (i32, String) {
         let mut command = Command::new(self.folder.join(self.name));
-        let done = command.args(words).env("HOLDFAST_CONFIG", &self.config).output().unwrap();
+        command.args(words).env("HOLDFAST_CONFIG", &self.config);
+        let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        child.stdin.take().unwrap().write_all(input).unwrap();
+        let done = child.wait_with_output().unwrap();
         let text = [done.stdout, done.stderr].concat();
         (done.status.code().unwrap_or_default(), String::from_utf8(text).unwrap())
     }
 
     fn says(&self, words: &[&str], expected: &str) {
         assert_eq!(self.run(words), (0, expected.to_owned()), "{words:?}");
+    }
+
+    fn fails(&self, words: &[&str], expected_code: i32, expected: &str) {
+        let (code, said) = self.run(words);
+        assert!(code == expected_code && said.contains(expected), "{words:?}: {code} {said}");
+    }
+
+    async fn comes_to_say(&self, words: &[&str], expected: &str) {
+        eventually(&format!("{words:?}: {expected}"), || async { (self.run(words).1 == expected).then_some(()) }).await;
     }
 }
 
@@ -220,4 +243,136 @@ async fn rabbitmqctl_restarts_a_member() {
     ctl.says(&["-q", "start_app"], "");
     assert_ne!(cluster.members()[0].pid, before);
     ctl.says(&["-q", "list_vhosts"], "name\n/\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rabbitmqctl_closes_only_the_connections_that_it_is_asked_to() {
+    let cluster = Cluster::start().await;
+    cluster.ready().await;
+    let folder = tempfile::tempdir().unwrap();
+    let ctl = Ctl::new("rabbitmqctl", folder.path(), &cluster);
+    for vhost in ["a", "b"] {
+        ctl.says(&["-q", "add_vhost", vhost], "");
+        ctl.says(&["-q", "set_permissions", "-p", vhost, "guest", ".*", ".*", ".*"], "");
+    }
+    let members = cluster.members();
+    let mut connections = Vec::new();
+    for (at, vhost) in [(1, "a"), (0, "%2F"), (0, "b"), (1, "b"), (2, "b"), (2, "b"), (2, "b")] {
+        let uri = format!("amqp://guest:guest@{}/{vhost}", members[at].amqp);
+        connections.push(Connection::connect(&uri, ConnectionProperties::default()).await.unwrap());
+    }
+    let mut events = Box::pin(connections[0].events_listener());
+    ctl.says(&["-s", "list_connections", "-p", "a", "vhost"], "a\n");
+
+    ctl.says(&["close_all_connections", "-p", "a", "für heute"], "Closed 1 connections\n");
+    let error = async {
+        loop {
+            if let lapin::Event::Error(error) = events.next().await.unwrap() {
+                return error.to_string();
+            }
+        }
+    };
+    let error = tokio::time::timeout(PATIENCE, error).await.unwrap();
+    assert!(error.contains("für heute"), "{error}");
+    let left = ["-s", "list_connections", "vhost"];
+    ctl.says(&["close_all_connections", "why"], "Closed 1 connections\n");
+    ctl.comes_to_say(&left, &"b\n".repeat(5)).await;
+    ctl.says(&["close_all_connections", "--global", "why"], "Closed 1 connections\n");
+    ctl.comes_to_say(&left, &"b\n".repeat(4)).await;
+    ctl.says(&["-q", "close_all_connections", "-p", "b", "--limit", "2", "--per-connection-delay", "1", "why"], "");
+    ctl.comes_to_say(&left, "b\nb\n").await;
+    let (_, names) = ctl.run(&["-s", "list_connections", "pid"]);
+    ctl.says(&["-q", "close_connection", names.lines().next().unwrap(), "why"], "");
+    ctl.comes_to_say(&left, "b\n").await;
+    ctl.says(&["close_all_user_connections", "guest", "why"], "Closed 1 connections\n");
+    ctl.comes_to_say(&left, "").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_options_and_arguments_of_rabbitmqctl_work() {
+    let cluster = Cluster::start().await;
+    cluster.ready().await;
+    let folder = tempfile::tempdir().unwrap();
+    let ctl = Ctl::new("rabbitmqctl", folder.path(), &cluster);
+    let members = cluster.members();
+
+    assert_eq!(ctl.fed(&["-q", "add_user", "u"], "\u{feff}se cret\r\n".as_bytes()), (0, String::new()));
+    ctl.says(&["-q", "authenticate_user", "u", "se cret"], "");
+    assert_eq!(ctl.fed(&["change_password", "u"], b"other\n").0, 0);
+    assert_eq!(ctl.fed(&["authenticate_user", "u"], b"other").0, 0);
+    ctl.fails(&["add_user", "v"], 64, "the password is missing");
+    ctl.says(&["-q", "add_user", "v", "kI3GCqW5JLMJa4iX1lo7X4D6XbYqlLgxIs30+P6tENUV2POR", "--pre-hashed-password"], "");
+    ctl.says(&["-q", "authenticate_user", "v", "test12"], "");
+    ctl.fails(&["set_user_limits", "u", "5"], 64, "must be an object");
+    ctl.says(&["-q", "set_user_limits", "u", r#"{"max-channels": 4}"#], "");
+    ctl.says(&["list_user_limits", "--user", "v", "--formatter", "json"], "[]\n");
+    ctl.says(&["-q", "add_vhost", "a"], "");
+    ctl.says(&["-q", "set_vhost_limits", "-p", "a", r#"{"max-queues": 4}"#], "");
+    ctl.says(&["-s", "list_vhost_limits", "--global"], "a\t{\"max-queues\":4}\n");
+
+    let definitions =
+        "\u{feff}{\"queues\": [\r\n{\"vhost\": \"/\", \"name\": \"q\"},\r\n{\"vhost\": \"no\", \"name\": \"r\"}]}\r\n";
+    for words in [&["import_definitions"][..], &["import_definitions", "-", "--format", "json"]] {
+        let (code, said) = ctl.fed(words, definitions.as_bytes());
+        assert!(code == 70 && said.contains(r#"queues[1] vhost="no" name="r": there is no vhost 'no'"#), "{said}");
+    }
+    let connection = Connection::connect(&uri(members[1].amqp), ConnectionProperties::default()).await.unwrap();
+    let channel = connection.create_channel().await.unwrap();
+    channel.confirm_select(ConfirmSelectOptions::default()).await.unwrap();
+    for _ in 0..2 {
+        let (options, properties) = (BasicPublishOptions::default(), BasicProperties::default());
+        channel.basic_publish("".into(), "q".into(), options, b"m", properties).await.unwrap().await.unwrap();
+    }
+    ctl.says(&["-q", "set_operator_policy", "--apply-to", "quorum_queues", "cap", ".*", r#"{"max-length":1}"#], "");
+    ctl.says(&["-s", "list_operator_policies"], "/\tcap\t.*\tquorum_queues\t{\"max-length\":1}\t0\n");
+    ctl.comes_to_say(
+        &["list_queues", "name,messages", "operator_policy", "--formatter", "csv"],
+        "name,messages,operator_policy\nq,2,\n",
+    )
+    .await;
+    ctl.fails(&["list_queues", "name", "mesages"], 64, "no column mesages");
+    ctl.says(&["-s", "list_queues", "--offline"], "");
+    ctl.says(&["-s", "list_queues", "--online"], "q\t2\n");
+    eventually("both followers are synchronised", || async {
+        let (_, said) = ctl.run(&["-s", "list_queues", "leader", "slave_pids", "synchronised_slave_pids"]);
+        let cells: Vec<&str> = said.trim().split('\t').collect();
+        let once = |name: &String| usize::from(cells[0] == name) + cells[1].matches(name.as_str()).count() == 1;
+        (cells.len() == 3 && cells[1] == cells[2] && members.iter().all(|it| once(&it.name))).then_some(())
+    })
+    .await;
+    ctl.says(&["sync_queue", "q"], "sync_queue: done\n");
+    ctl.says(&["-q", "cancel_sync_queue", "q"], "");
+    ctl.fails(&["sync_queue", "none"], 70, "no queue 'none'");
+
+    ctl.fails(&["delete_queue", "q", "--if-empty"], 64, "Queue is not empty");
+    ctl.says(&["-q", "purge_queue", "q"], "");
+    let (options, arguments) = (BasicConsumeOptions::default(), FieldTable::default());
+    let _consumer = channel.basic_consume("q".into(), "c".into(), options, arguments).await.unwrap();
+    ctl.fails(&["delete_queue", "q", "-e", "-u"], 64, "Queue is in use");
+    ctl.says(&["-q", "delete_queue", "q", "--if-empty"], "");
+    ctl.says(&["-s", "list_queues"], "");
+
+    ctl.says(&["-q", "await_online_nodes", "3"], "");
+    ctl.fails(&["await_online_nodes", "9", "--timeout", "1"], 70, "of 9 members run");
+    ctl.fails(&["-n", &format!("rabbit@{}", members[1].name), "stop_app"], 64, "run stop_app on");
+    ctl.says(&["-s", "-n", &members[1].name, "list_vhosts"], "/\na\n");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rabbitmqctl_removes_a_member_unless_an_operator_manages_the_cluster() {
+    let cluster = Cluster::start_with(&["--members", "4"]).await;
+    cluster.ready().await;
+    let folder = tempfile::tempdir().unwrap();
+    let ctl = Ctl::new("rabbitmqctl", folder.path(), &cluster);
+    let members = cluster.members();
+
+    ctl.fails(&["forget_cluster_node", "none"], 70, "there is no member 'none'");
+    ctl.says(&["-q", "forget_cluster_node", &format!("rabbit@{}", members[3].name)], "");
+    let is_listed = |at: usize| ctl.run(&["cluster_status"]).1.contains(&format!("{}\t", members[at].name));
+    eventually("the member has left", || async { (!is_listed(3) && is_listed(2)).then_some(()) }).await;
+
+    let as_operator = (Default::default(), Some(7));
+    cluster.admin(&members[0]).send(http::Method::GET, "/v1/health", as_operator, PATIENCE).await.unwrap();
+    ctl.fails(&["forget_cluster_node", &members[2].name], 70, "spec.members");
+    assert!(is_listed(2));
 }

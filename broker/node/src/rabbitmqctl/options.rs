@@ -1,0 +1,144 @@
+//! The options of all commands. `commands` says which command takes which.
+
+use std::time::Duration;
+
+use clap::parser::ValueSource;
+use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, ValueEnum};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[value(rename_all = "snake_case")]
+pub enum Formatter {
+    Table,
+    PrettyTable,
+    Csv,
+    Json,
+}
+
+/// Manages the cluster that this member belongs to.
+#[derive(Parser, Debug)]
+#[command(version)]
+pub struct Asked {
+    /// The member. Commands about a single member are refused for any but the local one.
+    #[arg(short, long)]
+    pub(super) node: Option<String>,
+    /// The name after `--node` may have a domain, which it always may.
+    #[arg(short, long)]
+    longnames: bool,
+    /// Print no progress.
+    #[arg(short, long)]
+    quiet: bool,
+    /// Print neither progress nor headers.
+    #[arg(short, long)]
+    pub(super) silent: bool,
+    /// Seconds to wait for the answer; 60 for most commands.
+    #[arg(short, long)]
+    timeout: Option<u64>,
+    /// `csv` and `pretty_table` are only for lists.
+    #[arg(long, value_enum, default_value_t = Formatter::Table)]
+    pub(super) formatter: Formatter,
+    /// The virtual host.
+    #[arg(short = 'p', long, default_value = "/")]
+    pub(super) vhost: String,
+    /// Print a list without its header.
+    #[arg(long)]
+    pub(super) no_table_headers: bool,
+    /// Priority of a policy.
+    #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
+    pub(super) priority: i64,
+    /// What a policy applies to: `queues`, `classic_queues`, `quorum_queues`, `exchanges` or `all`.
+    #[arg(long, default_value = "all")]
+    pub(super) apply_to: String,
+    /// Description of a virtual host.
+    #[arg(long)]
+    pub(super) description: Option<String>,
+    /// Default queue type of a virtual host.
+    #[arg(long)]
+    pub(super) default_queue_type: Option<String>,
+    /// Tags of a virtual host, separated by commas.
+    #[arg(long)]
+    pub(super) tags: Option<String>,
+    /// The password is a hash, as RabbitMQ makes it.
+    #[arg(long)]
+    pub(super) pre_hashed_password: bool,
+    /// The user whose limits are listed.
+    #[arg(long)]
+    pub(super) user: Option<String>,
+    /// List the limits of all virtual hosts or users; close this member's connections to all virtual hosts.
+    #[arg(long)]
+    pub(super) global: bool,
+    /// Close at most this many connections; 0 for all.
+    #[arg(long, default_value_t = 0)]
+    pub(super) limit: usize,
+    /// Milliseconds between one closed connection and the next.
+    #[arg(long, default_value_t = 0)]
+    pub(super) per_connection_delay: u64,
+    /// Delete the queue only if it has no messages.
+    #[arg(short = 'e', long)]
+    pub(super) if_empty: bool,
+    /// Delete the queue only if it has no consumers.
+    #[arg(short = 'u', long)]
+    pub(super) if_unused: bool,
+    /// List the queues that run.
+    #[arg(long)]
+    pub(super) online: bool,
+    /// List the queues that are down.
+    #[arg(long)]
+    pub(super) offline: bool,
+    /// List the queues that this member leads.
+    #[arg(long)]
+    pub(super) local: bool,
+    /// The format of definitions.
+    #[arg(long, value_parser = ["json"], ignore_case = true)]
+    format: Option<String>,
+    /// The host at which ports are checked.
+    #[arg(long)]
+    pub(super) address: Option<String>,
+    /// The check of certificates fails if one expires within this period.
+    #[arg(long, default_value_t = 4)]
+    pub(super) within: u32,
+    /// `days`, `weeks`, `months` or `years`.
+    #[arg(long, default_value = "weeks")]
+    pub(super) unit: String,
+    /// What to do, such as `list_queues`.
+    pub(super) command: String,
+    pub(super) arguments: Vec<String>,
+    /// The long names of the options on the command line.
+    #[arg(skip)]
+    pub(super) given: Vec<String>,
+}
+
+impl Asked {
+    pub(super) fn of(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let all = Self::command();
+        let is_given =
+            |option: &&clap::Arg| matches.value_source(option.get_id().as_str()) == Some(ValueSource::CommandLine);
+        let given = all.get_arguments().filter(is_given).filter_map(|option| option.get_long().map(str::to_owned));
+        Ok(Self { given: given.collect(), ..Self::from_arg_matches(matches)? })
+    }
+
+    pub(super) fn has(&self, option: &str) -> bool {
+        self.given.iter().any(|given| given == option)
+    }
+
+    pub(super) fn words(&self) -> Vec<&str> {
+        self.arguments.iter().map(String::as_str).collect()
+    }
+
+    pub(super) fn is_quiet(&self) -> bool {
+        self.quiet || self.silent
+    }
+
+    pub(super) fn patience(&self, unless_given: Duration) -> Duration {
+        // A year is as good as for ever, and the clock can add it.
+        self.timeout.map_or(unless_given, |seconds| Duration::from_secs(seconds.clamp(1, 365 * 24 * 3600)))
+    }
+
+    /// What a command without a result prints.
+    pub(super) fn progress(&self, message: &str) -> String {
+        match self.formatter {
+            Formatter::Json => format!("{}\n", serde_json::json!({ "result": "ok", "message": message })),
+            _ if self.is_quiet() => String::new(),
+            _ => format!("{message}\n"),
+        }
+    }
+}
