@@ -22,12 +22,46 @@ pub(crate) struct Content {
     pub body: Bytes,
 }
 
+/// What a kept method or message takes besides its own bytes.
+const OVERHEAD_BYTES: usize = 256;
+/// A larger body is no part of a receive buffer, or most of it.
+const COPIED_BODY_BYTES: usize = 128 << 10;
+
+impl Content {
+    /// Approximate size in memory.
+    pub fn size_bytes(&self) -> usize {
+        let names = self.exchange.as_bytes().len() + self.routing_key.as_bytes().len();
+        OVERHEAD_BYTES + names + self.properties.as_bytes().len() + self.body.len()
+    }
+
+    /// Copies the message out of the buffers into which it was received. A small message that is kept would otherwise
+    /// keep them in memory, with everything else that was in them.
+    pub fn detach(&mut self) {
+        let copies_body = self.body.len() <= COPIED_BODY_BYTES;
+        let (exchange, key, properties) =
+            (self.exchange.as_bytes(), self.routing_key.as_bytes(), self.properties.as_bytes());
+        let lengths = [exchange, key, properties].map(Bytes::len);
+        let body: &[u8] = if copies_body { &self.body } else { &[] };
+        let mut copy = Bytes::from([&exchange[..], &key[..], &properties[..], body].concat());
+        let [exchange, key, properties] = lengths.map(|length| copy.split_to(length));
+        // These bytes were checked when they arrived.
+        if let (Ok(exchange), Ok(key), Ok(properties)) =
+            (ShortStr::new(exchange), ShortStr::new(key), Properties::parse(properties))
+        {
+            (self.exchange, self.routing_key, self.properties) = (exchange, key, properties);
+        }
+        if copies_body {
+            self.body = copy;
+        }
+    }
+}
+
 impl Input {
     /// Approximate size in memory.
     pub fn size_bytes(&self) -> usize {
         match self {
-            Input::Method(_) => 256,
-            Input::Publish(content) => 256 + content.properties.as_bytes().len() + content.body.len(),
+            Input::Method(method) => OVERHEAD_BYTES + method.to_frame(0).len(),
+            Input::Publish(content) => content.size_bytes(),
         }
     }
 }
@@ -37,8 +71,10 @@ impl Input {
 #[derive(Debug, Default)]
 pub(crate) struct Assembly {
     state: State,
-    /// Bytes of the incomplete body that have arrived.
+    /// Bytes of the incomplete message that have arrived: the values of its properties, and a part of its body.
     pub held_bytes: usize,
+    /// Whether the properties of the incomplete message were copied.
+    is_detached: bool,
 }
 
 #[derive(Debug, Default)]
@@ -72,6 +108,18 @@ impl Assembly {
         }
     }
 
+    /// See [`Content::detach`]. Called when frames of another channel interrupt the message.
+    pub fn detach(&mut self) {
+        match &mut self.state {
+            State::Header(content) => content.detach(),
+            State::Body { content, .. } if !self.is_detached => {
+                content.detach();
+                self.is_detached = true;
+            }
+            State::Method | State::Body { .. } => {}
+        }
+    }
+
     fn method(&mut self, method: Method) -> Result<Option<Input>, AmqpError> {
         let Method::BasicPublish { exchange, routing_key, mandatory, immediate } = method else {
             return Ok(Some(Input::Method(method)));
@@ -99,6 +147,9 @@ impl Assembly {
         if header.body_bytes == 0 {
             return Ok(Some(Input::Publish(content)));
         }
+        // The first two bytes are the flags, which every message has.
+        self.held_bytes = content.properties.as_bytes().len().saturating_sub(2);
+        self.is_detached = false;
         self.state = State::Body { content, left_bytes: header.body_bytes, pieces: BytesMut::new() };
         Ok(None)
     }
@@ -126,7 +177,7 @@ impl Assembly {
             return Ok(Some(Input::Publish(content)));
         }
         pieces.put_slice(&piece);
-        self.held_bytes = pieces.len();
+        self.held_bytes += piece.len();
         self.state = State::Body { content, left_bytes, pieces };
         Ok(None)
     }

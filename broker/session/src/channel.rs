@@ -80,7 +80,23 @@ pub(crate) struct Transaction {
     /// How many of the acknowledged deliveries count towards a prefetch limit. They make room for other deliveries only
     /// when the transaction is committed.
     pub limited: u64,
+    /// What the publishes and settlements take in memory.
     pub held_bytes: usize,
+}
+
+impl Transaction {
+    /// Keeps the settlement of the deliveries from `tag` on.
+    fn settle(&mut self, tag: u64, run: Run, settle: Settle, shared: &mut Shared) {
+        self.hold(size_of::<Settle>() + size_of::<(u64, Run)>(), shared);
+        self.settles.push(settle);
+        self.limited += run.limited();
+        self.settled.push((tag, run));
+    }
+
+    fn hold(&mut self, bytes: usize, shared: &mut Shared) {
+        self.held_bytes += bytes;
+        shared.held_bytes += bytes;
+    }
 }
 
 #[derive(Debug)]
@@ -140,13 +156,17 @@ impl Channel {
     }
 
     /// Executes `input`, or stores it until an earlier call is answered.
-    pub fn accept(&mut self, input: Input, shared: &mut Shared) -> Result<(), AmqpError> {
+    pub fn accept(&mut self, mut input: Input, shared: &mut Shared) -> Result<(), AmqpError> {
         if self.stage != Stage::Open {
             return Ok(());
         }
         if self.waiting.is_some() {
-            shared.held_bytes += input.size_bytes();
-            shared.waiting_bytes += input.size_bytes();
+            if let Input::Publish(content) = &mut input {
+                content.detach();
+            }
+            let size_bytes = input.size_bytes();
+            shared.held_bytes += size_bytes;
+            shared.waiting_bytes += size_bytes;
             let closes = matches!(input, Input::Method(Method::ChannelClose { .. }));
             self.backlog.push_back(input);
             if closes {
@@ -161,8 +181,9 @@ impl Channel {
     pub fn resume(&mut self, shared: &mut Shared) -> Result<(), AmqpError> {
         while self.stage == Stage::Open && self.waiting.is_none() {
             let Some(input) = self.backlog.pop_front() else { break };
-            shared.held_bytes -= input.size_bytes();
-            shared.waiting_bytes -= input.size_bytes();
+            let size_bytes = input.size_bytes();
+            shared.held_bytes -= size_bytes;
+            shared.waiting_bytes -= size_bytes;
             self.accept(input, shared)?;
         }
         Ok(())
@@ -217,14 +238,19 @@ impl Channel {
         }
     }
 
-    fn publish(&mut self, content: Content, shared: &mut Shared) -> Result<(), AmqpError> {
+    fn publish(&mut self, mut content: Content, shared: &mut Shared) -> Result<(), AmqpError> {
         if content.immediate {
             return Err(AmqpError::new(ReplyCode::NotImplemented, "immediate=true", PUBLISH));
         }
         if !shared.client.is_impersonator {
             check_user_id(&content.properties, shared.client.user.as_ref())?;
         }
-        let properties = with_plain_expiration(content.properties)?;
+        content.properties = with_plain_expiration(content.properties)?;
+        if let Some(transaction) = &mut self.transaction {
+            content.detach();
+            transaction.hold(content.size_bytes(), shared);
+            shared.has_kept_publish = true;
+        }
         self.published += 1;
         if let Some(confirms) = &mut self.confirms {
             confirms.published(self.published);
@@ -236,17 +262,12 @@ impl Channel {
             exchange: content.exchange,
             routing_key: content.routing_key,
             mandatory: content.mandatory,
-            properties,
+            properties: content.properties,
             body: content.body,
         };
         match &mut self.transaction {
             None => shared.out.request(Request::Publish(publish)),
-            Some(transaction) => {
-                let size_bytes = publish.body.len() + 256;
-                transaction.held_bytes += size_bytes;
-                shared.held_bytes += size_bytes;
-                transaction.publishes.push(publish);
-            }
+            Some(transaction) => transaction.publishes.push(publish),
         }
         Ok(())
     }
@@ -264,20 +285,16 @@ impl Channel {
             let handle = self.unacked.take(tag).ok_or_else(unknown)?;
             match &mut self.transaction {
                 None => shared.out.settle(handle.settle(self.id, outcome)),
-                Some(transaction) => {
-                    transaction.settles.push(handle.settle(self.id, outcome));
-                    transaction.limited += Run::one(handle).limited();
-                    transaction.settled.push((tag, Run::one(handle)));
-                }
+                Some(transaction) => transaction.settle(tag, Run::one(handle), handle.settle(self.id, outcome), shared),
             }
         } else {
             let taken = self.unacked.take_up_to(tag).ok_or_else(unknown)?;
             match &mut self.transaction {
                 None => settle_all(self.id, outcome, taken.into_values(), &mut shared.out),
                 Some(transaction) => {
-                    transaction.settles.extend(taken.values().map(|run| run.settle(self.id, outcome)));
-                    transaction.limited += taken.values().map(|run| run.limited()).sum::<u64>();
-                    transaction.settled.extend(taken);
+                    for (tag, run) in taken {
+                        transaction.settle(tag, run, run.settle(self.id, outcome), shared);
+                    }
                 }
             }
         }

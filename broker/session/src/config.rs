@@ -17,7 +17,7 @@ pub struct Config {
     pub close_timeout_us: u64,
     /// Largest message body.
     pub message_max_bytes: u64,
-    /// Limit for the bytes that all channels together hold: incomplete bodies, uncommitted publishes, and input that
+    /// Limit for the bytes that all channels together hold: incomplete messages, open transactions, and input that
     /// waits for the answer to an earlier call. At the limit, the connection is not read while input waits for an
     /// answer. If none waits, the connection is closed.
     pub assembly_max_bytes: usize,

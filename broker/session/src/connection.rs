@@ -25,6 +25,8 @@ pub struct Connection {
     pub(crate) decoder: FrameDecoder,
     pub(crate) channels: BTreeMap<u16, Channel>,
     pub(crate) generations: u32,
+    /// The channel of the last frame. Only its incomplete message may still refer to a receive buffer.
+    pub(crate) last_channel: u16,
     pub(crate) channel_max: u16,
     /// Largest frame from the client, in bytes, frame overhead included; 0 = no limit.
     pub(crate) frame_max: u32,
@@ -72,6 +74,7 @@ impl Connection {
                 client: Client::default(),
                 held_bytes: 0,
                 waiting_bytes: 0,
+                has_kept_publish: false,
                 held_delivery_bytes: 0,
                 ends_by_us: None,
             },
@@ -80,6 +83,7 @@ impl Connection {
             decoder: FrameDecoder::new(),
             channels: BTreeMap::new(),
             generations: 0,
+            last_channel: 0,
             channel_max: 0,
             frame_max: crate::handshake::FIRST_FRAME_MAX,
             paused: false,
@@ -204,9 +208,14 @@ impl Connection {
         self.shared.held_delivery_bytes
     }
 
-    /// Bytes of incomplete bodies and uncommitted publishes. They are held until the client sends more.
+    /// Bytes of incomplete messages and open transactions. They are held until the client sends more.
     pub fn assembling_bytes(&self) -> usize {
         self.shared.held_bytes - self.shared.waiting_bytes
+    }
+
+    /// Whether a transaction has kept a publish since the last call. No request tells of it before the commit.
+    pub fn take_kept_publish(&mut self) -> bool {
+        std::mem::take(&mut self.shared.has_kept_publish)
     }
 
     /// Bytes of methods and publishes that wait until an earlier call is answered.

@@ -1,6 +1,7 @@
 //! Splits the client's bytes into frames. Checks that the connection and the channel allow each frame in their present
 //! phase.
 
+use bytes::Bytes;
 use holdfast_wire::{Frame, FrameKind, Method, MethodId, ReplyCode};
 
 use crate::assembly::PUBLISH;
@@ -117,7 +118,13 @@ impl Connection {
         }
     }
 
-    fn channel_frame(&mut self, number: u16, frame: Frame) -> Result<(), AmqpError> {
+    fn channel_frame(&mut self, number: u16, mut frame: Frame) -> Result<(), AmqpError> {
+        let last = std::mem::replace(&mut self.last_channel, number);
+        if last != number
+            && let Some(interrupted) = self.channels.get_mut(&last)
+        {
+            interrupted.assembly.detach();
+        }
         let Some(channel) = self.channels.get_mut(&number) else {
             return self.frame_without_channel(number, frame);
         };
@@ -132,6 +139,10 @@ impl Connection {
         if channel.stage == Stage::Closing && is_open(&frame) {
             let text = "second 'channel.open' seen";
             return Err(AmqpError::new(ReplyCode::ChannelError, text, MethodId { class: 20, method: 10 }));
+        }
+        if channel.waiting.is_some() && frame.kind == FrameKind::Method {
+            // The method waits too, and must not keep its receive buffer in memory.
+            frame.payload = Bytes::copy_from_slice(&frame.payload);
         }
         let before_bytes = channel.assembly.held_bytes;
         let input = channel.assembly.frame(frame, &self.shared.config)?;
@@ -149,7 +160,11 @@ impl Connection {
         if self.shared.held_bytes < self.shared.config.assembly_max_bytes || self.channels.values().any(backlog) {
             return Ok(());
         }
-        let text = format!("too much content under way on channel {number} and others");
+        let text = format!(
+            "too much content under way on channel {number} and others: open transactions and incomplete messages of a \
+             connection may take {} MiB; commit more often, or send fewer messages at a time",
+            self.shared.config.assembly_max_bytes >> 20
+        );
         Err(AmqpError::new(ReplyCode::ResourceError, text, PUBLISH))
     }
 

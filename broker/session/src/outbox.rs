@@ -17,10 +17,12 @@ pub(crate) struct Shared {
     pub config: Config,
     pub out: Outbox,
     pub client: Client,
-    /// Bytes of incomplete bodies, of uncommitted publishes, and of input that waits for the answer to an earlier call.
+    /// Bytes of incomplete messages, of open transactions, and of input that waits for the answer to an earlier call.
     pub held_bytes: usize,
     /// The part of `held_bytes` that waits for the answer to an earlier call.
     pub waiting_bytes: usize,
+    /// See [`crate::Connection::take_kept_publish`].
+    pub has_kept_publish: bool,
     /// Bytes of deliveries held back by channel-wide prefetch limits.
     pub held_delivery_bytes: usize,
     /// The earliest deadline of a channel that waits for confirms before it ends. The channel may have ended already.

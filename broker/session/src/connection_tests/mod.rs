@@ -3,6 +3,7 @@
 mod closing;
 mod consuming;
 mod handshake;
+mod keeping;
 mod ordering;
 mod publishing;
 mod streams;
