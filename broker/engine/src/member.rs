@@ -174,6 +174,7 @@ impl Member {
     /// Ends a round of inputs: proposes one entry for each group with new commands, and sends one frame to each peer.
     pub fn flush(&mut self, now: Instant) {
         self.cx.now = self.cx.now.max(now);
+        self.clients.begin_round(&mut self.cluster, &mut self.cx);
         loop {
             let mut any = self.take_to_self();
             any |= self.drain_host();
@@ -272,6 +273,9 @@ impl Member {
     }
 
     pub fn next_deadline(&self) -> Instant {
+        if self.clients.wants_round(&self.cluster, &self.cx) {
+            return self.cx.now;
+        }
         let host = self.cluster.host.as_ref().and_then(Hosts::next_deadline);
         host.map_or(self.next_tick, |due| due.min(self.next_tick))
     }

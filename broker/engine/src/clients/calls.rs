@@ -16,6 +16,7 @@ use crate::clients::deletions::PendingDelete;
 use crate::clients::direct_replies::REPLY_QUEUE;
 use crate::clients::publishing::{group_of, topic_refused};
 use crate::clients::requests::{Declaration, Then, Waiter};
+use crate::clients::short_lived::Object;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::ConnId;
@@ -191,6 +192,10 @@ impl Clients {
                 cluster.check_room_for_exchange(&vhost, name.as_str(), durable && !auto_delete, cx)?;
                 let (name, kind) = (name.as_str().to_owned(), kind.as_str().to_owned());
                 let arguments = arguments_of(&arguments);
+                if !durable || auto_delete {
+                    let object = Object::Exchange { name: name.clone() };
+                    self.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
+                }
                 MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments }
             }
             Call::DeleteExchange { name, if_unused } => {
@@ -200,7 +205,7 @@ impl Clients {
             Call::BindExchange { destination, source, routing_key, arguments } => {
                 let destination = Destination::Exchange { name: destination.as_str().to_owned() };
                 let binding = cluster.binding(caller, &source, destination, routing_key, &arguments)?;
-                cluster.check_room_for_binding(&vhost, &binding, cx)?;
+                self.check_room_for_binding((conn, channel), &vhost, &binding, cluster, cx)?;
                 MetaCommand::Bind { vhost, binding, session: caller.session }
             }
             Call::UnbindExchange { destination, source, routing_key, arguments } => {
@@ -211,7 +216,7 @@ impl Clients {
             Call::BindQueue { queue, exchange, routing_key, arguments } => {
                 let destination = Destination::Queue { name: queue.as_str().to_owned() };
                 let binding = cluster.binding(caller, &exchange, destination, routing_key, &arguments)?;
-                cluster.check_room_for_binding(&vhost, &binding, cx)?;
+                self.check_room_for_binding((conn, channel), &vhost, &binding, cluster, cx)?;
                 MetaCommand::Bind { vhost, binding, session: caller.session }
             }
             Call::UnbindQueue { queue, exchange, routing_key, arguments } => {
@@ -262,6 +267,10 @@ impl Clients {
         }
         cluster.check_room_for_queue(&caller.vhost, &name, durable && !exclusive && !auto_delete, cx)?;
         let (vhost, mut arguments, session) = (caller.vhost.clone(), arguments_of(&arguments), caller.session);
+        if !durable || exclusive || auto_delete {
+            let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
+            self.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
+        }
         if durable && !exclusive {
             cluster.add_default_type(&vhost, &mut arguments);
         }
@@ -373,6 +382,8 @@ impl Clients {
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
         let priority = priority_of(&arguments, name.as_str(), &caller.vhost)?;
+        let object = Object::Consumer { channel, number: consumer };
+        self.count_short_lived((conn, channel), object, &arguments_of(&arguments), cluster, cx)?;
         let Some(client) = self.connected.get(&conn) else { return Ok(()) };
         let room = client.session.channel_room(channel);
         let credit_to = initial_credit(prefetch, no_ack, room);
@@ -537,6 +548,9 @@ impl Clients {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        if let Some(client) = self.connected.get_mut(&conn) {
+            client.short_lived.answered(channel);
+        }
         let answer = match (then, reply) {
             (Then::Again(declaration), _) => return cluster.ask_to_declare(conn, channel, declaration),
             (_, MetaReply::Refused { refusal }) => Reply::Failed(refusal_of(refusal)),

@@ -254,6 +254,7 @@ impl Clients {
         self.close_clients("the cluster has lost touch with this member", cx);
         self.clients_of_old_run(cx);
         self.streams.clear();
+        self.commits.clear();
         self.deletions = Default::default();
     }
 }

@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, SessionId};
-use holdfast_session::{Call, ChannelId, Refusal};
+use holdfast_session::{Call, ChannelId, Refusal, Request};
 use holdfast_wire::ReplyCode;
 
 use crate::clients::Clients;
-use crate::clients::publishing::group_of;
+use crate::clients::publishing::{OVERHEAD_BYTES, group_of};
 use crate::clients::queue_limits::QueueLimit;
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
@@ -23,6 +23,9 @@ use crate::seam::{ConnId, Output, Severity};
 /// Reading from a connection stops when this many published bytes are unconfirmed. It continues at `RESUME_AT_BYTES`.
 const PAUSE_AT_BYTES: usize = 16 << 20;
 const RESUME_AT_BYTES: usize = 8 << 20;
+/// With this many copies of its messages under way, further requests of a connection wait in its session. The bytes of
+/// one read can be thousands of messages, and each may go to thousands of queues.
+const MOST_COPIES: u64 = (PAUSE_AT_BYTES / OVERHEAD_BYTES) as u64;
 /// Reading from a connection stops when this many bytes of replies, confirms and returned messages wait for its client.
 /// It continues at half of that.
 const ANSWERS_BYTES: u64 = 4 << 20;
@@ -47,8 +50,8 @@ pub struct Budgets {
     /// Published messages that their queues have not accepted yet. Above this limit, the member stops reading from the
     /// connections that published them, until half of the budget is free.
     pub unconfirmed_bytes: usize,
-    /// Messages of which only a part has arrived. Above this limit, the connection with the most bytes is closed,
-    /// because the rest may never arrive.
+    /// Messages of which only a part has arrived, and open transactions. Above this limit, the connections with the
+    /// most bytes are closed, because the rest may never arrive.
     ///
     /// Half as many bytes may be in complete messages that wait behind an unanswered call. Above that, the member stops
     /// reading from their connections.
@@ -63,6 +66,9 @@ pub struct Budgets {
     /// to these queues, until a quarter of the budget is free. Clients that also have messages of these queues to
     /// acknowledge are still read from, because they make room.
     pub transient_bytes: usize,
+    /// What the consumers of one connection may take, together with the queues, exchanges and bindings that it has
+    /// created and that end by themselves.
+    pub short_lived_bytes: usize,
     /// At this limit, clients cannot declare new durable queues.
     pub queues: QueueLimit,
 }
@@ -76,6 +82,7 @@ impl Default for Budgets {
             backlog_bytes: 256 << 20,
             client_backlog_bytes: 8 << 20,
             transient_bytes: 256 << 20,
+            short_lived_bytes: 64 << 20,
             queues: QueueLimit::default(),
         }
     }
@@ -94,6 +101,7 @@ impl Budgets {
             backlog_bytes: most.backlog_bytes.min(eighth as u64),
             client_backlog_bytes: most.client_backlog_bytes,
             transient_bytes: most.transient_bytes.min(eighth),
+            short_lived_bytes: most.short_lived_bytes.min(eighth.max(16 << 20)),
             queues: QueueLimit::within(memory_bytes),
         }
     }
@@ -203,22 +211,38 @@ impl Cluster {
     }
 }
 
+impl Client {
+    /// The next request of the session, unless too many copies of earlier publishes are under way.
+    pub(super) fn next_request(&mut self) -> Option<Request> {
+        if self.unfinished < MOST_COPIES { self.session.poll_request() } else { None }
+    }
+}
+
 impl Clients {
-    fn close_largest_upload(&mut self, cx: &mut Cx) {
-        let largest = self.connected.iter().max_by_key(|(_, client)| client.session.assembling_bytes());
-        let Some((conn, client)) = largest.map(|(conn, client)| (*conn, client)) else { return };
-        let (held, peer) = (client.session.assembling_bytes() >> 20, client.peer.clone());
-        let text = format!(
-            "closing the connection of {peer}: it has sent {held} MiB of messages that are not complete, and all \
-             connections together have sent more than the budget for such"
-        );
-        cx.event(Severity::Warning, text);
-        let now = cx.now.0;
-        if let Some(client) = self.connected.get_mut(&conn) {
-            let text =
-                "too much memory is taken by messages that are not complete; send smaller ones, or fewer at a time";
-            client.session.close(Refusal::new(ReplyCode::ResourceError, text), now);
-            self.touch(conn);
+    /// Closes the connections with the most bytes in incomplete messages and open transactions, until the rest fits.
+    fn close_largest_uploads(&mut self, cx: &mut Cx) {
+        let most = cx.config.budgets.assembling_bytes;
+        let mut clients: Vec<_> = self.connected.iter_mut().collect();
+        clients.sort_by_key(|(_, client)| client.session.assembling_bytes());
+        while self.flow.assembling_bytes > most
+            && let Some((conn, client)) = clients.pop()
+        {
+            let held = client.session.assembling_bytes();
+            self.flow.assembling_bytes -= held;
+            let text = format!(
+                "closing the connection of {}: it has sent {} MiB of messages that are not complete or not committed, and \
+                 all connections together have sent more than the budget for such",
+                client.peer,
+                held >> 20
+            );
+            cx.event(Severity::Warning, text);
+            let text = format!(
+                "too much memory is taken by messages that are not complete or not committed: this member keeps {} MiB for \
+                 all connections; commit more often, send smaller ones, or fewer at a time",
+                most >> 20
+            );
+            client.session.close(Refusal::new(ReplyCode::ResourceError, text), cx.now.0);
+            self.touched.insert(*conn);
         }
     }
 
@@ -248,6 +272,9 @@ impl Clients {
 
     /// Stops or resumes reading from the client's socket. The client is told if an alarm or full queues are the reason.
     pub(crate) fn regulate(&mut self, conn: ConnId, cluster: &Cluster, cx: &mut Cx) {
+        if self.connected.get_mut(&conn).is_some_and(|client| client.session.take_kept_publish()) {
+            self.block_publisher(conn, cluster);
+        }
         let now = cx.now.0;
         let (over, crowded) = (self.flow.over, self.flow.crowded);
         let Some(client) = self.connected.get_mut(&conn) else { return };
@@ -263,6 +290,7 @@ impl Clients {
         let waits = client.blocked
             || client.waits_for.is_some()
             || !client.held.is_empty()
+            || client.unfinished >= MOST_COPIES
             || (over && unconfirmed > 0)
             || (crowded && client.session.waiting_bytes() > 0);
         let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= ANSWERS_BYTES;
@@ -420,7 +448,7 @@ impl Member {
             }
         }
         if self.clients.flow.assembling_bytes > budgets.assembling_bytes {
-            self.clients.close_largest_upload(&mut self.cx);
+            self.clients.close_largest_uploads(&mut self.cx);
         }
         if self.cluster.alarms.transient_full {
             self.close_who_waits_for_itself();

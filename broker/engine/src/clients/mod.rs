@@ -18,6 +18,8 @@
 //! | `endings`, `deletions` | ends of channels and connections; deletes of queues, which wait for dead letters |
 //! | `requests`, `streams`, `leftovers` | commands that this member, as a gateway, sends to groups; their answers |
 //! | `flow` | byte budgets that all connections share |
+//! | `pacing` | the budget under which the copies of a message leave |
+//! | `short_lived` | the limit for a connection's consumers, and its queues, exchanges and bindings that end by themselves |
 
 pub(crate) mod ack_timeouts;
 pub(crate) mod arguments;
@@ -34,6 +36,7 @@ pub(crate) mod flow;
 mod held;
 mod in_flight;
 mod leftovers;
+mod pacing;
 pub(crate) mod places;
 pub(crate) mod publishing;
 pub(crate) mod queue_limits;
@@ -41,12 +44,13 @@ pub(crate) mod requests;
 pub(crate) mod sessions;
 mod settling;
 mod shared_prefetch;
+mod short_lived;
 mod streams;
 pub(crate) mod traffic;
 mod transactions;
 pub(crate) mod use_limits;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Instant;
@@ -79,6 +83,9 @@ pub(crate) struct Clients {
     /// report arrived.
     in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,
     flow: Flow,
+    pacing: pacing::Pacing,
+    /// Commits that take more than one step, in the order in which they continue.
+    commits: VecDeque<transactions::Committing>,
     deletions: Deletions,
     got_in_time: Vec<GotInTime>,
     /// Clients whose user or virtual host has a limit for connections or channels. These clients wait until the

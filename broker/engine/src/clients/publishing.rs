@@ -24,7 +24,7 @@ use crate::leaders::contents::detached;
 use crate::leaders::transient::transient_group_of;
 use crate::seam::ConnId;
 
-/// The bytes that budgets and batches count for each message besides its body and properties.
+/// The bytes that budgets and batches count for each message besides its body, properties, exchange and routing key.
 pub(crate) const OVERHEAD_BYTES: usize = 128;
 
 /// A message up to this size is copied if it must wait for a leader. Otherwise, it would keep the whole receive buffer
@@ -38,6 +38,17 @@ pub(crate) fn group_of(meta: &MetaMachine, queue: QueueId) -> Option<GroupId> {
     })
 }
 
+/// A message that was accepted and counted, and still has to be sent to each of its queues.
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    conn: ConnId,
+    channel: ChannelId,
+    seq: u64,
+    confirm: bool,
+    size: usize,
+    pub(super) message: Message,
+}
+
 impl Clients {
     /// Publishes a client's message. [`Clients::publish_ended`] is called when a target queue has stored it.
     pub(crate) fn publish(&mut self, conn: ConnId, publish: Publish, cluster: &mut Cluster, cx: &mut Cx) {
@@ -45,7 +56,13 @@ impl Clients {
         targets.clear();
         let routed = self.route(conn, &publish, &mut targets, cluster);
         match routed {
-            Ok(properties) => self.publish_routed(conn, publish, properties, &targets, cluster, cx),
+            Ok(properties) => {
+                if let Some(outgoing) = self.accept_publish(conn, publish, properties, &targets, cluster, cx) {
+                    for target in &targets {
+                        self.send_publish(&outgoing, target, targets.len() > 1, cluster);
+                    }
+                }
+            }
             Err(refusal) => self.fail_publish(conn, publish.channel, publish.seq, refusal, cx),
         }
         self.routed = targets;
@@ -112,8 +129,9 @@ impl Clients {
         })
     }
 
-    /// Sends a message to its queues, or to the client that awaits it as a direct reply.
-    pub(super) fn publish_routed(
+    /// Counts a message and returns it for its queues, or sends it to the client that awaits it as a direct reply. Each
+    /// target then needs a call of [`Clients::send_publish`] or [`Clients::skip_publish`].
+    pub(super) fn accept_publish(
         &mut self,
         conn: ConnId,
         publish: Publish,
@@ -121,13 +139,13 @@ impl Clients {
         targets: &[Target],
         cluster: &mut Cluster,
         cx: &mut Cx,
-    ) {
+    ) -> Option<Outgoing> {
         let is_answer = self.answers_directly(&publish, &properties, cluster, cx);
         let channel = publish.channel;
         if let Some(text) = self.too_few_copies(targets, cluster, cx)
             && self.refuse(conn, &publish, text, cx)
         {
-            return;
+            return None;
         }
         if self.is_traced(conn, cluster) {
             let queues: Vec<QueueId> = targets.iter().map(|target| target.queue).collect();
@@ -143,11 +161,12 @@ impl Clients {
         cx.metrics.published_with_confirm += u64::from(publish.confirm);
         cx.metrics.routed += targets.len() as u64;
         cx.metrics.sizes.count(publish.body.len() as u64);
-        let size = publish.body.len() + properties.as_bytes().len() + OVERHEAD_BYTES;
-        let Some(client) = self.connected.get_mut(&conn) else { return };
+        let names = publish.exchange.as_bytes().len() + publish.routing_key.as_bytes().len();
+        let size = publish.body.len() + properties.as_bytes().len() + names + OVERHEAD_BYTES;
+        let client = self.connected.get_mut(&conn)?;
         let exchange = (client.vhost.as_str(), publish.exchange.as_text().unwrap_or_default());
         self.exchanges.count(exchange, targets, cluster, cx.wall_ms);
-        let Some(open) = client.channels.get_mut(&channel) else { return };
+        let open = client.channels.get_mut(&channel)?;
         open.traffic.publishes().count(exchange.1, targets, cx.wall_ms);
         // A queue that may refuse the message reports twice: whether it accepts the message, and when the message is on
         // enough disks.
@@ -155,7 +174,8 @@ impl Clients {
         open.publishes.begin((targets.len() + answers) as u32);
         if targets.is_empty() {
             self.end_without_queue(conn, &publish, is_answer, cx);
-            return self.block_publisher(conn, cluster);
+            self.block_publisher(conn, cluster);
+            return None;
         }
         client.unconfirmed_bytes += size * targets.len();
         client.unfinished += targets.len() as u64;
@@ -170,21 +190,35 @@ impl Clients {
         if size <= COPIED_BYTES && targets.iter().any(|target| self.waits_for_leader(target.group, cluster)) {
             message = detached(message);
         }
-        for Target { queue, group, copies, may_refuse } in targets {
-            let (queue, message) = (*queue, message.clone());
-            let tracked = Tracked::Publish { conn, channel, seq, size: size as u32, confirm };
-            if *may_refuse {
-                let exchange = message.exchange.clone();
-                let tracked = (tracked, Waiter::Offer { conn, channel, seq, queue, exchange });
-                let command = QueueCommand::Offer { queue, message };
-                self.track_request(*group, command, size, tracked, *copies, cluster);
-            } else {
-                let command = QueueCommand::Publish { queue, message };
-                self.track(*group, command, size, tracked, *copies, cluster);
-            }
-            self.published_to_transient(conn, *group, cluster);
-        }
         self.block_publisher(conn, cluster);
+        Some(Outgoing { conn, channel, seq, confirm, size, message })
+    }
+
+    /// Sends a message to one of its queues; with `is_paced` under the budget of [`crate::clients::pacing`].
+    pub(super) fn send_publish(&mut self, outgoing: &Outgoing, target: &Target, is_paced: bool, cluster: &mut Cluster) {
+        let Outgoing { conn, channel, seq, confirm, size, .. } = *outgoing;
+        let (Target { queue, group, copies, may_refuse }, message) = (*target, outgoing.message.clone());
+        let tracked = Tracked::Publish { conn, channel, seq, size: size as u32, confirm };
+        if may_refuse {
+            let exchange = message.exchange.clone();
+            let tracked = (tracked, Waiter::Offer { conn, channel, seq, queue, exchange });
+            self.track_request(group, QueueCommand::Offer { queue, message }, size, tracked, copies, cluster);
+        } else {
+            self.track(group, QueueCommand::Publish { queue, message }, size, tracked, copies, cluster);
+        }
+        if is_paced && let Some(stream) = self.streams.get_mut(group) {
+            stream.pace_last();
+        }
+        self.published_to_transient(conn, group, cluster);
+    }
+
+    /// Ends the wait for one queue without sending the message there.
+    pub(super) fn skip_publish(&mut self, outgoing: &Outgoing, target: &Target, cx: &mut Cx) {
+        let Outgoing { conn, channel, seq, size, .. } = *outgoing;
+        if target.may_refuse {
+            self.offer_answered(conn, channel, seq, false, cx);
+        }
+        self.publish_ended(conn, channel, seq, size as u32, cx);
     }
 
     /// Sends the message to a client that awaits it as a direct reply. Returns false if the routing key is no such

@@ -6,6 +6,7 @@
 //! also cannot declare new queues, exchanges and bindings through it. Those that exist can always be declared again.
 //! Queues and exchanges that are exclusive, `auto-delete` or not durable are always allowed, and so are bindings to
 //! them, because they end by themselves: with their clients or, if they are not durable, with the members.
+//! [`crate::clients::short_lived`] limits those for each connection.
 
 use holdfast_queue::meta::{Binding, Destination, MetaMachine};
 use holdfast_queue::time::Duration;
@@ -17,7 +18,7 @@ use crate::cx::Cx;
 use crate::seam::Severity;
 
 /// The least memory of an idle durable queue on each member that holds it.
-const QUEUE_BYTES: u64 = 8_000;
+pub(super) const QUEUE_BYTES: u64 = 8_000;
 /// The interval between log lines about refusals. A program that declares names without end is refused again and again.
 const SAID_EVERY: Duration = Duration::from_secs(60);
 
@@ -105,7 +106,7 @@ impl Cluster {
         self.refuse_new(Some(why).filter(|_| is_new), &format!("binding to '{}'", binding.source), cx)
     }
 
-    fn refuse_new(&mut self, why: Option<String>, what: &str, cx: &mut Cx) -> Result<(), Refusal> {
+    pub(super) fn refuse_new(&mut self, why: Option<String>, what: &str, cx: &mut Cx) -> Result<(), Refusal> {
         let Some(why) = why else { return Ok(()) };
         if self.alarms.refused_at.is_none_or(|at| cx.now.since(at) >= SAID_EVERY) {
             self.alarms.refused_at = Some(cx.now);
@@ -117,7 +118,7 @@ impl Cluster {
 }
 
 /// Tells whether a binding leads to a queue or exchange that ends neither with its clients nor with the members.
-fn leads_to_lasting(meta: &MetaMachine, vhost: &str, binding: &Binding) -> bool {
+pub(super) fn leads_to_lasting(meta: &MetaMachine, vhost: &str, binding: &Binding) -> bool {
     match &binding.destination {
         Destination::Queue { name } => {
             let id = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name));

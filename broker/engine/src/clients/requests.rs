@@ -39,6 +39,13 @@ pub(crate) enum Tracked {
     End { conn: ConnId, opened: Instant },
 }
 
+impl Tracked {
+    /// Dead letters leave under the budget of [`crate::clients::pacing`], because each may go to many queues.
+    fn is_paced(self) -> bool {
+        matches!(self, Tracked::DeadLetter { .. } | Tracked::HandedOver { .. })
+    }
+}
+
 /// Who waits for the answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Waiter {
@@ -207,7 +214,11 @@ impl Clients {
         copies: u8,
         cluster: &mut Cluster,
     ) {
-        self.stream(group, cluster).push_tracked(command, size, tracked, copies);
+        let stream = self.stream(group, cluster);
+        stream.push_tracked(command, size, tracked, copies);
+        if tracked.is_paced() {
+            stream.pace_last();
+        }
     }
 
     /// As [`Clients::track`], for a command that the group also answers.
@@ -223,6 +234,9 @@ impl Clients {
         let stream = self.stream(group, cluster);
         let seq = stream.push_tracked(command, size, tracked, copies);
         stream.expect_answer(seq, waiter);
+        if tracked.is_paced() {
+            stream.pace_last();
+        }
     }
 
     /// The number that the next command to a group gets.
@@ -242,14 +256,19 @@ impl Clients {
     /// Sends the commands that wait in the streams. Returns true if there were any.
     pub(crate) fn send_streams(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let dirty = std::mem::take(&mut self.dirty_streams);
-        let any = !dirty.is_empty();
+        let mut any = !dirty.is_empty();
         for group in dirty {
-            self.send_stream(group, cluster, cx);
+            self.send_stream(group, false, cluster, cx);
+        }
+        while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
+            self.send_stream(group, true, cluster, cx);
+            any = true;
         }
         any
     }
 
-    fn send_stream(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    /// With `has_turn`, the first batch leaves without asking for the budget.
+    fn send_stream(&mut self, group: GroupId, mut has_turn: bool, cluster: &mut Cluster, cx: &mut Cx) {
         let (boot, now, me) = (cluster.boot, cx.now, cluster.me());
         let has_consumers = self.consumes_from(group);
         let Some(stream) = self.streams.get_mut(group) else { return };
@@ -260,7 +279,9 @@ impl Clients {
         if stream.begin_attach(has_consumers, now) {
             return cluster.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
         }
-        while let Some(batch) = self.streams.get_mut(group).and_then(|stream| stream.next_batch(boot, now)) {
+        while std::mem::take(&mut has_turn) || self.pacing.admits(group, stream, &cx.config.budgets) {
+            let Some(batch) = stream.next_batch(boot, now) else { return };
+            self.pacing.count(group, stream);
             cx.metrics.commands += batch.commands.len() as u64;
             if leader == me {
                 cluster.to_self.push_back(ToSelf::Commands(group, batch));
@@ -325,6 +346,7 @@ impl Clients {
                 dirty.insert(group);
             }
         });
+        self.tick_pacing();
         cluster.tick_questions(now);
     }
 
@@ -387,7 +409,9 @@ impl Clients {
             QueueEffect::Confirm { seq, .. } => {
                 let copies = cluster.copies_that_count(group, effect.copies);
                 let Some(stream) = self.streams.get_mut(group) else { return };
-                for tracked in stream.confirmed(seq, copies, now) {
+                let ended = stream.confirmed(seq, copies, now);
+                self.pacing.count(group, stream);
+                for tracked in ended {
                     self.tracked_ended(tracked, cluster, cx);
                 }
             }

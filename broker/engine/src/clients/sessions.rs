@@ -133,6 +133,7 @@ pub(crate) struct Client {
     /// Whether the client has closed the connection. The answer waits for all channels.
     pub(crate) closing: bool,
     pub(crate) has_exclusive_queues: bool,
+    pub(super) short_lived: super::short_lived::ShortLived,
     /// The client's close is answered by this time, even if its exclusive queues still exist. `None` while the answer
     /// waits for anything else.
     pub(crate) answer_close_by: Option<Instant>,
@@ -248,7 +249,7 @@ impl Clients {
     fn pump(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         loop {
             let mut idle = true;
-            while let Some(request) = self.connected.get_mut(&conn).and_then(|client| client.session.poll_request()) {
+            while let Some(request) = self.connected.get_mut(&conn).and_then(Client::next_request) {
                 self.request(conn, request, cluster, cx);
                 idle = false;
             }
@@ -633,6 +634,7 @@ impl Member {
             wants_credit: false,
             closing: false,
             has_exclusive_queues: false,
+            short_lived: Default::default(),
             answer_close_by: None,
             resuming: false,
             closed_by_broker: false,

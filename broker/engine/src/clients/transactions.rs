@@ -6,8 +6,11 @@
 //!
 //! The settlements are sent once all publishes are durable. If the commit fails before that, the acknowledged messages
 //! are delivered again.
+//!
+//! A large commit takes several rounds, so that the member goes on serving others. First all its publishes are routed,
+//! then all are counted, and then each group gets all of its own at once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::ids::{GroupId, QueueId};
 #[cfg(feature = "mutants")]
@@ -18,10 +21,16 @@ use holdfast_wire::{Properties, ReplyCode};
 
 use crate::clients::Clients;
 use crate::clients::copies::Target;
+use crate::clients::publishing::{OVERHEAD_BYTES, Outgoing, group_of};
 use crate::clients::sessions::Channel;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::ConnId;
+
+/// The work of one step of a commit. Each publish and each of its copies counts 1, and so do [`WORK_BYTES`].
+const STEP_WORK: usize = 8_192;
+/// Headers of this size take about as long to read as a message to route.
+const WORK_BYTES: usize = 128;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Commit {
@@ -41,6 +50,38 @@ impl Commit {
 /// A publish of a transaction with its target queues.
 type Routed = (Publish, Properties, Vec<Target>);
 
+/// A commit whose publishes have not all reached their streams. Each publish passes through the fields in their order.
+#[derive(Debug)]
+pub(super) struct Committing {
+    conn: ConnId,
+    channel: ChannelId,
+    unrouted: std::vec::IntoIter<Publish>,
+    routed: VecDeque<Routed>,
+    accepted: Vec<Outgoing>,
+    /// For each group that has not got its messages yet, their places in `accepted` and their queues.
+    unsent: BTreeMap<GroupId, Vec<(usize, Target)>>,
+    settles: Vec<Settle>,
+    /// The number of target queues of all routed publishes.
+    copies: usize,
+    fate: Fate,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Fate {
+    /// No queue has got anything yet.
+    Open,
+    /// The channel ended before a queue got anything. None gets anything.
+    Dropped,
+    /// A group has got its messages. The others get theirs too, even if the channel ends.
+    Sent,
+}
+
+impl Committing {
+    fn drop_rest(&mut self) {
+        (self.unrouted, self.routed, self.fate) = (Default::default(), VecDeque::new(), Fate::Dropped);
+    }
+}
+
 impl Clients {
     /// Carries out a commit. Its answer waits until everything is durable. If this member refuses a publish, for
     /// example because the exchange does not exist, nothing is carried out, and the channel is closed with an error. A
@@ -53,55 +94,161 @@ impl Clients {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let mut routed: Vec<Routed> = Vec::with_capacity(publishes.len());
-        for publish in publishes {
-            let mut targets = Vec::new();
-            let refusal = match self.route(conn, &publish, &mut targets, cluster) {
-                Ok(properties) => match self.too_few_copies(&targets, cluster, cx) {
-                    None => {
-                        routed.push((publish, properties, targets));
-                        continue;
-                    }
-                    Some(text) => Refusal::new(ReplyCode::PreconditionFailed, text),
-                },
-                Err(refusal) => refusal,
-            };
-            return self.fail_publish(conn, channel, publish.seq, refusal, cx);
-        }
-        let groups = routed.iter().flat_map(|(_, _, targets)| targets).map(|target| target.group);
-        let first: BTreeMap<GroupId, u64> = groups.map(|group| (group, self.next_command(group, cluster))).collect();
         if let Some(open) = self.channel_mut(conn, channel) {
-            let first = routed.first().map_or(u64::MAX, |(publish, ..)| publish.seq);
+            let first = publishes.first().map_or(u64::MAX, |publish| publish.seq);
             open.commit = Commit { first, is_refused: false };
         }
-        self.check_room(&routed, cluster);
-        for (publish, properties, targets) in routed {
-            self.leave_out_publishes(conn, channel, publish.seq);
-            self.publish_routed(conn, publish, properties, &targets, cluster, cx);
+        let commit = Committing {
+            conn,
+            channel,
+            routed: VecDeque::with_capacity(publishes.len()),
+            accepted: Vec::with_capacity(publishes.len()),
+            unrouted: publishes.into_iter(),
+            unsent: BTreeMap::new(),
+            settles,
+            copies: 0,
+            fate: Fate::Open,
+        };
+        let rest = self.commit_step(commit, cluster, cx);
+        self.commits.extend(rest);
+    }
+
+    /// Tells whether a commit can take its next step. Routes are looked up only in fresh metadata.
+    pub(super) fn has_commit_step(&self, cluster: &Cluster, cx: &Cx) -> bool {
+        self.commits.front().is_some_and(|commit| commit.unrouted.len() == 0 || cluster.lease_fresh(cx))
+    }
+
+    /// Takes one step of the oldest commit. Called once in each round.
+    pub(super) fn go_on_with_commits(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if self.has_commit_step(cluster, cx)
+            && let Some(commit) = self.commits.pop_front()
+            && let Some(rest) = self.commit_step(commit, cluster, cx)
+        {
+            self.commits.push_front(rest);
         }
-        for (group, first) in first {
-            self.keep_together(group, first, cluster);
+    }
+
+    /// Returns the commit if it needs another step.
+    fn commit_step(&mut self, mut commit: Committing, cluster: &mut Cluster, cx: &mut Cx) -> Option<Committing> {
+        let (conn, channel) = (commit.conn, commit.channel);
+        let mut work = 0;
+        while work < STEP_WORK {
+            if commit.fate == Fate::Open && self.has_left(conn, channel) {
+                commit.drop_rest();
+            }
+            if let Some(publish) = commit.unrouted.next() {
+                work += 1 + publish.properties.as_bytes().len() / WORK_BYTES;
+                work += self.route_committed(&mut commit, publish, cluster, cx);
+            } else if let Some((publish, properties, targets)) = commit.routed.pop_front() {
+                work += 1 + targets.len();
+                self.leave_out_publishes(conn, channel, publish.seq);
+                let Some(outgoing) = self.accept_publish(conn, publish, properties, &targets, cluster, cx) else {
+                    continue;
+                };
+                for target in targets {
+                    commit.unsent.entry(target.group).or_default().push((commit.accepted.len(), target));
+                }
+                commit.accepted.push(outgoing);
+            } else if let Some((group, copies)) = commit.unsent.pop_first() {
+                work += copies.len();
+                self.send_committed(&mut commit, group, copies, cluster, cx);
+            } else {
+                if commit.fate != Fate::Dropped {
+                    self.settle_committed((conn, channel), commit.settles, cluster, cx);
+                }
+                return None;
+            }
         }
+        Some(commit)
+    }
+
+    fn has_left(&self, conn: ConnId, channel: ChannelId) -> bool {
+        self.connected.get(&conn).is_none_or(|client| client.has_ended() || client.session.has_failed(channel))
+    }
+
+    /// Routes one publish, and returns the number of its queues. A refusal ends the commit and the channel.
+    fn route_committed(&mut self, commit: &mut Committing, publish: Publish, cluster: &Cluster, cx: &Cx) -> usize {
+        let mut targets = Vec::new();
+        let routed = self.route(commit.conn, &publish, &mut targets, cluster);
+        let count = targets.len();
+        commit.copies += count;
+        let most = cx.config.budgets.assembling_bytes / OVERHEAD_BYTES;
+        let too_many = || {
+            let text = "copies of its messages, one for each message and queue; commit more often";
+            (commit.copies > most).then(|| format!("a commit may make {most} {text}"))
+        };
+        let why_not = too_many().or_else(|| self.too_few_copies(&targets, cluster, cx));
+        let checked = |properties| match why_not {
+            Some(text) => Err(Refusal::new(ReplyCode::PreconditionFailed, text)),
+            None => Ok(properties),
+        };
+        match routed.and_then(checked) {
+            Ok(properties) => commit.routed.push_back((publish, properties, targets)),
+            Err(refusal) => {
+                self.fail_publish(commit.conn, commit.channel, publish.seq, refusal, cx);
+                commit.drop_rest();
+            }
+        }
+        count
+    }
+
+    /// Gives one group all its messages of a commit, so that no other command comes between them.
+    fn send_committed(
+        &mut self,
+        commit: &mut Committing,
+        group: GroupId,
+        mut copies: Vec<(usize, Target)>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        if commit.fate == Fate::Open {
+            commit.fate = Fate::Sent;
+        }
+        // A queue may have been deleted since the message was routed. Its group would then never answer.
+        let meta = cluster.metadata().filter(|_| commit.fate == Fate::Sent);
+        let is_gone =
+            |(_, target): &mut (usize, Target)| meta.and_then(|meta| group_of(meta, target.queue)) != Some(group);
+        for (at, target) in copies.extract_if(.., is_gone) {
+            self.skip_publish(&commit.accepted[at], &target, cx);
+        }
+        if copies.is_empty() {
+            return;
+        }
+        let first = self.next_command(group, cluster);
+        self.check_room(group, &copies, &commit.accepted, cluster);
+        let is_paced = commit.copies > commit.accepted.len().min(STEP_WORK);
+        for (at, target) in &copies {
+            self.send_publish(&commit.accepted[*at], target, is_paced, cluster);
+        }
+        self.keep_together(group, first, cluster);
+    }
+
+    /// Tells each queue that may refuse messages how many the commit has for it. The queue then refuses all or none.
+    fn check_room(&mut self, group: GroupId, copies: &[(usize, Target)], accepted: &[Outgoing], cluster: &mut Cluster) {
+        let mut offered: BTreeMap<QueueId, (u64, u64)> = BTreeMap::new();
+        for (at, target) in copies.iter().filter(|(_, target)| target.may_refuse) {
+            let (messages, bytes) = offered.entry(target.queue).or_default();
+            (*messages, *bytes) = (*messages + 1, *bytes + accepted[*at].message.body.len() as u64);
+        }
+        for (queue, (messages, bytes)) in offered.into_iter().filter(|(_, (messages, _))| *messages > 1) {
+            self.tell(group, QueueCommand::CheckRoom { queue, messages, bytes }, cluster);
+        }
+    }
+
+    /// Called when all publishes of a commit are in their streams.
+    fn settle_committed(
+        &mut self,
+        (conn, channel): (ConnId, ChannelId),
+        settles: Vec<Settle>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         #[cfg(feature = "mutants")]
         for settle in settles.iter().filter(|_| is_planted(Mutant::AckedBeforeStored)) {
             self.settle(conn, settle.clone(), cluster, cx);
         }
         if !self.settles_when_stored(conn, channel, &settles) {
             self.finish_commit((conn, channel), settles, cluster, cx);
-        }
-    }
-
-    /// Tells each queue that may refuse messages how many the commit has for it. The queue then refuses all or none.
-    fn check_room(&mut self, routed: &[Routed], cluster: &mut Cluster) {
-        let mut offered: BTreeMap<(GroupId, QueueId), (u64, u64)> = BTreeMap::new();
-        for (publish, _, targets) in routed {
-            for target in targets.iter().filter(|target| target.may_refuse) {
-                let (messages, bytes) = offered.entry((target.group, target.queue)).or_default();
-                (*messages, *bytes) = (*messages + 1, *bytes + publish.body.len() as u64);
-            }
-        }
-        for ((group, queue), (messages, bytes)) in offered.into_iter().filter(|(_, (messages, _))| *messages > 1) {
-            self.tell(group, QueueCommand::CheckRoom { queue, messages, bytes }, cluster);
         }
     }
 

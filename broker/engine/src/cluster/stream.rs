@@ -8,6 +8,7 @@
 //! gateway sends only the rest.
 
 mod leftovers;
+mod paced;
 #[cfg(test)]
 mod tests;
 
@@ -54,6 +55,8 @@ struct Retained<C, P> {
     copies: u8,
     /// Whether the next command must be in the same batch.
     with_next: bool,
+    /// Whether the command leaves under the budget of [`crate::clients::pacing`].
+    is_paced: bool,
 }
 
 /// A publish that the group has confirmed, but on too few disks.
@@ -116,6 +119,7 @@ pub(crate) struct GatewayStream<C, P, W> {
     /// Whether the group expects a command that it had already confirmed.
     doubted: bool,
     stuck: Option<Stuck>,
+    paced: paced::UnderWay,
 }
 
 impl<C, P, W> Default for GatewayStream<C, P, W> {
@@ -138,6 +142,7 @@ impl<C, P, W> Default for GatewayStream<C, P, W> {
             gap: None,
             doubted: false,
             stuck: None,
+            paced: paced::UnderWay::default(),
         }
     }
 }
@@ -146,7 +151,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
     /// Appends a command of about `size` bytes. [`GatewayStream::replied`] returns `waiter` when the group has
     /// answered.
     pub(crate) fn push(&mut self, command: C, size: usize, waiter: Option<W>) -> u64 {
-        let seq = self.retain(Retained { command, publish: None, size, copies: 0, with_next: false });
+        let seq = self.retain(Retained { command, publish: None, size, copies: 0, with_next: false, is_paced: false });
         if let Some(waiter) = waiter {
             self.waiting.insert(seq, waiter);
         }
@@ -156,7 +161,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
     /// Appends a command of about `size` bytes. [`GatewayStream::confirmed`] returns `publish` once a majority and at
     /// least `copies` disks have the command.
     pub(crate) fn push_tracked(&mut self, command: C, size: usize, publish: P, copies: u8) -> u64 {
-        self.retain(Retained { command, publish: Some(publish), size, copies, with_next: false })
+        self.retain(Retained { command, publish: Some(publish), size, copies, with_next: false, is_paced: false })
     }
 
     /// Registers `waiter` for the answer to a command from `push_tracked`.
@@ -260,7 +265,25 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
             self.sent = self.first - 1;
             self.progress = now;
             self.gap = None;
+            self.paced = paced::UnderWay::default();
         }
+    }
+
+    /// The commands of the next batch, with their numbers.
+    fn next_commands(&self) -> impl Iterator<Item = (u64, &Retained<C, P>)> {
+        let first = self.sent.max(self.first - 1) + 1;
+        let start = ((first - self.first) as usize).min(self.retained.len());
+        // `together` is the size of the commands that the next one must not be parted from.
+        let (mut size, mut together) = (0, None);
+        (first..).zip(self.retained.range(start..)).take_while(move |(_, retained)| {
+            let fits = match together {
+                Some(together) => together + retained.size <= TOGETHER_BYTES,
+                None => size == 0 || size + retained.size <= MAX_BATCH_BYTES,
+            };
+            size += retained.size;
+            together = retained.with_next.then(|| together.unwrap_or(0) + retained.size);
+            fits
+        })
     }
 
     /// The next commands to send, if the stream is attached.
@@ -269,16 +292,10 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
             return None;
         }
         let sent = self.sent.max(self.first - 1);
-        let start = (sent + 1 - self.first) as usize;
-        let (mut size, mut with_last) = (0, false);
-        let mut commands = Vec::with_capacity(self.retained.len().saturating_sub(start).min(1024));
-        for retained in self.retained.range(start.min(self.retained.len())..) {
-            let most = if with_last { TOGETHER_BYTES } else { MAX_BATCH_BYTES };
-            if size > 0 && size + retained.size > most {
-                break;
-            }
-            with_last = retained.with_next;
-            size += retained.size;
+        let mut commands = Vec::with_capacity((self.next_seq().saturating_sub(sent + 1) as usize).min(1024));
+        let mut paced_bytes = 0;
+        for (seq, retained) in self.next_commands() {
+            paced_bytes += self.paced_bytes(seq, retained);
             commands.push(retained.command.clone());
         }
         if commands.is_empty() {
@@ -289,6 +306,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         }
         self.sent = sent + commands.len() as u64;
         self.ever_sent = self.ever_sent.max(self.sent);
+        self.paced.sent(self.sent, paced_bytes);
         (self.last_sent, self.held_since) = (now, None);
         Some(Batch { origin: Some(Origin { boot, first: sent + 1, answered: self.answered() }), commands })
     }
@@ -303,6 +321,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
     /// Called when `copies` disks have all commands up to `seq`. Returns the publishes that are now confirmed.
     pub(crate) fn confirmed(&mut self, seq: u64, copies: u8, now: Instant) -> Vec<P> {
         self.doubted &= seq + 1 < self.first;
+        self.paced.confirmed(seq);
         let copied = |waiting: &mut Uncopied<P>| waiting.seq <= seq && waiting.copies <= copies;
         let mut publishes: Vec<P> = Vec::new();
         if !self.uncopied.is_empty() {

@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, Codec, EntryBuilder, Message, message_at};
+use holdfast_queue::codec::{Batch, Codec, Entry, EntryBuilder, Message, message_at};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, MessageRef};
 use holdfast_queue::meta::Placement;
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueMachine};
@@ -15,6 +15,7 @@ use holdfast_queue::{ApplyMeta, Machine};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
+use crate::leaders::contents::detached;
 use crate::leaders::queues::commands_to_create;
 use crate::seam::Severity;
 
@@ -27,6 +28,9 @@ const LATER_FOR_EACH_US: u64 = 10;
 /// Needed messages are copied out of a payload if they take less than this fraction (1/4) of it. This happens only once
 /// much memory is in use.
 const MOSTLY_DEAD: usize = 4;
+/// A payload of this size is searched for equal messages of at least [`SHARED_MESSAGE_BYTES`].
+const SHARED_PAYLOAD_BYTES: usize = 128 << 10;
+const SHARED_MESSAGE_BYTES: usize = 8 << 10;
 
 /// The group id by which members address the transient queues of a boot. No Raft group has such an id. The next boot of
 /// the member has other queues, and another id.
@@ -51,6 +55,8 @@ pub(crate) struct TransientHost {
     full: bool,
     /// Above this many payloads, those without needed messages are dropped.
     sweep_at: usize,
+    /// The last message of the last large payload. More copies of it may follow.
+    last_large: Option<MessageRef>,
     /// The commands of this round.
     entry: EntryBuilder,
 }
@@ -85,6 +91,7 @@ impl TransientHost {
                 self.held_bytes -= size;
             }
         }
+        self.share_equal_messages();
         if self.held_bytes > self.condense_at.max(budget_bytes / 4) {
             self.condense(MOSTLY_DEAD);
             self.condense_at = self.held_bytes + self.held_bytes / 2;
@@ -93,6 +100,41 @@ impl TransientHost {
             self.sweep();
         }
         self.judge(budget_bytes);
+    }
+
+    /// Replaces the newest payload if it consists mostly of copies of a message for several queues. The copies then share
+    /// their bytes, also with a copy in the payload before. Each still counts in full towards the budget.
+    fn share_equal_messages(&mut self) {
+        let index = self.index;
+        let Some(payload) = self.payloads.get(&index).filter(|payload| payload.len() >= SHARED_PAYLOAD_BYTES) else {
+            return;
+        };
+        let Ok(entry) = Entry::<QueueCommand>::from_bytes(payload) else { return };
+        let subs = entry.batches.iter().flat_map(|batch| &batch.commands).map(|one| one.sub);
+        let messages: Vec<_> = subs.filter_map(|sub| Some((sub, message_at(payload, sub).ok()?))).collect();
+        let payload_bytes = payload.len();
+        let last_large = messages.last().map(|(sub, _)| MessageRef { index, sub: *sub });
+        let mut last = std::mem::replace(&mut self.last_large, last_large).and_then(|at| self.message(at));
+        let befores = std::iter::once(last.as_ref()).chain(messages.iter().map(|(_, message)| Some(message)));
+        let repeats = |(before, (_, message)): (Option<&Message>, &(u32, Message))| {
+            Some(size_of(message)).filter(|size| *size >= SHARED_MESSAGE_BYTES && before == Some(message))
+        };
+        let repeated_bytes: usize = befores.zip(&messages).filter_map(repeats).sum();
+        if repeated_bytes < payload_bytes / 2 || self.machine.live_from(index).is_empty() {
+            return;
+        }
+        self.payloads.remove(&index);
+        self.held_bytes -= payload_bytes;
+        for (sub, message) in messages {
+            let shared = last.take().filter(|last| *last == message).unwrap_or_else(|| detached(message));
+            self.held_bytes += size_of(&shared);
+            self.copies.insert((index, sub), shared.clone());
+            last = Some(shared);
+        }
+    }
+
+    fn message(&self, MessageRef { index, sub }: MessageRef) -> Option<Message> {
+        self.copies.get(&(index, sub)).cloned().or_else(|| message_at(self.payloads.get(&index)?, sub).ok())
     }
 
     /// Frees memory while publishers wait. A few messages that nobody reads may keep a large payload in memory. They
@@ -267,5 +309,46 @@ impl Leaders {
         self.transient = TransientHost::default();
         cluster.alarms.transient_full = false;
         self.leaderships.forget_payload();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use holdfast_queue::ids::QueueId;
+    use holdfast_queue::queue::QueueSettings;
+
+    fn run(host: &mut TransientHost, commands: Vec<QueueCommand>) {
+        host.entry.push(&Batch { origin: None, commands });
+        host.apply(1);
+        host.release(usize::MAX);
+    }
+
+    #[test]
+    fn the_copies_of_a_large_message_share_their_bytes() {
+        let mut host = TransientHost::default();
+        let queues = || (1..=12).map(QueueId);
+        run(
+            &mut host,
+            queues()
+                .map(|queue| QueueCommand::CreateQueue {
+                    queue,
+                    vhost: "/".into(),
+                    name: queue.to_string(),
+                    settings: QueueSettings::default(),
+                })
+                .collect(),
+        );
+        let message = Message { properties: vec![0, 0].into(), body: vec![7; 200_000].into(), ..Message::default() };
+        let mut copies = queues().map(|queue| QueueCommand::Publish { queue, message: message.clone() });
+        for count in [4, 1, 7] {
+            run(&mut host, copies.by_ref().take(count).collect());
+        }
+        let places = queues().flat_map(|queue| host.machine.messages(queue).unwrap_or_default());
+        let stored: Vec<Message> = places.map(|(at, _)| host.message(at).expect("kept")).collect();
+        assert!(stored.len() == 12 && stored.iter().all(|one| *one == message));
+        assert!(stored.iter().all(|one| one.body.as_ptr() == stored[0].body.as_ptr()));
+        run(&mut host, queues().map(|queue| QueueCommand::Purge { queue }).collect());
+        assert!(host.copies.is_empty() && host.held_bytes() < 10_000);
     }
 }

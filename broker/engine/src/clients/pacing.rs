@@ -1,0 +1,99 @@
+//! The copies of a message for several queues leave under a budget. While they wait in their streams, they share one
+//! body. Each copy that leaves is encoded, proposed and replicated, and then takes several times its size on this member
+//! and on others.
+//!
+//! Streams take turns, a batch at a time. Later commands to a group wait behind its copy, so the order is kept.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use holdfast_queue::ids::GroupId;
+
+use crate::clients::Clients;
+use crate::clients::flow::Budgets;
+use crate::clients::requests::QueueStream;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+
+/// The most bytes of copies that have left and are not confirmed, besides one batch.
+const UNDER_WAY_BYTES: usize = 16 << 20;
+/// Each group may always have this many bytes under way, so that small messages do not wait for large ones to other
+/// queues.
+const UNHINDERED_BYTES: usize = 4 << 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Pacing {
+    under_way: BTreeMap<GroupId, usize>,
+    /// The sum of `under_way`.
+    bytes: usize,
+    /// What has left in this round. The transient queues of this member confirm at once, so without a limit for this all
+    /// their copies would be made in one round.
+    round_bytes: usize,
+    /// The groups whose next batch waits, in the order of their turns.
+    turns: VecDeque<GroupId>,
+    /// The same groups.
+    waiting: BTreeSet<GroupId>,
+}
+
+impl Pacing {
+    fn has_room(&self, budgets: &Budgets) -> bool {
+        self.round_bytes <= UNDER_WAY_BYTES && self.has_room_next_round(budgets)
+    }
+
+    fn has_room_next_round(&self, budgets: &Budgets) -> bool {
+        self.bytes <= UNDER_WAY_BYTES.min(budgets.unconfirmed_bytes / 4)
+    }
+
+    /// Tells whether the stream's next batch may leave now. If not, the group gets a turn later.
+    pub(super) fn admits(&mut self, group: GroupId, stream: &QueueStream, budgets: &Budgets) -> bool {
+        let admits = (self.turns.is_empty() && self.has_room(budgets))
+            || !stream.next_paces_more_than(UNHINDERED_BYTES.saturating_sub(stream.paced_under_way()));
+        if !admits && self.waiting.insert(group) {
+            self.turns.push_back(group);
+        }
+        admits
+    }
+
+    /// The group that may send one batch now.
+    pub(super) fn next_turn(&mut self, budgets: &Budgets) -> Option<GroupId> {
+        let group = self.has_room(budgets).then(|| self.turns.pop_front())??;
+        self.waiting.remove(&group);
+        Some(group)
+    }
+
+    /// Called when a stream has sent a batch or got a confirm.
+    pub(super) fn count(&mut self, group: GroupId, stream: &QueueStream) {
+        let bytes = stream.paced_under_way();
+        let before = if bytes > 0 { self.under_way.insert(group, bytes) } else { self.under_way.remove(&group) };
+        self.bytes = self.bytes + bytes - before.unwrap_or(0);
+        self.round_bytes += bytes.saturating_sub(before.unwrap_or(0));
+    }
+}
+
+impl Clients {
+    /// Continues the work that is spread over several rounds.
+    pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        self.pacing.round_bytes = 0;
+        self.go_on_with_commits(cluster, cx);
+    }
+
+    /// Tells whether copies or a commit wait only for the next round.
+    pub(crate) fn wants_round(&self, cluster: &Cluster, cx: &Cx) -> bool {
+        let has_turn = !self.pacing.turns.is_empty() && self.pacing.has_room_next_round(&cx.config.budgets);
+        has_turn || self.has_commit_step(cluster, cx)
+    }
+
+    /// Frees the budget of streams that have ended or must attach again.
+    pub(super) fn tick_pacing(&mut self) {
+        let (pacing, streams) = (&mut self.pacing, &mut self.streams);
+        pacing.under_way.retain(|group, bytes| {
+            *bytes = streams.get(*group).map_or(0, QueueStream::paced_under_way);
+            *bytes > 0
+        });
+        pacing.bytes = pacing.under_way.values().sum();
+        for group in &pacing.turns {
+            if let Some(stream) = streams.get_mut(*group) {
+                stream.waits_for_turn();
+            }
+        }
+    }
+}
