@@ -107,7 +107,9 @@ impl Policy {
     }
 
     fn fits(&self, name: &str, covers: impl Fn(ApplyTo) -> bool) -> bool {
-        covers(self.asked.apply_to) && self.pattern.matches(name)
+        covers(self.asked.apply_to)
+            && self.pattern.matches(name)
+            && !policy_keys::is_for_streams(&self.asked.definition)
     }
 
     /// The policy as it was set.

@@ -513,7 +513,9 @@ fn keys_of_a_later_version_are_refused_until_the_cluster_has_it() {
         let mut group = cluster(3);
         let queue = declare(&mut group, "q", Arguments::default());
         assert_eq!(ask(&mut group, command()), MetaReply::Done, "{key}");
-        assert_eq!(group.machine.settings_of(queue).expect("declared").1.max_length, Some(5), "{key}");
+        // A policy for streams applies to no queue.
+        let applies = !["max-age", "initial-cluster-size", "stream-max-segment-size-bytes"].contains(&key);
+        assert_eq!(group.machine.settings_of(queue).expect("declared").1.max_length, applies.then_some(5), "{key}");
     }
 }
 
