@@ -8,6 +8,11 @@ from steps import Cases, Connect, Manage, Quiet, Step, bind, exchange, get, put,
 from wire import Login
 
 TYPES: dict[str, dict[str, Any]] = {"": {}, "quorum-": {"x_queue_type": "quorum"}}
+TUNING: dict[str, dict[str, Any]] = {
+    "in-memory-limits": {"max_in_memory_length": 0, "max_in_memory_bytes": 0},
+    "group-size": {"target_group_size": 1},
+    "keys-of-streams": {"max_age": "7D", "stream_max_segment_size_bytes": 1000000},
+}
 
 
 def policy(**definition: Any) -> Manage:
@@ -26,10 +31,10 @@ def lost(to: str = "@e", key: str = "nowhere") -> Step:
     return put(to, "m", key=key, mandatory=True)
 
 
-def imported(algorithm: str, password: str = "secret") -> list[Step]:
+def imported(algorithm: str, password: str = "secret", end: str = "") -> list[Step]:
     """Creates a user with a hash of the password `secret`, and logs in."""
     salt = b"salt"
-    hashed = base64.b64encode(salt + hashlib.new(algorithm, salt + b"secret").digest()).decode()
+    hashed = base64.b64encode(salt + hashlib.new(algorithm, salt + b"secret").digest()).decode() + end
     return [
         Manage("users/imported", {"password_hash": hashed, "hashing_algorithm": f"rabbit_password_hashing_{algorithm}", "tags": ""}),
         Manage("permissions/%2F/imported", {"configure": ".*", "write": ".*", "read": ".*"}),
@@ -102,4 +107,19 @@ CASES: Cases = {
     },
     **{f"user-with-hash-{algorithm}": imported(algorithm) for algorithm in ("md5", "sha256", "sha512")},
     "user-with-hash-and-wrong-password": imported("sha256", "other"),
+    "user-with-hash-and-line-end": imported("sha256", end="\n"),
+    "user-with-permissions": [
+        Manage("users/whole", {"password": "secret", "tags": "", "permissions": {"/": {"configure": ".*", "write": ".*", "read": ".*"}}}),
+        Connect("new", Login("whole", "secret")),
+    ],
+    "limit-beside-sync-batch-size": [
+        policy(max_length=1, ha_mode="all", ha_sync_batch_size=50),
+        queue("policed"),
+        put("policed", "a", "b"),
+        get("policed"),
+    ],
+    **{
+        f"limit-beside-{name}": [policy(max_length=1, **more), queue("policed", x_queue_type="quorum"), put("policed", "a", "b"), get("policed")]
+        for name, more in TUNING.items()
+    },
 }
