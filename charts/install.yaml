@@ -164,7 +164,8 @@ spec:
               definitions:
                 description: |-
                   A file of definitions, as RabbitMQ exports them: users, permissions, policies, queues, exchanges and bindings.
-                  It is imported when it changes. Objects of the cluster that are not in the file are kept.
+                  It is imported when it changes. Objects of the cluster that are not in the file are kept. The cluster is not
+                  Ready until all of it is imported. Its entry for the default user is ignored.
                 nullable: true
                 properties:
                   configMapName:
@@ -236,10 +237,10 @@ spec:
                     type: integer
                   replaceMembers:
                     description: |-
-                      Replace members that cannot return: their volume is lost, or each node that it could be attached to is gone, is
-                      tainted `node.kubernetes.io/out-of-service`, or has been unreachable for `replaceAfterSeconds`. They are
-                      replaced one after the other, while the other members are up and a majority. The new member joins first. The
-                      cluster refuses the old one's disk from then on.
+                      Replace members that cannot return: their volume is lost, or each node that it could be attached to is tainted
+                      `node.kubernetes.io/out-of-service`, or has been unreachable or gone for `replaceAfterSeconds`. A volume of a
+                      single host is given up as soon as that node is deleted. They are replaced one after the other, while the other
+                      members are up and a majority. The new member joins first. The cluster refuses the old one's disk from then on.
                     type: boolean
                   successThreshold:
                     default: 1
@@ -460,8 +461,9 @@ spec:
                   zones:
                     description: |-
                       The zones to use. Each new member is pinned to the zone with the fewest members, and among several to the first
-                      one in this list. A member with a volume stays in its zone even if the list changes. Default: the scheduler
-                      spreads members over the existing zones.
+                      one in this list. A successor goes to its predecessor's zone, unless that is drained or its nodes are out of
+                      service. A member with a volume stays in its zone even if the list changes; one without is placed anew after
+                      `health.replaceAfterSeconds` without a node. Default: the scheduler spreads members over the existing zones.
                     items:
                       maxLength: 63
                       minLength: 1
@@ -640,10 +642,19 @@ spec:
                 description: The connection Secret for clients (servicebinding.io).
                 nullable: true
                 properties:
+                  formerUsernames:
+                    description: Former default users that are still to be removed.
+                    items:
+                      type: string
+                    type: array
                   name:
                     type: string
                   resourceVersion:
                     description: The version of the Secret whose password the brokers have.
+                    nullable: true
+                    type: string
+                  username:
+                    description: The default user's name in that version.
                     nullable: true
                     type: string
                 required:
@@ -797,6 +808,13 @@ spec:
                   Recorded before the brokers are asked.
                 nullable: true
                 properties:
+                  avoidedZones:
+                    description: |-
+                      The zones of `placement.drainZones` when the replacement began. A successor that runs in one of them is not
+                      replaced in turn.
+                    items:
+                      type: string
+                    type: array
                   bytesAtFirst:
                     format: int64
                     nullable: true
@@ -831,6 +849,10 @@ spec:
                     type: integer
                   since:
                     description: RFC 3339.
+                    type: string
+                  successor:
+                    description: The name of the new member's pod.
+                    nullable: true
                     type: string
                 required:
                 - name
@@ -2589,6 +2611,10 @@ rules:
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+# Only Events say why a member's pod is not created or does not start, for example because of a quota.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
 ---
 # Source: holdfast/templates/rbac.yaml
 apiVersion: rbac.authorization.k8s.io/v1

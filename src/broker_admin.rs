@@ -22,7 +22,7 @@ use thiserror::Error;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use crate::lease::Token;
+use crate::{lease::Token, percent_encoding::percent_encoded};
 
 mod backup;
 mod fake;
@@ -137,8 +137,10 @@ pub trait BrokerAdmin: Send + Sync {
     fn rebalance<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Rebalance>;
     /// Creates the user, or sets its password.
     fn put_user<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials) -> Call<'a, ()>;
-    /// Imports definitions as `user`, who must be an administrator. The broker imports what it can. If it refuses some
-    /// objects, the call fails with status 400 and names them.
+    /// Fails with status 404 if there is no such user.
+    fn delete_user<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()>;
+    /// Imports definitions as `user`, or by the operator's certificate if the broker refuses that user. The broker
+    /// imports what it can. If it refuses some objects, the call fails with status 400 and names them.
     fn import_definitions<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials, file: &'a [u8]) -> Call<'a, ()>;
     /// Sets how many replicas must have a message on disk before it is confirmed; 0 stands for a majority. Applies to
     /// queues without a policy.
@@ -341,17 +343,31 @@ impl BrokerAdmin for HttpAdmin {
 
     fn put_user<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials) -> Call<'a, ()> {
         async move {
-            let path = format!("/v1/users/{}", user.name);
+            let path = format!("/v1/users/{}", percent_encoded(&user.name));
             done(self.call(endpoint, Method::PUT, &path, Some(json!({ "password": user.password })), COMMIT)).await
         }
         .boxed()
     }
 
+    fn delete_user<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
+        async move {
+            let path = format!("/v1/users/{}", percent_encoded(name));
+            done(self.call(endpoint, Method::DELETE, &path, None, COMMIT)).await
+        }
+        .boxed()
+    }
+
     fn import_definitions<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials, file: &'a [u8]) -> Call<'a, ()> {
-        let credentials = BASE64.encode(format!("{}:{}", user.name, user.password));
-        let request = Request::builder().method(Method::POST).uri("/api/definitions");
-        let request = request.header("authorization", format!("Basic {credentials}"));
-        done(self.carry_out(endpoint, request, Bytes::copy_from_slice(file), IMPORT))
+        async move {
+            let credentials = BASE64.encode(format!("{}:{}", user.name, user.password));
+            let request = || Request::builder().method(Method::POST).uri("/api/definitions");
+            let import = |request| done(self.carry_out(endpoint, request, Bytes::copy_from_slice(file), IMPORT));
+            match import(request().header("authorization", format!("Basic {credentials}"))).await {
+                Err(AdminError::Refused { status: 401 | 403, .. }) => import(request()).await,
+                answer => answer,
+            }
+        }
+        .boxed()
     }
 
     fn put_min_in_sync<'a>(&'a self, endpoint: &'a Endpoint, copies: i32) -> Call<'a, ()> {

@@ -16,6 +16,7 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
 use thiserror::Error;
+use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 /// Converts a date for rcgen. A function would have to name the result's type, whose crate is not a dependency.
 macro_rules! midnight {
@@ -25,6 +26,10 @@ macro_rules! midnight {
     }};
 }
 
+/// An authority's common name is this text and its cluster's `namespace/name`.
+const AUTHORITY_PREFIX: &str = "Holdfast ";
+/// RFC 5280 limits a common name to this many characters.
+const COMMON_NAME_LENGTH: usize = 64;
 const AUTHORITY_YEARS: i16 = 10;
 const LEAF_DAYS: i32 = 365;
 const RENEW_AFTER_DAYS: i32 = LEAF_DAYS * 2 / 3;
@@ -117,7 +122,7 @@ pub fn client_config(
 /// The authority's parameters. They follow from its name, so only the key has to be stored for later signatures.
 fn authority_params(name: &str) -> CertificateParams {
     let mut params = CertificateParams::default();
-    params.distinguished_name = common_name_only(&format!("Holdfast {name}"));
+    params.distinguished_name = common_name_only(&format!("{AUTHORITY_PREFIX}{name}"));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     params
@@ -125,9 +130,29 @@ fn authority_params(name: &str) -> CertificateParams {
 
 fn common_name_only(name: &str) -> DistinguishedName {
     let mut names = DistinguishedName::new();
-    // RFC 5280 limits a common name to 64 characters.
-    names.push(DnType::CommonName, name.chars().take(64).collect::<String>());
+    names.push(DnType::CommonName, name.chars().take(COMMON_NAME_LENGTH).collect::<String>());
     names
+}
+
+/// The cluster (namespace/name) that an operator made this authority for, if that is not `name`. Long names are cut.
+pub fn authority_of_another(certificate: &str, name: &str) -> Option<String> {
+    let found = parsed(certificate, |it| Some(it.subject().iter_common_name().next()?.as_str().ok()?.to_owned()))?;
+    let found = found.strip_prefix(AUTHORITY_PREFIX)?;
+    let own: String = name.chars().take(COMMON_NAME_LENGTH - AUTHORITY_PREFIX.len()).collect();
+    (found != own).then(|| found.to_owned())
+}
+
+/// The first host name that the certificate is valid for.
+pub fn first_host_name(certificate: &str) -> Option<String> {
+    parsed(certificate, |it| match it.subject_alternative_name().ok()??.value.general_names.first()? {
+        GeneralName::DNSName(name) => Some((*name).to_owned()),
+        _ => None,
+    })
+}
+
+fn parsed<T>(certificate: &str, read: impl FnOnce(&X509Certificate<'_>) -> Option<T>) -> Option<T> {
+    let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
+    read(&X509Certificate::from_der(&der).ok()?.1)
 }
 
 pub fn is_name(san: &str) -> bool {
@@ -184,6 +209,17 @@ mod tests {
         let authority = new_authority("ns/demo", now()).expect("authority");
         let leaf = new_leaf(&authority, "ns/demo", "demo", &["a".into()], now()).expect("leaf");
         assert_eq!(leaf.renew_after, now() + (24 * 243).hours());
+    }
+
+    #[test]
+    fn an_authority_names_its_cluster_even_if_the_name_is_cut() {
+        let long = format!("{}/{}", "n".repeat(40), "c".repeat(40));
+        for name in ["ns/demo", &long] {
+            let authority = new_authority(name, now()).expect("authority").certificate;
+            assert_eq!(authority_of_another(&authority, name), None);
+            assert!(authority_of_another(&authority, "copy/demo").is_some_and(|found| name.starts_with(&found)));
+        }
+        assert_eq!(authority_of_another("no certificate", "ns/demo"), None);
     }
 
     #[test]

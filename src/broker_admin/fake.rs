@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::FutureExt;
+use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
@@ -155,8 +156,12 @@ impl FakeBrokers {
     pub fn has_moved(&self, member: &str) {
         let mut state = self.lock();
         assert!(state.leaving.remove(member), "{member} was not asked to leave");
+        let heir = state.members.values().find(|health| health.quorum && health.name != member).map(|h| h.name.clone());
         for health in state.members.values_mut() {
             health.members.retain(|m| m.name != member);
+            if health.metadata_leader.as_deref() == Some(member) {
+                health.metadata_leader = heir.clone();
+            }
         }
         if let Some(gone) = state.members.get_mut(member) {
             (gone.quorum, gone.ready) = (false, false);
@@ -198,6 +203,10 @@ impl FakeBrokers {
     /// All calls that change something, in order: `bootstrap demo-0-0`, ….
     pub fn calls(&self) -> Vec<String> {
         self.lock().calls.clone()
+    }
+
+    pub fn set_password(&self, user: &str, password: &str) {
+        self.lock().users.insert(user.into(), password.into());
     }
 
     pub fn password(&self, user: &str) -> Option<String> {
@@ -313,7 +322,18 @@ impl BrokerAdmin for FakeBrokers {
     }
 
     fn import_definitions<'a>(&'a self, endpoint: &'a Endpoint, user: &'a Credentials, file: &'a [u8]) -> Call<'a, ()> {
-        self.change(&format!("import {} bytes as {}", file.len(), user.name), endpoint, |_| ())
+        self.change(&format!("import {} bytes as {}", file.len(), user.name), endpoint, |state| {
+            let file: Value = serde_json::from_slice(file).unwrap_or_default();
+            let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+            let users = file["users"].as_array().into_iter().flatten();
+            state.users.extend(users.map(|user| (text(&user["name"]), text(&user["password"]))));
+        })
+    }
+
+    fn delete_user<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
+        self.change("delete_user", endpoint, |state| {
+            state.users.remove(name);
+        })
     }
 
     fn put_min_in_sync<'a>(&'a self, endpoint: &'a Endpoint, copies: i32) -> Call<'a, ()> {

@@ -65,6 +65,9 @@ async fn a_recovery_is_applied_once_its_plan_is_approved() {
     );
     approve(&world, "another");
     assert_eq!((passes(&world, 3).await.phase, applied(&world)), (RecoveryPhase::WaitingForApproval, 0));
+    let said = passes(&world, 1).await.conditions.remove(0).message;
+    assert!(said.starts_with("spec.approve is \"another\", which differs") && said.ends_with("to abc"), "{said}");
+    assert!(!status.conditions[0].message.contains("differs"));
     approve(&world, "abc");
     assert_eq!(
         (passes(&world, 1).await.phase, applied(&world)),

@@ -50,6 +50,7 @@ witnessed! {
     remove_member(member: &'a str) -> ();
     rebalance() -> Rebalance;
     put_user(user: &'a Credentials) -> ();
+    delete_user(name: &'a str) -> ();
     import_definitions(user: &'a Credentials, file: &'a [u8]) -> ();
     put_min_in_sync(copies: i32) -> ();
     put_factor(replicas: i32) -> ();

@@ -6,18 +6,24 @@ mod backups;
 mod calls;
 mod changes;
 mod client_certificates;
+mod copies;
+mod definitions;
 mod fewer_members;
 mod founding;
 mod health;
 mod killed;
 mod names;
+mod obstacles;
 mod placement;
 mod planned;
+mod readiness;
 mod recovery;
 mod replacement;
 mod restore;
 mod restore_in_place;
+mod scheduler;
 mod schedules;
+mod successors;
 mod support;
 mod volumes;
 
@@ -107,6 +113,25 @@ impl World {
         (condition.status.clone(), condition.reason.clone())
     }
 
+    /// The message of a condition.
+    fn message(&self, type_: ConditionType) -> String {
+        self.status().condition(type_).unwrap_or_else(|| panic!("no condition {type_}")).message.clone()
+    }
+
+    /// The reason of the condition Stalled.
+    fn stalled(&self) -> Option<String> {
+        self.status().condition(ConditionType::Stalled).map(|stalled| stalled.reason.clone())
+    }
+
+    /// Runs passes between which Kubernetes and the brokers do their part.
+    async fn run(&self, passes: usize) {
+        for _ in 0..passes {
+            self.pass().await.expect("a pass");
+            scheduler::schedule(self);
+            fewer_members::work(self);
+        }
+    }
+
     fn now(&self) -> Timestamp {
         (self.ctx.clock)()
     }
@@ -159,6 +184,11 @@ impl World {
             object["metadata"]["generation"] = json!(object["metadata"]["generation"].as_i64().unwrap_or(1) + 1);
         });
     }
+}
+
+/// A text as a value of a Secret.
+fn encoded(text: &str) -> Value {
+    json!(k8s_openapi::ByteString(text.into()))
 }
 
 fn position(writes: &[String], what: &str) -> usize {

@@ -72,6 +72,7 @@ async fn queues_recover_from_the_remaining_disk_if_their_policy_allows() {
     passes(&world, 110).await;
     assert_eq!(recovery_calls(&world), Vec::<String>::new(), "not before the stated time");
     assert_eq!(world.condition(ConditionType::Stalled), ("True".into(), "DataLost".into()));
+    assert!(world.message(ConditionType::Stalled).contains("create a MessageQueueRecovery"));
     passes(&world, 40).await;
     let of = |call: &str| format!("{call} demo-0-0");
     assert_eq!(

@@ -343,7 +343,7 @@ impl FakeApi {
     }
 }
 
-fn pod(name: &str, set: &Value) -> Value {
+pub fn pod(name: &str, set: &Value) -> Value {
     let number: usize = name.split('-').nth(1).and_then(|n| n.parse().ok()).expect("demo-N-0");
     let mut metadata = set["spec"]["template"]["metadata"].clone();
     metadata["name"] = json!(name);
@@ -474,6 +474,7 @@ impl State {
             .map(|text| text.replace("%3D", "=").replace("%2C", ",").replace("%2F", "/").replace("%2f", "/"))
             .unwrap_or_default();
         let wanted: Vec<(&str, &str)> = selector.split(',').filter_map(|pair| pair.split_once('=')).collect();
+        let about = query.split('&').find_map(|part| part.strip_prefix("fieldSelector=involvedObject.uid%3D"));
         let prefix = format!("{path}/");
         let fits = |object: &&Value| {
             wanted.iter().all(|(key, value)| object["metadata"]["labels"][*key].as_str() == Some(*value))
@@ -484,6 +485,7 @@ impl State {
             .filter(|(at, _)| at.starts_with(&prefix))
             .map(|(_, object)| object)
             .filter(fits)
+            .filter(|object| about.is_none_or(|uid| object["involvedObject"]["uid"] == uid))
             .collect();
         (200, json!({ "kind": "List", "apiVersion": "v1", "metadata": { "resourceVersion": "1" }, "items": items }))
     }
@@ -516,6 +518,7 @@ fn is_collection(path: &str) -> bool {
         "volumesnapshots",
         "volumesnapshotclasses",
         "jobs",
+        "events",
     ]
     .iter()
     .any(|plural| path.ends_with(&format!("/{plural}")))

@@ -98,4 +98,8 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
+# Only Events say why a member's pod is not created or does not start, for example because of a quota.
+- apiGroups: [""]
+  resources: [events]
+  verbs: [list]
 {{- end -}}

@@ -144,7 +144,8 @@ pub struct MessageQueueClusterSpec {
     pub bootstrap: Option<BootstrapSpec>,
 
     /// A file of definitions, as RabbitMQ exports them: users, permissions, policies, queues, exchanges and bindings.
-    /// It is imported when it changes. Objects of the cluster that are not in the file are kept.
+    /// It is imported when it changes. Objects of the cluster that are not in the file are kept. The cluster is not
+    /// Ready until all of it is imported. Its entry for the default user is ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definitions: Option<DefinitionsSpec>,
 
@@ -218,8 +219,9 @@ pub struct PlacementSpec {
     pub topology_key: String,
 
     /// The zones to use. Each new member is pinned to the zone with the fewest members, and among several to the first
-    /// one in this list. A member with a volume stays in its zone even if the list changes. Default: the scheduler
-    /// spreads members over the existing zones.
+    /// one in this list. A successor goes to its predecessor's zone, unless that is drained or its nodes are out of
+    /// service. A member with a volume stays in its zone even if the list changes; one without is placed anew after
+    /// `health.replaceAfterSeconds` without a node. Default: the scheduler spreads members over the existing zones.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), inner(length(min = 1, max = 63)))]
     #[x_kube(validation = Rule::new("self.all(z, self.exists_one(other, other == z))").message("zones lists a zone twice: name each zone once"))]
@@ -382,10 +384,10 @@ pub struct HealthSpec {
     #[serde(default = "defaults::replace_after_seconds")]
     #[schemars(range(min = 60, max = 86400))]
     pub replace_after_seconds: i32,
-    /// Replace members that cannot return: their volume is lost, or each node that it could be attached to is gone, is
-    /// tainted `node.kubernetes.io/out-of-service`, or has been unreachable for `replaceAfterSeconds`. They are
-    /// replaced one after the other, while the other members are up and a majority. The new member joins first. The
-    /// cluster refuses the old one's disk from then on.
+    /// Replace members that cannot return: their volume is lost, or each node that it could be attached to is tainted
+    /// `node.kubernetes.io/out-of-service`, or has been unreachable or gone for `replaceAfterSeconds`. A volume of a
+    /// single host is given up as soon as that node is deleted. They are replaced one after the other, while the other
+    /// members are up and a majority. The new member joins first. The cluster refuses the old one's disk from then on.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replace_members: bool,
     /// Seconds without a majority after which the operator recovers the cluster by force, without a person, from the

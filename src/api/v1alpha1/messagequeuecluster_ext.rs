@@ -24,6 +24,10 @@ pub const MEMBER_LABEL: &str = "holdfast.dev/member";
 pub const INPUTS_ANNOTATION: &str = "holdfast.dev/inputs";
 /// On a member's StatefulSet and pod: where the pod may run. A change of this value restarts no pod.
 pub const PLACEMENT_ANNOTATION: &str = "holdfast.dev/placement";
+/// On a member's StatefulSet: the zones in which its pod has found no node, separated by commas.
+pub const TRIED_ZONES_ANNOTATION: &str = "holdfast.dev/tried-zones";
+/// On a volume claim whose disk has joined: the cluster whose addresses are on the disk, `namespace/name`.
+pub const MADE_FOR_ANNOTATION: &str = "holdfast.dev/made-for";
 /// On a volume claim: the cluster's id. It is written before any broker gets the id.
 pub const CLUSTER_ID_ANNOTATION: &str = "holdfast.dev/cluster-id";
 /// On a volume claim: the founder's name and disk, `name/uuid`.
@@ -155,6 +159,11 @@ impl MessageQueueClusterStatus {
 
     pub fn leaving_member(&self) -> Option<u32> {
         Names::number(&self.leaving.as_ref()?.name).parse().ok()
+    }
+
+    /// The member that takes the place of the leaving one.
+    pub fn successor(&self) -> Option<u32> {
+        Names::number(self.leaving.as_ref()?.successor.as_ref()?).parse().ok()
     }
 
     /// Is the condition present with status `True`?

@@ -136,6 +136,13 @@ pub struct LeavingStatus {
     /// Why a new member comes in its place. Absent if there are to be fewer members.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaced_because: Option<String>,
+    /// The name of the new member's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub successor: Option<String>,
+    /// The zones of `placement.drainZones` when the replacement began. A successor that runs in one of them is not
+    /// replaced in turn.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub avoided_zones: Vec<String>,
 }
 
 /// The member that was asked to found the cluster.
@@ -251,4 +258,10 @@ pub struct Binding {
     /// The version of the Secret whose password the brokers have.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resource_version: Option<String>,
+    /// The default user's name in that version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub username: Option<String>,
+    /// Former default users that are still to be removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_usernames: Vec<String>,
 }

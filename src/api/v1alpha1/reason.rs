@@ -55,6 +55,7 @@ pub enum Reason {
     Restoring,
     JoiningMembers,
     SettingUser,
+    ImportingDefinitions,
     RollingOut,
     Scaling,
     MembersNotReady,
@@ -81,6 +82,14 @@ pub enum Reason {
     Unschedulable,
     ImagePullFailed,
     BrokerCrashing,
+    /// A Secret or ConfigMap that the pods need does not exist, or lacks a key.
+    SecretMissing,
+    /// Kubernetes does not create or start a member's pod; the message is that of its Event.
+    MemberCannotStart,
+    /// A successor would have to be replaced for the same reason as its predecessor.
+    ReplacementFailed,
+    /// Volumes or Secrets were made for a cluster with another namespace or name.
+    MadeElsewhere,
     /// Most of the members that had joined the cluster have a blank disk now.
     DataLost,
     /// A disk belongs to another cluster.

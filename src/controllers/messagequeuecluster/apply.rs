@@ -7,7 +7,10 @@ use std::{
 };
 
 use k8s_openapi::{
-    api::core::v1::{PersistentVolumeClaim, Pod, Secret},
+    api::{
+        apps::v1::StatefulSet,
+        core::v1::{PersistentVolumeClaim, Pod, Secret},
+    },
     apimachinery::pkg::apis::meta::v1::OwnerReference,
 };
 use kube::{
@@ -20,7 +23,7 @@ use serde_json::json;
 use super::{
     super::{Context, Doing, Error, counted::counted, delete_jobs, messagequeuebackup::orphans, ownership},
     build::{Children, Object},
-    leave,
+    default_user, leave,
     observe::{DefinitionsFile, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, restore::Restore},
     recover, remove,
@@ -43,8 +46,10 @@ pub struct ApplyOutcome {
     pub held: Vec<Blocker>,
     /// UID of a pod that is kept for now, because some queues have too few replicas without it.
     pub small_queues_need: Option<String>,
-    /// Resource version of the user's Secret whose password was sent to the brokers.
-    pub user_version: Option<String>,
+    /// The default user, if it was sent to the brokers.
+    pub user: Option<default_user::Given>,
+    /// Former default users that were removed, or that the definitions have taken over.
+    pub settled_users: Vec<String>,
     /// The new number of replicas that confirms wait for, once the brokers have it.
     pub told_min_in_sync: Option<i32>,
     /// The new number of replicas of queues without a policy, once the brokers have it.
@@ -79,12 +84,13 @@ pub async fn apply(
 ) -> ApplyOutcome {
     let mut outcome = ApplyOutcome::default();
     if plan.hands_off {
+        outcome.failure = stop_twins(ctx, mqc, plan, &mut outcome).await.err();
         return outcome;
     }
-    let mut refused = None;
+    let (mut refused, mut written) = (None, Written::new());
     let owner = mqc.owner().unwrap_or_default();
     let result = async {
-        refused = write_objects(ctx, &owner, &children).await?;
+        refused = write_objects(ctx, &owner, &children, &mut written).await?;
         outcome.applied = true;
         if let BootstrapGuard::Record { cluster_id, adopted: true, .. } = &plan.guard {
             outcome.did(Reason::Adopted, format!("adopted the volumes of cluster {cluster_id}"));
@@ -94,7 +100,7 @@ pub async fn apply(
         if let Some(recovery) = &plan.recovery {
             recover::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
         }
-        tell_brokers(ctx, observed, plan, &children, &mut outcome).await?;
+        tell_brokers(ctx, mqc, observed, plan, &children, &written, &mut outcome).await?;
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
             leave::leave(ctx, cluster, observed, step, &mut outcome).await?;
         }
@@ -112,14 +118,38 @@ pub async fn apply(
     outcome
 }
 
+async fn stop_twins(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    plan: &ClusterPlan,
+    outcome: &mut ApplyOutcome,
+) -> Result<(), Error> {
+    let names = mqc.names();
+    let api = Api::<StatefulSet>::namespaced(ctx.client.clone(), &names.namespace);
+    for name in plan.stop.iter().map(|number| names.member(*number)) {
+        let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));
+        api.patch(&name, &PatchParams::default(), &patch).await.doing(|| format!("cannot stop StatefulSet {name}"))?;
+        outcome.did(Reason::MadeElsewhere, format!("the copied StatefulSet {name} is scaled to zero"));
+    }
+    Ok(())
+}
+
+/// By name, the resource versions of the Secrets that this pass has written.
+type Written = HashMap<String, String>;
+
 /// Writes all objects. Returns `Ok(Some(error))` if only objects were refused that members can run without.
-async fn write_objects(ctx: &Context, owner: &OwnerReference, children: &Children) -> Result<Option<Error>, Error> {
+async fn write_objects(
+    ctx: &Context,
+    owner: &OwnerReference,
+    children: &Children,
+    secrets: &mut Written,
+) -> Result<Option<Error>, Error> {
     let write = |object, known| apply_object(ctx, &children.namespace, owner, object, known);
     let mut refused = None;
     // Return these errors only after the loops, so that one refused object does not keep the others from being written.
     let mut needed = Ok(());
     for volume in &children.volumes {
-        needed = needed.and(write(volume, Known::Skipped).await);
+        needed = needed.and(write(volume, Known::Skipped).await.map(drop));
     }
     for object in &children.shared {
         let written = write(object, Known::Skipped).await;
@@ -130,8 +160,8 @@ async fn write_objects(ctx: &Context, owner: &OwnerReference, children: &Childre
                 refused = refused.or(written.err())
             }
             // Brokers must not trust an authority that is not stored.
-            "Secret" => written?,
-            _ => needed = needed.and(written),
+            "Secret" => secrets.extend(written?.map(|version| (object.name.clone(), version))),
+            _ => needed = needed.and(written.map(drop)),
         }
     }
     needed?;
@@ -149,17 +179,18 @@ enum Known {
     Written,
 }
 
+/// Returns the object's resource version if it was written.
 async fn apply_object(
     ctx: &Context,
     namespace: &str,
     owner: &OwnerReference,
     object: &Object,
     known: Known,
-) -> Result<(), Error> {
+) -> Result<Option<String>, Error> {
     let key = key(&object.resource.kind, namespace, &object.name);
     let hash = hex_digest(&object.body.to_string());
     if known == Known::Skipped && ctx.applied.holds(&key, &hash) {
-        return Ok(());
+        return Ok(None);
     }
     // Two clusters may need objects with the same name: `a` and `a-nodes` both need a Service `a-nodes`.
     let Some(writing) = ctx.applied.begin(&key) else {
@@ -168,7 +199,7 @@ async fn apply_object(
     };
     let applied = ownership::write(ctx, namespace, object, owner).await?;
     writing.done(hash, &owner.uid, &applied);
-    Ok(())
+    Ok(applied.resource_version)
 }
 
 /// Requests new sizes of volumes. A refusal is reported and does not end the pass, because many storage classes do not
@@ -223,9 +254,11 @@ async fn change_serving(
 
 async fn tell_brokers(
     ctx: &Context,
+    mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
     plan: &ClusterPlan,
     children: &Children,
+    written: &Written,
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
     let endpoint = |number: &u32| observed.members.get(number).and_then(|m| m.endpoint.as_ref());
@@ -265,20 +298,26 @@ async fn tell_brokers(
                 outcome.told_factor = Some(factor);
                 outcome.did(Reason::Scaling, format!("queues without a policy get {}", counted(factor, "replica")));
             }
+            Err(error @ (AdminError::NoAnswer { .. } | AdminError::Refused { status: 500.., .. })) => {
+                outcome.hold(Reason::Scaling, format!("queues are to have {}: {error}", counted(factor, "replica")));
+            }
             Err(error) => outcome.hold(
                 Reason::FactorFixedAtFounding,
                 format!("queues are to have {}, which brokers of an earlier version cannot change: {error}; set image or version to the present one", counted(factor, "replica")),
             ),
         }
     }
-    if plan.set_user
-        && let Some(secrets) = &children.secrets
-    {
-        ctx.brokers.put_user(endpoint, &secrets.user).await?;
-        outcome.user_version = observed.secrets.user.as_ref().and_then(|s| s.metadata.resource_version.clone());
+    let Some(secrets) = &children.secrets else { return Ok(()) };
+    // This pass may have written the Secret itself, for example with a new password in place of a deleted one.
+    let read = observed.secrets.user.as_ref().and_then(|secret| secret.metadata.resource_version.as_ref());
+    let version = written.get(&mqc.names().user_secret()).or(read);
+    if plan.set_user || (version != read && matches!(plan.guard, BootstrapGuard::Founded { .. })) {
+        outcome.user = Some(default_user::give(ctx, mqc, observed, endpoint, &secrets.user, version.cloned()).await?);
     }
-    if let (Some(file), Some(secrets)) = (&plan.definitions, &children.secrets) {
+    default_user::remove_former(ctx, endpoint, plan, outcome).await;
+    if let Some(file) = &plan.definitions {
         import(ctx, endpoint, file, &secrets.user, outcome).await;
+        outcome.settled_users.extend(outcome.imported.iter().flat_map(|_| plan.former_users.defined.clone()));
     }
     Ok(())
 }
@@ -291,14 +330,19 @@ async fn import(
     user: &Credentials,
     outcome: &mut ApplyOutcome,
 ) {
-    let refused = match ctx.brokers.import_definitions(endpoint, user, &file.bytes).await {
+    let refused = match ctx.brokers.import_definitions(endpoint, user, &file.without_user(&user.name)).await {
         Ok(()) => {
             outcome.did(Reason::DefinitionsImported, "the definitions of spec.definitions are imported".into());
             None
         }
-        Err(AdminError::Refused { status: 400, error, .. }) => Some(format!("definitions: {error}")),
+        Err(AdminError::Refused { status: 400, error, .. }) => {
+            Some(format!("definitions: {error}. Correct the file; it is imported again when it changes"))
+        }
         // The next pass tries again. For example, older members cannot import definitions until their upgrade.
-        Err(error) => return outcome.hold(Reason::DefinitionsRefused, format!("definitions: {error}")),
+        Err(error @ AdminError::Refused { status: ..500, .. }) => {
+            return outcome.hold(Reason::DefinitionsRefused, format!("definitions: {error}"));
+        }
+        Err(error) => return outcome.hold(Reason::ImportingDefinitions, format!("definitions: {error}")),
     };
     if let Some(refused) = &refused {
         outcome.hold(Reason::DefinitionsRefused, refused.clone());

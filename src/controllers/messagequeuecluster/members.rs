@@ -13,6 +13,8 @@ pub struct Members {
     pub going: Option<u32>,
     /// How many members are to leave, one after the other.
     pub surplus: usize,
+    /// The number that one more member would get.
+    pub spare: u32,
 }
 
 /// The members that have a StatefulSet or a volume of this cluster. If the cluster was deleted with
@@ -39,7 +41,8 @@ pub fn find(mqc: &MessageQueueCluster, observed: &ObservedCluster, wanted: usize
     let replaced = status.leaving_member().filter(|number| is_replaced && existing.contains(number));
     let numbers = with_new_ones(&existing, going.or(replaced), wanted, &status, observed);
     let surplus = numbers.len().saturating_sub(wanted);
-    Members { numbers, going, surplus }
+    let spare = (0..).find(|number| !numbers.contains(number) && is_free(*number, &status, observed));
+    Members { numbers, going, surplus, spare: spare.unwrap_or_default() }
 }
 
 /// The members whose objects may be written in this pass. The brokers were not asked yet, so the status alone says
@@ -50,8 +53,7 @@ pub fn possible(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Vec<u3
     with_new_ones(&existing(&status, observed), status.leaving_member(), wanted, &status, observed)
 }
 
-/// Adds the lowest free numbers. The number of a removed member is free only once its volume is gone, because brokers
-/// refuse a removed member's disk.
+/// Adds the recorded successor, and the lowest free numbers.
 fn with_new_ones(
     existing: &BTreeSet<u32>,
     going: Option<u32>,
@@ -60,14 +62,16 @@ fn with_new_ones(
     observed: &ObservedCluster,
 ) -> Vec<u32> {
     let staying = existing.iter().filter(|number| Some(**number) != going).count();
-    let has_left = status.leaving_member().filter(|_| status.leaving.as_ref().is_some_and(|leaving| leaving.left));
-    let is_free = |number: &u32| {
-        !existing.contains(number)
-            && going != Some(*number)
-            && has_left != Some(*number)
-            && !observed.leaving.kept_volumes.contains(number)
-    };
-    let new = (0..).filter(is_free).take(wanted.saturating_sub(staying));
-    let numbers: BTreeSet<u32> = existing.iter().copied().chain(new).collect();
+    let successor = status.successor();
+    let candidates = successor.into_iter().chain((0..).filter(|number| Some(*number) != successor));
+    let is_new = |number: &u32| !existing.contains(number) && going != Some(*number);
+    let new = candidates.filter(|number| is_new(number) && is_free(*number, status, observed));
+    let numbers: BTreeSet<u32> = existing.iter().copied().chain(new.take(wanted.saturating_sub(staying))).collect();
     numbers.into_iter().collect()
+}
+
+/// The number of a removed member is free only once its volume is gone, because brokers refuse a removed member's disk.
+fn is_free(number: u32, status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> bool {
+    let has_left = status.leaving_member().filter(|_| status.leaving.as_ref().is_some_and(|leaving| leaving.left));
+    has_left != Some(number) && !observed.leaving.kept_volumes.contains(&number)
 }

@@ -23,14 +23,15 @@ use super::{
         Context, Doing, Error, elapsed,
         ownership::{Version, controller_of},
     },
+    placement::Placement,
     sizes::{self, Growth},
     validate::Blocker,
 };
 use crate::{
     api::v1alpha1::{
         BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, FOUNDER_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION,
-        MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus, Names,
-        PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, ZONE_ANNOTATION,
+        MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus,
+        Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
     },
     broker_admin::{AdminError, Endpoint, Health},
     certificates::KeyedCertificate,
@@ -43,6 +44,9 @@ mod definitions;
 mod leaving;
 mod lost;
 mod names;
+mod nodes;
+mod obstacles;
+mod references;
 pub mod restore;
 mod zones;
 
@@ -50,6 +54,7 @@ pub use brokers::{Memory, ask_again, brokers_of};
 pub use definitions::DefinitionsFile;
 pub use leaving::{LeavingFacts, Standing};
 pub use names::Taken;
+use zones::ZoneFacts;
 
 #[derive(Clone, Debug, Default)]
 pub struct ObservedCluster {
@@ -61,6 +66,10 @@ pub struct ObservedCluster {
     pub storage_class_problem: Option<String>,
     /// Zones that have nodes. None if they are not needed, or if nodes cannot be listed.
     pub zones: Option<BTreeSet<String>>,
+    /// Zones that have nodes, all of which are out of service. Read only while a listed zone is chosen for a member.
+    pub zones_out_of_service: BTreeSet<String>,
+    /// Which Secrets and ConfigMaps that the pods need are missing; None if all are there.
+    pub missing_reference: Option<String>,
     /// Objects of a deleted cluster with this name, and objects that are being deleted, as `PersistentVolumeClaim
     /// data-demo-0-0`.
     pub leftovers: Vec<String>,
@@ -106,6 +115,10 @@ pub struct MemberFacts {
     /// When the member was last drained of leaders, and how many groups it still led afterwards. Only for members whose
     /// pod is being deleted or whose node is being emptied.
     pub kept_leaders: Option<(Timestamp, u64)>,
+    /// Has the pod waited for a node for `health.replaceAfterSeconds`, with a claim that was never bound?
+    pub waits_in_vain: bool,
+    /// Why Kubernetes does not create or start the pod.
+    pub obstacle: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -117,6 +130,8 @@ pub struct StatefulSetFacts {
     pub placement: Option<String>,
     /// The zone that the pod template requires.
     pub zone: Option<String>,
+    /// The zones in which the member has found no node, from an annotation.
+    pub tried_zones: Vec<String>,
     pub replicas: i32,
     /// The size in the volume claim template, which is immutable.
     pub claim_size: Option<String>,
@@ -202,9 +217,13 @@ pub struct VolumeFacts {
     pub zone: Option<String>,
     pub cluster_id: Option<String>,
     pub founder: Option<String>,
+    /// The `namespace/name` of the cluster that the disk has joined.
+    pub made_for: Option<String>,
     /// The member's UUID, recorded when its disk had joined the cluster.
     pub member_uuid: Option<String>,
     pub bound: bool,
+    /// Has the scheduler chosen the node for which the volume is to be made?
+    pub has_node: bool,
     /// Has the claim lost its volume?
     pub lost: bool,
     /// The name of the claim's volume.
@@ -232,6 +251,17 @@ impl MemberFacts {
     /// Does the member have a volume? The volume may tie the member to a zone.
     pub fn has_volume(&self) -> bool {
         self.volume.as_ref().is_some_and(|volume| volume.bound)
+    }
+
+    /// Does the member's claim have a volume, or did it have one?
+    pub fn was_bound(&self) -> bool {
+        self.volume.as_ref().is_some_and(|volume| volume.bound || volume.lost || volume.name.is_some())
+    }
+
+    /// Is the member tied to no zone yet, by a volume or by a node?
+    pub fn is_unplaced(&self) -> bool {
+        let has_node = self.volume.as_ref().is_some_and(|volume| volume.has_node);
+        !self.was_bound() && !has_node && self.pod.as_ref().is_none_or(|pod| pod.node.is_none())
     }
 
     /// Has the broker reached a quorum since its start, and is its pod Ready?
@@ -343,13 +373,18 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     if observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound)) {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;
     }
-    observed.zones = zones::observe(ctx, mqc, &observed).await;
+    zones::note_waits(mqc, &mut observed, now);
+    if let Some(ZoneFacts { with_nodes, out_of_service }) = zones::observe(ctx, mqc, &observed, now).await {
+        (observed.zones, observed.zones_out_of_service) = (Some(with_nodes), out_of_service);
+    }
     brokers::ask(ctx, mqc, &mut observed, now).await?;
     observed.leaving.moves = leaving::ask(ctx, mqc, &observed).await;
     observed.restore = restore::observe(ctx, mqc, &observed, now).await?;
     observed.schedules = backups::observe(ctx, mqc, now).await?;
     observed.lost = lost::observe(ctx, mqc, &observed, now).await;
     observed.definitions = definitions::read(ctx, mqc).await?;
+    observed.missing_reference = references::missing(ctx, mqc).await?;
+    obstacles::note(ctx, mqc, &mut observed, now).await;
     Ok(observed)
 }
 
@@ -474,12 +509,14 @@ async fn read_nodes(ctx: &Context, pods: &[Pod]) -> BTreeMap<String, Node> {
 
 fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts {
     let claim = set.spec.as_ref().and_then(|s| s.volume_claim_templates.as_ref()?.first());
+    let tried = set.annotations().get(TRIED_ZONES_ANNOTATION);
     StatefulSetFacts {
         uid: set.uid().unwrap_or_default(),
         created: set.creation_timestamp().map(|at| at.0),
         inputs: set.annotations().get(INPUTS_ANNOTATION).cloned(),
         placement: set.annotations().get(PLACEMENT_ANNOTATION).cloned(),
         zone: pinned_zone(set, topology_key),
+        tried_zones: tried.into_iter().flat_map(|zones| zones.split(',')).map(str::to_owned).collect(),
         replicas: set.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1),
         claim_size: claim
             .and_then(|c| c.spec.as_ref()?.resources.as_ref())
@@ -493,7 +530,11 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
     }
 }
 
+/// The annotation comes first, because the affinity also has the terms of the user's template.
 fn pinned_zone(set: &StatefulSet, topology_key: &str) -> Option<String> {
+    if let Some(placement) = set.annotations().get(PLACEMENT_ANNOTATION) {
+        return Placement::zone_in(placement).map(str::to_owned);
+    }
     let affinity = set.spec.as_ref()?.template.spec.as_ref()?.affinity.as_ref()?.node_affinity.as_ref()?;
     let terms = &affinity.required_during_scheduling_ignored_during_execution.as_ref()?.node_selector_terms;
     let mut expressions = terms.iter().flat_map(|term| term.match_expressions.iter().flatten());
@@ -513,6 +554,8 @@ fn volume_facts(volume: &PersistentVolumeClaim) -> VolumeFacts {
         version: volume.meta().into(),
         founder: volume.annotations().get(FOUNDER_ANNOTATION).cloned(),
         member_uuid: volume.annotations().get(MEMBER_UUID_ANNOTATION).cloned(),
+        made_for: volume.annotations().get(MADE_FOR_ANNOTATION).cloned(),
+        has_node: volume.annotations().contains_key("volume.kubernetes.io/selected-node"),
         bound: phase(volume) == Some("Bound"),
         lost: phase(volume) == Some("Lost"),
         name: volume.spec.as_ref().and_then(|spec| spec.volume_name.clone()),

@@ -11,7 +11,7 @@ use super::{
     drained_zones,
     observe::{MemberFacts, ObservedCluster},
 };
-use crate::api::v1alpha1::{Names, PlacementSpec, WhenUnsatisfiable};
+use crate::api::v1alpha1::{MessageQueueCluster, Names, PlacementSpec, WhenUnsatisfiable};
 
 /// The scheduler's message contains these words if nodes lack the label for zones.
 const WITHOUT_LABEL: &str = "missing required label";
@@ -25,6 +25,13 @@ pub enum Placement {
     Spread(WhenUnsatisfiable),
 }
 
+impl Placement {
+    /// The zone that an annotation pins a member to.
+    pub fn zone_in(annotation: &str) -> Option<&str> {
+        annotation.strip_prefix("zone=")
+    }
+}
+
 impl fmt::Display for Placement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -34,43 +41,79 @@ impl fmt::Display for Placement {
     }
 }
 
+/// A member that is being replaced, and the one that takes its place.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Succession {
+    predecessor: Option<u32>,
+    successor: Option<u32>,
+}
+
+impl Succession {
+    pub fn of(mqc: &MessageQueueCluster) -> Self {
+        let status = mqc.status_or_default();
+        let is_replaced = status.leaving.as_ref().is_some_and(|leaving| leaving.replaced_because.is_some());
+        Self { predecessor: status.leaving_member().filter(|_| is_replaced), successor: status.successor() }
+    }
+}
+
 /// The present zones of the members, and where their next pods may run.
 #[derive(Clone, Debug)]
 pub struct Places {
     present: BTreeMap<u32, String>,
     next: BTreeMap<u32, Placement>,
+    /// For members without a volume, the zones in which they have found no node.
+    tried: BTreeMap<u32, Vec<String>>,
     listed: Vec<String>,
     /// Zones in which no new member is to run. Empty if no other zone is left.
     drained: Vec<String>,
 }
 
 impl Places {
-    /// Finds the zones of all members. Existing members stay in their zones. If `spec.placement` lists zones, each new
-    /// member goes to the listed zone with the fewest members.
-    pub fn find(spec: &PlacementSpec, names: &Names, members: &[u32], observed: &ObservedCluster) -> Self {
+    /// Finds the zones of all members. Existing members stay in their zones. If `spec.placement` lists zones, a
+    /// successor goes to its predecessor's zone, and each other new member to the listed zone with the fewest members.
+    pub fn find(
+        spec: &PlacementSpec,
+        names: &Names,
+        members: &[u32],
+        succession: Succession,
+        observed: &ObservedCluster,
+    ) -> Self {
         let present_zone = |number: &u32| Some((*number, present_zone(names, *number, observed)?.to_owned()));
-        let present: BTreeMap<u32, String> = members.iter().filter_map(present_zone).collect();
-        let listed = |number: &u32| spec.zones.iter().position(|zone| Some(zone) == present.get(number));
-        let mut taken = vec![0; spec.zones.len()];
-        members.iter().filter_map(listed).for_each(|at| taken[at] += 1);
-        let mut next = BTreeMap::new();
-        for number in members {
-            let member = observed.members.get(number);
-            let is_new = !member.is_some_and(MemberFacts::has_volume);
-            let chosen = listed(number).or_else(|| {
-                let is_free = |at: &usize| is_new && !spec.drain_zones.contains(&spec.zones[*at]);
-                let fewest = (0..taken.len()).filter(is_free).min_by_key(|at| taken[*at])?;
-                taken[fewest] += 1;
-                Some(fewest)
-            });
-            let spread = || Placement::Spread(strictness(spec, member, observed.zones.as_ref()));
-            next.insert(*number, chosen.map_or_else(spread, |at| Placement::Zone(spec.zones[at].clone())));
+        let mut present: BTreeMap<u32, String> = members.iter().filter_map(present_zone).collect();
+        let mut pinned = present.clone();
+        pinned.retain(|_, zone| spec.zones.contains(zone));
+        let mut tried: BTreeMap<u32, Vec<String>> = BTreeMap::new();
+        for (number, member) in observed.members.iter().filter(|(_, member)| !member.was_bound()) {
+            let mut zones = member.stateful_set.as_ref().map(|set| set.tried_zones.clone()).unwrap_or_default();
+            if let Some(zone) = pinned.get(number).filter(|_| member.waits_in_vain) {
+                zones.retain(|it| it != zone);
+                zones.push(zone.clone());
+            }
+            tried.insert(*number, zones);
         }
+        let mut new: Vec<u32> = members.iter().copied().filter(|n| needs_a_zone(spec, names, *n, observed)).collect();
+        new.sort_by_key(|number| Some(*number) != succession.successor);
+        for number in new {
+            let mut others = pinned.clone();
+            others.retain(|other, _| *other != number && Some(*other) != succession.predecessor);
+            let predecessor = succession.predecessor.filter(|_| Some(number) == succession.successor);
+            let inherited = predecessor.and_then(|predecessor| present.get(&predecessor)).map(String::as_str);
+            let tried = tried.get(&number).map_or(&[][..], Vec::as_slice);
+            let Some(zone) = choose(spec, &others, inherited, tried, observed) else { continue };
+            if pinned.insert(number, zone.clone()).is_some() {
+                present.insert(number, zone.clone());
+            }
+        }
+        let next = |number: &u32| {
+            let spread = || Placement::Spread(strictness(spec, observed.members.get(number), observed.zones.as_ref()));
+            (*number, pinned.get(number).cloned().map_or_else(spread, Placement::Zone))
+        };
+        let next = members.iter().map(next).collect();
         let drained = match drained_zones::is_none_left(spec, observed.zones.as_ref()) {
             true => Vec::new(),
             false => spec.drain_zones.clone(),
         };
-        Self { present, next, listed: spec.zones.clone(), drained }
+        Self { present, next, tried, listed: spec.zones.clone(), drained }
     }
 
     pub fn is_drained(&self, number: u32) -> bool {
@@ -89,6 +132,16 @@ impl Places {
         self.drained.iter().filter(is_empty).cloned().collect()
     }
 
+    /// The zones in which no new member is to run.
+    pub fn drained(&self) -> &[String] {
+        &self.drained
+    }
+
+    /// The zones in which the member has found no node.
+    pub fn tried(&self, number: u32) -> &[String] {
+        self.tried.get(&number).map_or(&[], Vec::as_slice)
+    }
+
     /// The placement of the member's next pod.
     pub fn next(&self, number: u32) -> &Placement {
         self.next.get(&number).unwrap_or(&Placement::Spread(WhenUnsatisfiable::ScheduleAnyway))
@@ -105,7 +158,8 @@ impl Places {
     }
 }
 
-/// The zone that the member is in. The StatefulSet comes last, because its zone may differ from the volume's.
+/// The zone that the member is in. If it has a volume, the StatefulSet comes last, because its zone may differ from the
+/// volume's.
 pub fn present_zone<'a>(names: &Names, number: u32, observed: &'a ObservedCluster) -> Option<&'a str> {
     let member = observed.members.get(&number)?;
     let pod = member.pod.as_ref().and_then(|pod| pod.zone.as_deref());
@@ -116,7 +170,48 @@ pub fn present_zone<'a>(names: &Names, number: u32, observed: &'a ObservedCluste
         Some(known.zone.as_str()).filter(|zone| !zone.is_empty())
     };
     let pinned = || member.stateful_set.as_ref()?.zone.as_deref();
-    pod.or_else(noted).or_else(told).or_else(pinned)
+    match member.was_bound() {
+        true => pod.or_else(noted).or_else(told).or_else(pinned),
+        false => pod.or_else(pinned).or_else(noted).or_else(told),
+    }
+}
+
+/// Is one of the listed zones to be chosen for the member? A member that nothing ties to its zone yet leaves it if the
+/// zone is drained, or has had no node for it for too long.
+pub fn needs_a_zone(spec: &PlacementSpec, names: &Names, number: u32, observed: &ObservedCluster) -> bool {
+    let member = observed.members.get(&number);
+    if spec.zones.is_empty() || member.is_some_and(MemberFacts::was_bound) {
+        return false;
+    }
+    let zone = present_zone(names, number, observed).and_then(|zone| spec.zones.iter().find(|listed| *listed == zone));
+    let (Some(member), Some(zone)) = (member, zone) else { return true };
+    member.waits_in_vain || (member.is_unplaced() && spec.drain_zones.contains(zone))
+}
+
+/// The listed zone for a member that [needs one](needs_a_zone). `others` are the zones of the members that stay,
+/// `inherited` is the zone of its predecessor, and `tried` are those in which it has found no node, the last one last.
+fn choose<'a>(
+    spec: &'a PlacementSpec,
+    others: &BTreeMap<u32, String>,
+    inherited: Option<&str>,
+    tried: &[String],
+    observed: &ObservedCluster,
+) -> Option<&'a String> {
+    let members_in = |zone: &'a String| others.iter().filter(move |(_, of)| *of == zone).map(|(number, _)| number);
+    let waits = |number: &u32| {
+        let member = observed.members.get(number);
+        member.is_some_and(|it| it.is_unplaced() && it.pod.as_ref().is_some_and(|pod| pod.unschedulable.is_some()))
+    };
+    // A move to a zone in which another member waits too would only spoil the spread.
+    let is_no_better = |zone: &'a String| tried.last().is_some_and(|last| last != zone) && members_in(zone).any(waits);
+    let usable = spec.zones.iter().filter(|zone| !spec.drain_zones.contains(zone) && !is_no_better(zone));
+    usable.min_by_key(|zone| {
+        // A new member may go to a zone without nodes, since an autoscaler makes one when a pod waits.
+        let has_no_node = !tried.is_empty() && observed.zones.as_ref().is_some_and(|zones| !zones.contains(*zone));
+        let tried_at = tried.iter().position(|it| it == *zone);
+        let is_out_of_service = observed.zones_out_of_service.contains(*zone);
+        (is_out_of_service, tried_at, inherited != Some(zone.as_str()), has_no_node, members_in(zone).count())
+    })
 }
 
 /// How strictly a member is spread over zones. `DoNotSchedule` could keep the pod from ever starting in two cases: if
@@ -201,7 +296,7 @@ mod tests {
     fn next(spec: &PlacementSpec, observed: &ObservedCluster) -> Vec<String> {
         let names = Names { cluster: "demo".into(), namespace: "ns".into() };
         let members: Vec<u32> = observed.members.keys().copied().collect();
-        let places = Places::find(spec, &names, &members, observed);
+        let places = Places::find(spec, &names, &members, Succession::default(), observed);
         members.iter().map(|number| places.next(*number).to_string()).collect()
     }
 

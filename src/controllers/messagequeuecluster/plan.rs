@@ -8,6 +8,7 @@ use std::{
 use jiff::Timestamp;
 
 use super::{
+    default_user::{self, FormerUsers},
     observe::{DefinitionsFile, ObservedCluster, Standing, text},
     sizes::{self, Resize},
     validate::{Blocker, ValidatedCluster, Validation},
@@ -73,6 +74,9 @@ pub struct ClusterPlan {
     pub membership: Option<Vec<ExpectedMember>>,
     /// Send the password in the Secret to the brokers.
     pub set_user: bool,
+    pub former_users: FormerUsers,
+    /// Members whose StatefulSet is scaled to zero, because it was copied with volumes of another cluster.
+    pub stop: Vec<u32>,
     /// The new number of replicas that confirms wait for, if the brokers have another one.
     pub set_min_in_sync: Option<i32>,
     /// The new number of replicas of queues without a policy, if the brokers have another one.
@@ -112,7 +116,8 @@ pub fn plan(
     now: Timestamp,
 ) -> ClusterPlan {
     let Some(cluster) = validation.cluster.as_ref() else {
-        return hands_off(BootstrapGuard::Wait("the spec is invalid".into()), Duration::from_secs(5));
+        let waits = hands_off(BootstrapGuard::Wait("the spec is invalid".into()), Duration::from_secs(5));
+        return ClusterPlan { stop: twins(mqc, validation, observed), ..waits };
     };
     let status = mqc.status_or_default();
     let interval = cluster.health.interval();
@@ -151,6 +156,7 @@ pub fn plan(
         let message = format!("members are to leave once the brokers know the new number of replicas ({factor})");
         held.push(Blocker { reason: Reason::Scaling, message });
     }
+    let former_users = if founded { default_user::former(&status, observed) } else { FormerUsers::default() };
     let mut plan = ClusterPlan {
         hands_off: false,
         leaf,
@@ -163,9 +169,11 @@ pub fn plan(
         unprovided: unprovided(&guard, &status, observed, now),
         resize: resize(cluster, observed),
         membership: if founded { membership(cluster, &status, observed) } else { None },
-        set_user: founded && user_is_due(&status, observed),
+        set_user: founded && default_user::is_due(&status, observed),
+        stop: Vec::new(),
         leave,
-        definitions: if founded { definitions(&status, observed, &mut held) } else { None },
+        definitions: if founded { definitions(&status, observed, &former_users, &mut held) } else { None },
+        former_users,
         recovery,
         restore,
         set_factor,
@@ -196,6 +204,8 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         resize: BTreeMap::new(),
         membership: None,
         set_user: false,
+        former_users: FormerUsers::default(),
+        stop: Vec::new(),
         set_min_in_sync: None,
         set_factor: None,
         leave: None,
@@ -205,6 +215,13 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         held: Vec::new(),
         next,
     }
+}
+
+/// The members whose StatefulSet would start a broker with volumes or Secrets that were made elsewhere.
+fn twins(mqc: &MessageQueueCluster, validation: &Validation, observed: &ObservedCluster) -> Vec<u32> {
+    let stops = !mqc.spec.paused && validation.blockers.iter().any(|b| b.reason == Reason::MadeElsewhere);
+    let running = observed.members.iter().filter(|(_, m)| m.stateful_set.as_ref().is_some_and(|set| set.replicas > 0));
+    running.filter(|_| stops).map(|(number, _)| *number).collect()
 }
 
 /// Is there nothing to wait for? The next pass then comes after the usual interval.
@@ -224,6 +241,7 @@ fn is_settled(
     matches!(plan.guard, BootstrapGuard::Founded { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_))
         && plan.outdated.is_empty()
         && !plan.set_user
+        && plan.former_users.remove.is_empty()
         && plan.set_min_in_sync.is_none()
         && plan.definitions.is_none()
         && plan.leave.as_ref().is_none_or(waits)
@@ -235,6 +253,7 @@ fn is_settled(
 fn definitions(
     status: &MessageQueueClusterStatus,
     observed: &ObservedCluster,
+    former_users: &FormerUsers,
     held: &mut Vec<Blocker>,
 ) -> Option<DefinitionsFile> {
     let refused = |message: String| Blocker { reason: Reason::DefinitionsRefused, message };
@@ -243,6 +262,7 @@ fn definitions(
             held.push(refused(missing.clone()));
             None
         }
+        Ok(file) if !former_users.defined.is_empty() => Some(file.clone()),
         Ok(file) => match status.definitions.as_ref().filter(|known| known.digest == file.digest) {
             None => Some(file.clone()),
             Some(known) => {
@@ -428,11 +448,6 @@ fn membership(
     let all_known =
         health.members.iter().all(|k| going.as_ref() == Some(&k.name) || wanted.iter().any(|m| m.name == k.name));
     (all_known && !wanted.iter().all(listed)).then_some(wanted)
-}
-
-fn user_is_due(status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> bool {
-    let version = observed.secrets.user.as_ref().and_then(|s| s.metadata.resource_version.clone());
-    version.is_some() && status.binding.as_ref().and_then(|b| b.resource_version.clone()) != version
 }
 
 #[cfg(test)]

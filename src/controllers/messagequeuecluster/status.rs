@@ -16,7 +16,7 @@ use super::{
         status::{event, publish, write_status},
     },
     apply::ApplyOutcome,
-    drained_zones,
+    default_user, drained_zones,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, LeaveStep},
     validate::{Blocker, ValidatedCluster, Validation},
@@ -28,6 +28,7 @@ use crate::api::v1alpha1::{
 };
 
 pub mod conditions;
+mod definitions;
 mod planned;
 mod progress;
 
@@ -145,9 +146,7 @@ pub fn next(
     if let (true, BootstrapGuard::Record { founder: Some(founder), .. }) = (outcome.applied, &plan.guard) {
         status.founder = Some(founder.clone());
     }
-    if let Some(version) = &outcome.user_version {
-        status.binding = Some(Binding { name: mqc.names().user_secret(), resource_version: Some(version.clone()) });
-    }
+    status.binding = default_user::binding(mqc, observed, outcome);
     if let Some(cluster) = cluster {
         if status.ready_image.is_none() && status.was_founded() {
             status.ready_image = proven_image(observed, status.image.as_deref());
@@ -179,7 +178,10 @@ pub fn next(
     status.failovers = Some(failovers(observed, status.failovers.take().unwrap_or_default()));
     status.small_queue_wait = small_queue_wait(status.small_queue_wait.take(), observed, plan, outcome, now);
     status.decisions = decisions(&status.decisions, plan, outcome, done, now);
-    status.leaving = leaving(status.leaving.take(), observed, plan, now);
+    status.leaving = leaving(status.leaving.take(), cluster, observed, plan, now);
+    let definitions = cluster.and_then(|cluster| definitions::not_in_effect(cluster, &status, observed, outcome));
+    // Former users cannot be removed while the definitions cannot be read. `Ready` then reports the definitions.
+    let has_one_user = |binding: &Binding| binding.former_usernames.is_empty() || definitions.is_some();
     let in_effect = progress::in_effect(mqc, &status);
     let asked_for = progress::digest(&mqc.spec);
     let mut picture = Picture {
@@ -190,7 +192,8 @@ pub fn next(
         failure: outcome.failure.as_ref().map(ToString::to_string),
         failure_lasts: observed.failing_since.is_some_and(|since| elapsed(since, now) >= HICCUP),
         held: &outcome.held,
-        user_is_set: status.binding.is_some() && (!plan.set_user || outcome.user_version.is_some()),
+        user_is_set: status.binding.as_ref().is_some_and(has_one_user) && (!plan.set_user || outcome.user.is_some()),
+        definitions,
         was_founded: status.was_founded(),
         changed: in_effect.as_ref() != Some(&asked_for),
         stuck_since: None,
@@ -350,6 +353,7 @@ fn small_queue_wait(
 /// The member that is being removed. It is in the status before anything is done about it.
 fn leaving(
     before: Option<LeavingStatus>,
+    cluster: Option<&ValidatedCluster>,
     observed: &ObservedCluster,
     plan: &ClusterPlan,
     now: Timestamp,
@@ -360,10 +364,14 @@ fn leaving(
         LeaveStep::NoteLeft | LeaveStep::Delete { .. } => true,
         LeaveStep::Forget => return None,
     };
+    let replacing = cluster.filter(|_| leave.replaced_because.is_some() && leave.step == LeaveStep::Note);
     let new = || LeavingStatus {
         name: leave.name.clone(),
         since: now.to_string(),
         replaced_because: leave.replaced_because.clone(),
+        // If there are too many members anyway, no new one comes.
+        successor: replacing.filter(|cluster| cluster.surplus == 0).map(|cluster| cluster.names.pod(cluster.spare)),
+        avoided_zones: replacing.map(|cluster| cluster.places.drained().to_vec()).unwrap_or_default(),
         ..LeavingStatus::default()
     };
     let known = before.filter(|leaving| leaving.name == leave.name).unwrap_or_else(new);
@@ -443,7 +451,8 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
         }
         events.push(event(type_, &Reason::Restored.to_string(), &note));
     }
-    events.extend(newly_held(before, after));
+    let held = newly_held(before, after).into_iter().filter(|held| events.iter().all(|said| said.note != held.note));
+    events.extend(held.collect::<Vec<_>>());
     let last = |status: &MessageQueueClusterStatus| status.failovers.clone().unwrap_or_default();
     let (old, new) = (last(before), last(after));
     if let (true, Some(ms)) = (new.last_at.is_some() && old.last_at != new.last_at, new.last_duration_ms) {
@@ -462,6 +471,7 @@ fn newly_held(before: &MessageQueueClusterStatus, after: &MessageQueueClusterSta
         Reason::RecoveryHeld,
         Reason::RestoreBlocked,
         Reason::BackupDamaged,
+        Reason::DefinitionsRefused,
     ]
     .map(|r| r.to_string());
     let known = |d: &Decision| before.decisions.iter().any(|b| b.outcome == d.outcome && b.message == d.message);

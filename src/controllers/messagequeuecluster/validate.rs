@@ -21,7 +21,8 @@ use super::{
     drained_zones,
     members::{self, Members},
     observe::{MemberFacts, ObservedCluster, authority_name},
-    placement::{Placement, Places},
+    origin,
+    placement::{Placement, Places, Succession},
     sizes,
 };
 use crate::{
@@ -60,6 +61,8 @@ pub struct ValidatedCluster {
     pub going: Option<u32>,
     /// How many members are to leave, one after the other.
     pub surplus: usize,
+    /// The number that one more member would get.
+    pub spare: u32,
     /// The number of replicas of queues without a policy, as the brokers have it or will get it at the founding.
     pub replication_factor: i32,
     /// The number of replicas that queues without a policy are to have: what the spec asks for, or less if there are
@@ -191,8 +194,11 @@ pub fn hex_digest(text: &str) -> String {
 }
 
 pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Validation {
+    if let Some(copied) = origin::check(mqc, observed) {
+        return Validation { cluster: None, blockers: vec![copied] };
+    }
     let mut blockers = Vec::new();
-    let Members { numbers: members, going, surplus } = members(mqc, observed, &mut blockers);
+    let Members { numbers: members, going, surplus, spare } = members(mqc, observed, &mut blockers);
     let is_running = observed.members.values().any(|m| m.stateful_set.is_some());
     let taken = observed.names_taken();
     // While the names of its objects are taken, members could not restart.
@@ -203,6 +209,10 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         frozen = true;
         blockers.push(blocker);
     }
+    if let Some(missing) = &observed.missing_reference {
+        frozen = true;
+        blockers.push(Blocker { reason: Reason::SecretMissing, message: missing.clone() });
+    }
     blockers.extend(check_listener_names(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
     let is_decisive = |b: &&Blocker| matches!(b.reason, Reason::InvalidSpec | Reason::NameTaken);
@@ -210,7 +220,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     let cluster = unmade.map_or(Ok(()), Err).and_then(|()| {
         let storage_size = sizes::storage_size(mqc, &members, observed, &mut blockers)?;
         let wanted_factor = wanted_factor(mqc);
-        let places = Places::find(&mqc.spec.placement, &mqc.names(), &members, observed);
+        let places = Places::find(&mqc.spec.placement, &mqc.names(), &members, Succession::of(mqc), observed);
         Ok(ValidatedCluster {
             names: mqc.names(),
             authority_name: authority_name(mqc),
@@ -221,6 +231,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             members,
             going,
             surplus,
+            spare,
             wanted_factor,
             unreached_factor: mqc.spec.given_factor().filter(|factor| *factor > wanted_factor),
             min_in_sync_replicas: min_in_sync_replicas(mqc, wanted_factor, &mut blockers),

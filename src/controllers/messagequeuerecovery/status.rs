@@ -30,6 +30,17 @@ impl Said {
         Self { reason, message: message.into() }
     }
 
+    /// If approval is needed although `spec.approve` is set, says first that it names another plan.
+    fn despite(&self, approved: Option<&str>, hash: Option<&str>) -> String {
+        match approved.filter(|_| self.reason == Reason::ApprovalNeeded && approved != hash) {
+            Some(approved) => format!(
+                "spec.approve is {approved:?}, which differs from the hash of the present plan, so nothing is done: {}",
+                self.message
+            ),
+            None => self.message.clone(),
+        }
+    }
+
     /// Asks a person to decide, and explains how to approve the plan.
     pub fn approve(status: &MessageQueueRecoveryStatus) -> Self {
         let forecast = status.forecast.clone().unwrap_or_default();
@@ -102,7 +113,8 @@ pub fn next(
 ) -> MessageQueueRecoveryStatus {
     let is_done = status.phase == RecoveryPhase::Completed;
     let truth = |is: bool| if is { Truth::True } else { Truth::False };
-    let verdict = |is| Verdict::new(truth(is), said.reason, said.message.clone());
+    let message = said.despite(recovery.spec.approve.as_deref(), status.plan_hash.as_deref());
+    let verdict = |is| Verdict::new(truth(is), said.reason, message.clone());
     let mut verdicts = vec![(ConditionType::Ready, verdict(is_done))];
     match (status.phase, said.reason) {
         (RecoveryPhase::Completed, _) => {}

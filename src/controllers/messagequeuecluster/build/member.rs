@@ -10,7 +10,7 @@ use super::{
 };
 use crate::api::v1alpha1::{
     BROKER_CONTAINER, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, PodIds, SERVING_LABEL,
-    keepsake_annotations,
+    TRIED_ZONES_ANNOTATION, keepsake_annotations,
 };
 
 const CONFIG_PATH: &str = "/etc/holdfast/config";
@@ -34,6 +34,9 @@ pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u
     let mut annotations = noted(cluster, number, &inputs);
     if let Some((cluster_id, epoch)) = &least_epoch {
         annotations[LEAST_EPOCH_ANNOTATION] = json!(format!("{cluster_id}/{epoch}"));
+    }
+    if let tried @ [_, ..] = cluster.places.tried(number) {
+        annotations[TRIED_ZONES_ANNOTATION] = json!(tried.join(","));
     }
     let set = json!({ "spec": {
         "replicas": i32::from(!cluster.hibernate),
@@ -127,6 +130,9 @@ fn template(cluster: &ValidatedCluster, number: u32, inputs: &str) -> Value {
         // Selectors and the operator's own annotations cannot be overridden.
         merge(&mut template["metadata"], &own);
     }
+    if let Some(zones) = zone_requirement(cluster, number) {
+        require(&mut template, &zones);
+    }
     template
 }
 
@@ -138,7 +144,7 @@ fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
         "enableServiceLinks": false,
         "terminationGracePeriodSeconds": GRACE_SECONDS,
         "securityContext": security_context(cluster),
-        "affinity": affinity(cluster, number),
+        "affinity": affinity(cluster),
         "containers": [broker(cluster)],
         "volumes": [
             { "name": "config", "configMap": { "name": names.member(number) } },
@@ -180,27 +186,50 @@ pub(super) fn security_context(cluster: &ValidatedCluster) -> Value {
     context
 }
 
-/// Prefers nodes without another member. Requires the pinned zone, or avoids the zones that are to be emptied.
-fn affinity(cluster: &ValidatedCluster, number: u32) -> Value {
-    let mut affinity = json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{
+/// Prefers nodes without another member.
+fn affinity(cluster: &ValidatedCluster) -> Value {
+    json!({ "podAntiAffinity": { "preferredDuringSchedulingIgnoredDuringExecution": [{
         "weight": 100,
         "podAffinityTerm": {
             "topologyKey": "kubernetes.io/hostname",
             "labelSelector": { "matchLabels": cluster.names.selector() },
         },
-    }]}});
-    let in_zones = |operator: &str, zones: &[&str]| {
-        json!({ "requiredDuringSchedulingIgnoredDuringExecution": { "nodeSelectorTerms": [{
-            "matchExpressions": [{ "key": cluster.template.topology_key, "operator": operator, "values": zones }],
-        }]}})
+    }]}})
+}
+
+/// Requires the pinned zone, or avoids the zones that are to be emptied.
+fn zone_requirement(cluster: &ValidatedCluster, number: u32) -> Option<Value> {
+    let (operator, zones) = match (cluster.pinned_zone(number), cluster.places.avoided(number)) {
+        (Some(zone), _) => ("In", json!([zone])),
+        (None, []) => return None,
+        (None, avoided) => ("NotIn", json!(avoided)),
     };
-    let avoided: Vec<&str> = cluster.places.avoided(number).iter().map(String::as_str).collect();
-    if let Some(zone) = cluster.pinned_zone(number) {
-        affinity["nodeAffinity"] = in_zones("In", &[zone]);
-    } else if !avoided.is_empty() {
-        affinity["nodeAffinity"] = in_zones("NotIn", &avoided);
+    Some(json!({ "key": cluster.template.topology_key, "operator": operator, "values": zones }))
+}
+
+/// Adds a requirement to the node affinity of a merged template. A node has to fulfil only one term, so each term gets
+/// it. An empty term matches no node, and stays so.
+fn require(template: &mut Value, requirement: &Value) {
+    const PATH: [&str; 5] =
+        ["spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution", "nodeSelectorTerms"];
+    let terms = PATH.iter().fold(template, |parent, key| {
+        if !parent.is_object() {
+            *parent = json!({});
+        }
+        &mut parent[key]
+    });
+    let Some(given) = terms.as_array_mut().filter(|terms| !terms.is_empty()) else {
+        *terms = json!([{ "matchExpressions": [requirement] }]);
+        return;
+    };
+    for term in given {
+        let list = |key: &str| term[key].as_array().cloned().unwrap_or_default();
+        let mut expressions = list("matchExpressions");
+        if !expressions.is_empty() || !list("matchFields").is_empty() {
+            expressions.push(requirement.clone());
+            term["matchExpressions"] = expressions.into();
+        }
     }
-    affinity
 }
 
 fn broker(cluster: &ValidatedCluster) -> Value {

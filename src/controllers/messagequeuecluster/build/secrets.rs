@@ -19,6 +19,7 @@ use super::{
 use crate::{
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
+    percent_encoding::percent_encoded,
 };
 
 const PASSWORD_LENGTH: usize = 24;
@@ -146,24 +147,4 @@ fn secret<'a>(
     let data: BTreeMap<&str, Value> =
         fields.into_iter().map(|(key, value)| (key, json!(ByteString(value.into_bytes())))).collect();
     shared::<Secret>(cluster, name, json!({ "type": type_, "data": data }))
-}
-
-/// Encodes all characters except the unreserved ones of RFC 3986.
-fn percent_encoded(text: &str) -> String {
-    text.bytes()
-        .map(|byte| match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
-            other => format!("%{other:02X}"),
-        })
-        .collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn passwords_are_percent_encoded_in_the_uri() {
-        assert_eq!(percent_encoded("a/b@c d"), "a%2Fb%40c%20d");
-    }
 }

@@ -12,8 +12,8 @@ use super::{
     Object,
 };
 use crate::api::v1alpha1::{
-    CLUSTER_ID_ANNOTATION, DeletionPolicy, FOUNDER_ANNOTATION, MEMBER_UUID_ANNOTATION, ZONE_ANNOTATION,
-    keepsake_annotations,
+    CLUSTER_ID_ANNOTATION, DeletionPolicy, FOUNDER_ANNOTATION, MADE_FOR_ANNOTATION, MEMBER_UUID_ANNOTATION,
+    ZONE_ANNOTATION, keepsake_annotations,
 };
 
 /// One object for each volume whose annotations or owner may have to change. With `deletionPolicy: Delete`, the cluster
@@ -52,12 +52,16 @@ fn object(
         _ => volume.founder.clone(),
     };
     let joined = member.health().filter(|health| id.is_some() && health.cluster_id.as_deref() == id);
+    let member_uuid = joined.map(|h| h.member_uuid.clone()).or_else(|| volume.member_uuid.clone());
+    // A member whose claim was never bound may still be placed in another zone.
+    let zone = cluster.places.present_zone(number).filter(|_| member.was_bound());
     // Server-side apply removes fields that are left out, so known values are repeated.
     let known = [
         (CLUSTER_ID_ANNOTATION, id.map(str::to_owned).or_else(|| volume.cluster_id.clone())),
         (FOUNDER_ANNOTATION, founder),
-        (ZONE_ANNOTATION, cluster.places.present_zone(number).map(str::to_owned)),
-        (MEMBER_UUID_ANNOTATION, joined.map(|h| h.member_uuid.clone()).or_else(|| volume.member_uuid.clone())),
+        (ZONE_ANNOTATION, zone.map(str::to_owned)),
+        (MADE_FOR_ANNOTATION, joined.map(|_| cluster.authority_name.clone()).or_else(|| volume.made_for.clone())),
+        (MEMBER_UUID_ANNOTATION, member_uuid),
     ];
     let known = known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), json!(value?))));
     let kept = keepsake_annotations().into_iter().map(|(key, value)| (key, json!(value)));

@@ -30,6 +30,8 @@ pub struct Memory {
     answers: BTreeMap<String, Answers>,
     /// Since when a member has had no pod.
     podless_since: BTreeMap<u32, Timestamp>,
+    /// By name, since when a silent member's volume has had no node that it could be attached to.
+    pub(super) nodeless_since: BTreeMap<String, Timestamp>,
     /// Since when no broker has reported a quorum.
     quorum_lost_since: Option<Timestamp>,
     /// When and why a forced recovery was last refused. Empty while there is a quorum.
@@ -96,6 +98,10 @@ impl Memory {
         let mut podless = BTreeMap::new();
         for (number, member) in members {
             let Some(pod) = &member.pod else {
+                // A hibernated member does not wait for a pod.
+                if member.stateful_set.as_ref().is_some_and(|set| set.replicas == 0) {
+                    continue;
+                }
                 let since = *self.podless_since.get(number).unwrap_or(&now);
                 podless.insert(*number, since);
                 member.podless_since = Some(since);

@@ -2,6 +2,7 @@
 
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
+use serde_json::{Map, Value};
 
 use super::super::{
     super::{Context, Doing, Error},
@@ -20,6 +21,43 @@ pub struct DefinitionsFile {
 impl std::fmt::Debug for DefinitionsFile {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "definitions {}", self.digest)
+    }
+}
+
+impl DefinitionsFile {
+    /// Does the file define this user? None if the file cannot be read.
+    pub fn names_user(&self, name: &str) -> Option<bool> {
+        let document = self.document()?;
+        Some(document.get("users").and_then(Value::as_array).into_iter().flatten().any(|user| user["name"] == name))
+    }
+
+    /// The file without its definition of this user. The user's permissions stay.
+    pub fn without_user(&self, name: &str) -> Vec<u8> {
+        let without = || {
+            let mut document = self.document()?;
+            let users = document.get_mut("users")?.as_array_mut()?;
+            let before = users.len();
+            users.retain(|user| user["name"] != name);
+            (users.len() < before).then(|| Value::Object(document).to_string().into_bytes())
+        };
+        without().unwrap_or_else(|| self.bytes.clone())
+    }
+
+    /// Reads UTF-8 and UTF-16, with or without a byte-order mark, as the brokers do. An empty file defines nothing.
+    fn document(&self) -> Option<Map<String, Value>> {
+        let utf_16 = |unit: fn([u8; 2]) -> u16| {
+            let units: Vec<u16> = self.bytes.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect();
+            String::from_utf16(&units).ok()
+        };
+        let text = match self.bytes[..] {
+            [0xff, 0xfe, ..] | [_, 0, ..] => utf_16(u16::from_le_bytes)?,
+            [0xfe, 0xff, ..] | [0, ..] => utf_16(u16::from_be_bytes)?,
+            _ => String::from_utf8(self.bytes.clone()).ok()?,
+        };
+        match text.trim_start_matches('\u{feff}') {
+            "" => Some(Map::new()),
+            text => serde_json::from_str(text).ok(),
+        }
     }
 }
 
@@ -55,4 +93,26 @@ pub(super) async fn read(
         Some(None) => Err(format!("definitions: {what} has no key {key}: correct definitions.key")),
         Some(Some(bytes)) => Ok(DefinitionsFile { digest: hex_digest(&String::from_utf8_lossy(&bytes)), bytes }),
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_user_is_left_out_of_a_file_in_any_encoding() {
+        let text = r#"{"users": [{"name": "holdfast"}, {"name": "Zoë"}], "permissions": [{"user": "holdfast"}]}"#;
+        let expected = serde_json::json!({ "users": [{ "name": "Zoë" }], "permissions": [{ "user": "holdfast" }] });
+        for text in [text.to_owned(), format!("\u{feff}{text}\r\n")] {
+            let utf_16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+            for bytes in [text.as_bytes().to_vec(), utf_16(u16::to_le_bytes), utf_16(u16::to_be_bytes)] {
+                let file = DefinitionsFile { digest: String::new(), bytes };
+                assert_eq!((file.names_user("Zoë"), file.names_user("other")), (Some(true), Some(false)));
+                assert_eq!(serde_json::from_slice::<Value>(&file.without_user("holdfast")).expect("JSON"), expected);
+                assert_eq!(file.without_user("other"), file.bytes);
+            }
+        }
+        let broken = DefinitionsFile { digest: String::new(), bytes: b"{".to_vec() };
+        assert_eq!((broken.names_user("holdfast"), broken.without_user("holdfast")), (None, b"{".to_vec()));
+    }
 }

@@ -1,6 +1,9 @@
 //! Members that cannot return: their volume is lost, or no node can use it.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Node, NodeSelectorRequirement, NodeSelectorTerm, PersistentVolume};
@@ -8,12 +11,13 @@ use kube::{Api, ResourceExt, api::ListParams};
 
 use super::{
     super::super::{Context, elapsed},
-    MemberFacts, ObservedCluster, unreachable_since,
+    MemberFacts, ObservedCluster, nodes,
 };
 use crate::api::v1alpha1::MessageQueueCluster;
 
-/// The taint that declares a node switched off. A person or the cloud's controller sets it.
-const OFF: &str = "node.kubernetes.io/out-of-service";
+/// How the keys end by which volumes name a node: `kubernetes.io/hostname`, `metadata.name`, and the labels of drivers
+/// for local disks, such as `topology.topolvm.io/node` and `openebs.io/nodename`.
+const HOST_KEYS: [&str; 6] = ["hostname", "metadata.name", "node", "nodename", "nodeid", "host"];
 /// Members are checked only after they were silent for this long, since most of them answer again soon.
 const SILENT_FOR: Duration = Duration::from_secs(20);
 
@@ -26,7 +30,9 @@ pub(super) async fn observe(
     now: Timestamp,
 ) -> BTreeMap<u32, String> {
     let mut lost = BTreeMap::new();
-    if !mqc.spec.health.replace_members {
+    let uid = mqc.uid().unwrap_or_default();
+    let known = ctx.remembered(&uid, |memory| std::mem::take(&mut memory.nodeless_since));
+    if !mqc.spec.health.replace_members || mqc.spec.hibernate {
         return lost;
     }
     let is_silent = |member: &MemberFacts| {
@@ -34,47 +40,91 @@ pub(super) async fn observe(
         let since = member.silent_since.or(member.podless_since).or_else(created);
         member.health().is_none() && since.is_some_and(|since| elapsed(since, now) >= SILENT_FOR)
     };
-    let mut nodes = None;
-    for (number, member) in observed.members.iter().filter(|(_, member)| is_silent(member)) {
+    let (mut listed, mut nodeless) = (None, BTreeMap::new());
+    for (number, member) in observed.members.iter().filter(|(_, member)| member.health().is_none()) {
         let Some(claim) = &member.volume else { continue };
-        if claim.lost {
+        if claim.lost && is_silent(member) {
             lost.insert(*number, format!("claim {} has lost its volume", mqc.names().volume(*number)));
             continue;
         }
-        let Some(volume) = read_volume(ctx, claim.name.as_deref()).await else { continue };
-        if nodes.is_none() {
-            nodes = Api::<Node>::all(ctx.client.clone()).list(&ListParams::default()).await.ok();
+        // A new pod, or a request that fails, does not begin the wait again.
+        let Some(name) = &claim.name else { continue };
+        let since = known.get(name).copied();
+        nodeless.extend(since.map(|since| (name.clone(), since)));
+        if !is_silent(member) && since.is_none() {
+            continue;
         }
-        let Some(nodes) = &nodes else { return lost };
-        if let Some(why) = stranded(&volume, &nodes.items, mqc.spec.health.replace_after(), now) {
-            lost.insert(*number, why);
+        let Some(volume) = read_volume(ctx, name).await.filter(|volume| terms(volume).is_some()) else { continue };
+        if listed.is_none() {
+            let mut all = Vec::new();
+            listed = Some(nodes::list(ctx, ListParams::default(), |node: Node| all.push(node)).await.map(|()| all));
         }
+        let Some(Some(all)) = &listed else { continue };
+        let why = stranded(&volume, all, mqc.spec.health.replace_after(), since.unwrap_or(now), now);
+        match (&why, fitting(&volume, all).is_empty()) {
+            // A volume that was given up with its nodes stays so when they are deleted.
+            (Some(_), false) => nodeless.insert(name.clone(), Timestamp::UNIX_EPOCH),
+            (None, false) => nodeless.remove(name),
+            (_, true) => nodeless.insert(name.clone(), since.unwrap_or(now)),
+        };
+        lost.extend(why.map(|why| (*number, why)));
     }
+    ctx.remembered(&uid, |memory| memory.nodeless_since = nodeless);
     lost
 }
 
-async fn read_volume(ctx: &Context, name: Option<&str>) -> Option<PersistentVolume> {
-    let found = Api::<PersistentVolume>::all(ctx.client.clone()).get_opt(name?).await;
+async fn read_volume(ctx: &Context, name: &str) -> Option<PersistentVolume> {
+    let found = Api::<PersistentVolume>::all(ctx.client.clone()).get_opt(name).await;
     found.inspect_err(|error| tracing::debug!(volume = name, %error, "unknown where a volume can be attached")).ok()?
 }
 
-/// Why no node can use the volume; None if one can, or may soon.
-fn stranded(volume: &PersistentVolume, nodes: &[Node], after: Duration, now: Timestamp) -> Option<String> {
-    let affinity = volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?;
-    let fits = |node: &&Node| affinity.node_selector_terms.iter().any(|term| term_matches(term, node));
-    let nodes: Vec<&Node> = nodes.iter().filter(fits).collect();
-    let name = volume.name_any();
-    if nodes.is_empty() {
+/// Where the volume can be attached; None if anywhere.
+fn terms(volume: &PersistentVolume) -> Option<&[NodeSelectorTerm]> {
+    Some(&volume.spec.as_ref()?.node_affinity.as_ref()?.required.as_ref()?.node_selector_terms)
+}
+
+fn fitting<'a>(volume: &PersistentVolume, nodes: &'a [Node]) -> Vec<&'a Node> {
+    let fits = |node: &&Node| terms(volume).is_none_or(|terms| terms.iter().any(|term| term_matches(term, node)));
+    nodes.iter().filter(fits).collect()
+}
+
+/// Why no node can use the volume; None if one can, or may soon. An autoscaler deletes the last node of a zone, and
+/// makes another when a pod waits there. So only the volume of a single host is given up as soon as it has no node.
+fn stranded(
+    volume: &PersistentVolume,
+    nodes: &[Node],
+    after: Duration,
+    nodeless_since: Timestamp,
+    now: Timestamp,
+) -> Option<String> {
+    let (terms, name, nodes) = (terms(volume)?, volume.name_any(), fitting(volume, nodes));
+    if nodes.is_empty() && names_a_single_host(terms) {
         return Some(format!("its volume {name} can only be attached to a node that is gone"));
     }
-    let is_off = |node: &&Node| {
-        let taints = node.spec.as_ref().and_then(|spec| spec.taints.as_deref()).unwrap_or_default();
-        let since = unreachable_since(node);
-        taints.iter().any(|taint| taint.key == OFF) || since.is_some_and(|since| elapsed(since, now) >= after)
-    };
+    if nodes.is_empty() {
+        return (elapsed(nodeless_since, now) >= after).then(|| {
+            format!("its volume {name} has had no usable node for health.replaceAfterSeconds ({})", after.as_secs())
+        });
+    }
     let names: Vec<String> = nodes.iter().map(|node| node.name_any()).collect();
-    nodes.iter().all(is_off).then(|| {
+    nodes.iter().all(|node| nodes::is_out_of_service(node, after, now)).then(|| {
         format!("its volume {name} can only be attached to {}, out of service or unreachable", names.join(", "))
+    })
+}
+
+fn names_a_single_host(terms: &[NodeSelectorTerm]) -> bool {
+    let hosts: BTreeSet<Option<&String>> = terms.iter().map(host).collect();
+    hosts.len() == 1 && !hosts.contains(&None)
+}
+
+/// The one node that the term allows, if it names one.
+fn host(term: &NodeSelectorTerm) -> Option<&String> {
+    let is_host =
+        |key: &str| HOST_KEYS.iter().any(|end| key.rsplit('/').next().is_some_and(|it| it.eq_ignore_ascii_case(end)));
+    let requirements = term.match_expressions.iter().chain(&term.match_fields).flatten();
+    requirements.filter(|it| it.operator == "In" && is_host(&it.key)).find_map(|it| match it.values.as_deref()? {
+        [only] => Some(only),
+        _ => None,
     })
 }
 
@@ -106,7 +156,7 @@ fn holds(requirement: &NodeSelectorRequirement, value: Option<&str>) -> bool {
 mod tests {
     use serde_json::{Value, json};
 
-    use super::*;
+    use super::{nodes::OFF, *};
 
     fn node(name: &str, zone: &str, unready_at: Option<&str>, taints: Value) -> Node {
         let ready = json!({ "type": "Ready", "status": if unready_at.is_some() { "Unknown" } else { "True" },
@@ -122,6 +172,32 @@ mod tests {
         serde_json::from_value(json!({ "metadata": { "name": "pv-1" },
             "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": [term] } } } }))
         .expect("a volume")
+    }
+
+    #[test]
+    fn a_volume_without_a_node_is_given_up_at_once_only_if_it_names_a_single_host() {
+        let now: Timestamp = "2026-11-22T10:00:00Z".parse().expect("a time");
+        let is = |key: &str, values: &[&str]| json!({ "key": key, "operator": "In", "values": values });
+        let term = |all: &[Value]| json!({ "matchExpressions": all });
+        let host = |name: &str| term(&[is("kubernetes.io/hostname", &[name])]);
+        let table = [
+            (json!([host("n1")]), true),
+            (json!([term(&[is("zone", &["a"]), is("topology.topolvm.io/node", &["n1"])])]), true),
+            (json!([{ "matchFields": [is("metadata.name", &["n1"])] }]), true),
+            (json!([term(&[is("topology.ebs.csi.aws.com/zone", &["a"])])]), false),
+            (json!([term(&[is("kubernetes.io/hostname", &["n1", "n2"])])]), false),
+            (json!([host("n1"), host("n2")]), false),
+            (json!([host("n1"), term(&[is("zone", &["a"])])]), false),
+        ];
+        for (terms, at_once) in table {
+            let volume = json!({ "spec": { "nodeAffinity": { "required": { "nodeSelectorTerms": terms } } } });
+            let volume = serde_json::from_value(volume).expect("a volume");
+            let after = |seconds| {
+                let since = now - Duration::from_secs(seconds);
+                stranded(&volume, &[], Duration::from_secs(300), since, now).is_some()
+            };
+            assert_eq!((after(0), after(299), after(300)), (at_once, at_once, true), "{terms}");
+        }
     }
 
     #[test]
@@ -148,7 +224,7 @@ mod tests {
             ("it can be attached anywhere", &anywhere, vec![], false),
         ];
         for (what, volume, nodes, expected) in table {
-            let why = stranded(volume, &nodes, Duration::from_secs(300), now);
+            let why = stranded(volume, &nodes, Duration::from_secs(300), now, now);
             assert_eq!(why.is_some(), expected, "{what}: {why:?}");
         }
     }

@@ -3,44 +3,68 @@
 
 use std::collections::BTreeSet;
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Node;
-use kube::{Api, ResourceExt, api::ListParams};
+use kube::{ResourceExt, api::ListParams, core::PartialObjectMeta};
 
 use super::{
-    super::{super::Context, drained_zones},
-    MemberFacts, ObservedCluster,
+    super::{
+        super::{Context, elapsed},
+        drained_zones, members, placement,
+    },
+    MemberFacts, ObservedCluster, nodes,
 };
 use crate::api::v1alpha1::MessageQueueCluster;
 
-/// Nodes per request, because there may be thousands.
-const PAGE: u32 = 500;
+/// The nodes' values of `placement.topologyKey`.
+pub(super) struct ZoneFacts {
+    pub with_nodes: BTreeSet<String>,
+    pub out_of_service: BTreeSet<String>,
+}
 
-/// The nodes' values of `placement.topologyKey`. None if they are not needed, or if the nodes cannot be listed.
-pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Option<BTreeSet<String>> {
+/// Sets [`MemberFacts::waits_in_vain`]. Only a pod with the StatefulSet's present placement counts. Without a storage
+/// class, no other zone would help.
+pub(super) fn note_waits(mqc: &MessageQueueCluster, observed: &mut ObservedCluster, now: Timestamp) {
+    if observed.storage_class_problem.is_some() {
+        return;
+    }
+    for member in observed.members.values_mut() {
+        let (Some(pod), Some(set)) = (&member.pod, &member.stateful_set) else { continue };
+        let is_late = pod.created.is_some_and(|at| elapsed(at, now) >= mqc.spec.health.replace_after());
+        let waits = pod.unschedulable.is_some() && !pod.going && pod.placement == set.placement;
+        member.waits_in_vain = is_late && waits && member.is_unplaced();
+    }
+}
+
+/// None if the zones are not needed, or if the nodes cannot be listed.
+pub(super) async fn observe(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    now: Timestamp,
+) -> Option<ZoneFacts> {
     let has_place =
         |member: &MemberFacts| member.has_volume() && member.pod.as_ref().is_none_or(|pod| pod.unschedulable.is_none());
-    let wanted = u32::try_from(mqc.spec.members).unwrap_or_default();
-    let have_places = (0..wanted).all(|number| observed.members.get(&number).is_some_and(has_place));
+    let members = members::possible(mqc, observed);
+    let have_places = members.iter().all(|number| observed.members.get(number).is_some_and(has_place));
     if have_places && !drained_zones::need_nodes(mqc, observed) {
         return None;
     }
-    let key = &mqc.spec.placement.topology_key;
-    let api = Api::<Node>::all(ctx.client.clone());
-    let mut page = ListParams::default().labels(key).limit(PAGE);
-    let mut zones = BTreeSet::new();
-    loop {
-        let nodes = match api.list_metadata(&page).await {
-            Ok(nodes) => nodes,
-            Err(error) => {
-                tracing::debug!(%error, "cannot list nodes: their zones are unknown");
-                return None;
-            }
-        };
-        let next = nodes.metadata.continue_.clone().filter(|token| !token.is_empty());
-        zones.extend(nodes.iter().filter_map(|node| node.labels().get(key).cloned()));
-        match next {
-            Some(token) => page = page.continue_token(&token),
-            None => return Some(zones),
-        }
+    let spec = &mqc.spec.placement;
+    let (key, mut with_nodes) = (&spec.topology_key, BTreeSet::new());
+    let labelled = ListParams::default().labels(key);
+    if !members.iter().any(|number| placement::needs_a_zone(spec, &mqc.names(), *number, observed)) {
+        let see = |node: PartialObjectMeta<Node>| with_nodes.extend(node.labels().get(key).cloned());
+        nodes::list(ctx, labelled, see).await?;
+        return Some(ZoneFacts { with_nodes, out_of_service: BTreeSet::new() });
     }
+    let mut in_service = BTreeSet::new();
+    let see = |node: Node| {
+        let zone = node.labels().get(key);
+        with_nodes.extend(zone.cloned());
+        in_service
+            .extend(zone.filter(|_| !nodes::is_out_of_service(&node, mqc.spec.health.replace_after(), now)).cloned());
+    };
+    nodes::list(ctx, labelled, see).await?;
+    Some(ZoneFacts { out_of_service: &with_nodes - &in_service, with_nodes })
 }

@@ -58,8 +58,26 @@ pub enum LeaveStep {
     Forget,
 }
 
-/// The next step, and a message about it.
+/// The next step, and a message about it. There is a message as long as any member is to leave, so that the cluster is
+/// not Ready between two of them.
 pub fn leave(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    roll: &Roll,
+    now: Timestamp,
+) -> (Option<Leave>, Option<Blocker>) {
+    let (leave, said) = next_step(cluster, status, observed, roll, now);
+    let next = || {
+        let next = replacement::due(cluster, observed).or_else(|| surplus::next(cluster, observed, now))?;
+        let message = format!("{} is to leave the cluster next", cluster.names.pod(next));
+        leave.is_some().then_some(Blocker { reason: Reason::Scaling, message })
+    };
+    let said = said.or_else(next);
+    (leave, said)
+}
+
+fn next_step(
     cluster: &ValidatedCluster,
     status: &MessageQueueClusterStatus,
     observed: &ObservedCluster,
@@ -76,11 +94,7 @@ pub fn leave(
                 let message = format!("{} has left the cluster: its objects are being deleted", leaving.name);
                 (step(&leaving.name, LeaveStep::Delete { keep_volume }), said(message))
             }
-            None => {
-                let next = surplus::next(cluster, observed, now).map(|next| cluster.names.pod(next));
-                let next = next.and_then(|next| said(format!("{next} is to leave the cluster next")));
-                (step(&leaving.name, LeaveStep::Forget), next)
-            }
+            None => (step(&leaving.name, LeaveStep::Forget), None),
         };
     }
     // A hibernated cluster has no brokers to ask. For a frozen cluster, the reason is already reported.
@@ -124,6 +138,10 @@ pub fn leave(
             (None, said(format!("{name} is to leave the cluster; waiting for the metadata's leader to answer")))
         }
         _ if noted.is_some() || because.is_some() => {
+            if let Some(why) = replacement::successor_fails(cluster, status, observed, number) {
+                let message = format!("{name} is not replaced: {why}");
+                return (None, Some(Blocker { reason: Reason::ReplacementFailed, message }));
+            }
             replace(cluster, observed, roll, number, recorded.is_some(), because.or(noted))
         }
         (_, recorded) => match others_first(cluster, observed, roll, number) {

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::super::{observe::ObservedCluster, validate::ValidatedCluster};
-use crate::controllers::counted::counted;
+use crate::{api::v1alpha1::MessageQueueClusterStatus, controllers::counted::counted};
 
 pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32> {
     let is_member = |number: &u32| cluster.members.contains(number) && cluster.going != Some(*number);
@@ -18,6 +18,32 @@ pub fn reason(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u3
         Some(format!("zone {zone} is to be emptied (placement.drainZones)"))
     };
     observed.lost.get(&number).cloned().or_else(drained)
+}
+
+/// Why the replacement of `number` cannot go on: its successor would be replaced for the same reason, and the next one
+/// probably too. Each round would leave another claim behind.
+pub fn successor_fails(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    number: u32,
+) -> Option<String> {
+    let successor = status.successor().filter(|successor| cluster.members.contains(successor))?;
+    let (name, claim) = (cluster.names.pod(successor), cluster.names.volume(successor));
+    if observed.lost.contains_key(&number) {
+        // A successor that has joined had a working volume, so its loss has a cause of its own.
+        let has_joined = observed.health().any(|(_, h)| h.members.iter().any(|m| m.id.is_some() && m.name == name));
+        let why = observed.lost.get(&successor).filter(|_| !has_joined)?;
+        return Some(format!(
+            "its successor {name} cannot start either: {why}. Correct the storage, then let it get another volume; it holds no messages: kubectl delete -n {} pvc/{claim} pod/{name}",
+            cluster.names.namespace
+        ));
+    }
+    let avoided = &status.leaving.as_ref()?.avoided_zones;
+    let zone = cluster.places.present_zone(successor).filter(|zone| avoided.iter().any(|it| it == zone))?;
+    cluster.places.is_drained(successor).then(|| format!(
+        "its successor {name} runs in zone {zone}, which is to be emptied too. Find what sends pods there, such as nodeName in spec.pod, an admission webhook, or volumes that exist only there. Take the zone out of placement.drainZones, so that the extra member leaves, and put it back once the cause is gone"
+    ))
 }
 
 /// The lost members among `members`. Removals of other members do not wait for them. Fails if the members that are left

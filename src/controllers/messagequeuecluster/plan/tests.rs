@@ -107,6 +107,8 @@ fn seen(mqc: &MessageQueueCluster, health: impl Fn(u32) -> Health) -> ObservedCl
                     cluster_id: Some(ID.into()),
                     founder: Some("demo-0-0/disk-0".into()),
                     member_uuid: Some(format!("disk-{number}")),
+                    made_for: None,
+                    has_node: false,
                     bound: true,
                     lost: false,
                     name: None,

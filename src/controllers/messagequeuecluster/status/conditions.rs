@@ -42,6 +42,8 @@ pub struct Picture<'a> {
     pub failure_lasts: bool,
     pub held: &'a [Blocker],
     pub user_is_set: bool,
+    /// Why the file of `spec.definitions` is not in effect.
+    pub definitions: Option<(Reason, String)>,
     pub was_founded: bool,
     /// Does the spec differ from the last one that was completely in effect? `paused` does not count.
     pub changed: bool,
@@ -106,6 +108,16 @@ fn fewer_replicas(factor: i32, asked: i32) -> String {
 
 /// The first reason why the cluster is not Ready. The reasons are in the order of a cluster's start.
 fn not_ready(p: &Picture<'_>) -> Option<(Reason, String)> {
+    members_differ(p).or_else(|| p.definitions.clone())
+}
+
+/// Definitions that are missing or refused. They hold up no other change.
+fn definitions_refused(p: &Picture<'_>) -> Option<(Reason, String)> {
+    p.definitions.clone().filter(|(reason, _)| *reason == Reason::DefinitionsRefused)
+}
+
+/// As [`not_ready`], without the definitions.
+fn members_differ(p: &Picture<'_>) -> Option<(Reason, String)> {
     let Some(cluster) = p.cluster else { return p.blockers.first().map(|b| (b.reason, b.message.clone())) };
     if let BootstrapGuard::DataLost(why) = &p.plan.guard {
         return Some((Reason::DataLost, why.clone()));
@@ -138,11 +150,24 @@ fn refused(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, Strin
         Reason::StorageClassMissing | Reason::Unschedulable => false,
         // Brokers continue with the authority that they know, so only a change of the spec is refused.
         Reason::CertificatesInvalid => cluster.frozen && p.changed && p.was_founded,
+        // Members that run do not need it until they restart.
+        Reason::SecretMissing => p.changed || !p.was_founded,
         _ => true,
     };
     let held = p.held.iter().chain(&p.plan.held);
-    let held = held.filter(|b| matches!(b.reason, Reason::StorageGrowthRefused | Reason::MembersNotRemovable));
+    let held = held.filter(|b| is_held_for_good(b));
     p.blockers.iter().filter(is_refusal).chain(held).next().map(|b| (b.reason, b.message.clone()))
+}
+
+/// Does the decision stay held back until a person acts?
+fn is_held_for_good(held: &Blocker) -> bool {
+    matches!(
+        held.reason,
+        Reason::StorageGrowthRefused
+            | Reason::MembersNotRemovable
+            | Reason::ReplacementFailed
+            | Reason::FactorFixedAtFounding
+    )
 }
 
 /// Changes that wait because the cluster is paused.
@@ -158,7 +183,8 @@ pub fn is_being_changed(p: &Picture<'_>) -> bool {
     let Some(cluster) = p.cluster.filter(|c| !c.paused) else { return false };
     let waits = refused(p, cluster).is_some()
         || matches!(p.plan.guard, BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_));
-    let left = not_ready(p).is_some_and(|(reason, _)| reason != Reason::Restoring);
+    let left =
+        not_ready(p).is_some_and(|(reason, _)| !matches!(reason, Reason::Restoring | Reason::DefinitionsRefused));
     left && !waits && (p.changed || p.waking || !p.plan.outdated.is_empty() || cluster.surplus > 0)
 }
 
@@ -205,7 +231,10 @@ fn incomplete(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, St
 
 /// Volumes that are growing, and members that are to leave.
 fn resizing(p: &Picture<'_>) -> Option<(Reason, String)> {
-    p.plan.held.iter().find(|b| b.reason == Reason::Scaling).map(|b| (b.reason, b.message.clone()))
+    let held = p.plan.held.iter().chain(p.held).find(|b| b.reason == Reason::Scaling);
+    let grows = p.plan.resize.values().find(|resize| resize.instead_of.is_none());
+    let message = held.map(|b| b.message.clone()).or_else(|| Some(format!("volumes are to grow to {}", grows?.size)));
+    Some((Reason::Scaling, message?))
 }
 
 /// What a new cluster is waiting for.
@@ -249,7 +278,10 @@ fn unready_among(p: &Picture<'_>, cluster: &ValidatedCluster, counts: impl Fn(&u
 
 /// Problems that keep members from running and do not end by themselves.
 fn trouble(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<(Reason, String)> {
-    let blocked = p.blockers.iter().filter(|b| matches!(b.reason, Reason::StorageClassMissing | Reason::Unschedulable));
+    let blocked = p
+        .blockers
+        .iter()
+        .filter(|b| matches!(b.reason, Reason::StorageClassMissing | Reason::Unschedulable | Reason::SecretMissing));
     // A lost member that is being replaced need not run again.
     let is_replaced = |number: &u32| p.observed.lost.contains_key(number) && p.planned.contains_key(number);
     let members = cluster.members.iter().filter(|number| !is_replaced(number));
@@ -258,6 +290,9 @@ fn trouble(p: &Picture<'_>, cluster: &ValidatedCluster) -> Vec<(Reason, String)>
 }
 
 fn pod_trouble(member: &MemberFacts) -> Option<(Reason, String)> {
+    if let Some(obstacle) = &member.obstacle {
+        return Some((Reason::MemberCannotStart, obstacle.clone()));
+    }
     let pod = member.pod.as_ref()?;
     if let Some(words) = &pod.unschedulable {
         let hint = match words.contains("topology spread") {
@@ -353,7 +388,7 @@ fn serving(p: &Picture<'_>) -> Verdict {
 
 /// Does something need attention, even if the cluster serves?
 pub fn degraded(p: &Picture<'_>) -> Verdict {
-    match attention(p) {
+    match attention(p).or_else(|| definitions_refused(p)) {
         Some((reason, message)) => Verdict::new(Truth::True, reason, message),
         None => Verdict::new(Truth::False, Reason::Healthy, "nothing needs attention"),
     }
@@ -383,13 +418,11 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
     if let Some(failure) = p.failure.as_ref().filter(|_| p.failure_lasts) {
         return Some((Reason::ApplyFailed, failure.clone()));
     }
-    let is_refused = |b: &&Blocker| matches!(b.reason, Reason::StorageGrowthRefused | Reason::MembersNotRemovable);
-    if let Some(refused) = p.held.iter().find(is_refused) {
+    if let Some(refused) = p.held.iter().find(|b| is_held_for_good(b)) {
         return Some((refused.reason, refused.message.clone()));
     }
-    let needs_somebody = |b: &&Blocker| {
-        matches!(b.reason, Reason::RestoreBlocked | Reason::BackupDamaged | Reason::StorageGrowthRefused)
-    };
+    let needs_somebody =
+        |b: &&Blocker| matches!(b.reason, Reason::RestoreBlocked | Reason::BackupDamaged) || is_held_for_good(b);
     if let Some(blocked) = p.plan.held.iter().find(needs_somebody) {
         return Some((blocked.reason, blocked.message.clone()));
     }
@@ -471,7 +504,7 @@ pub fn stalled(p: &Picture<'_>) -> Option<Verdict> {
         (BootstrapGuard::Foreign(why), _) => verdict(Reason::ForeignDisk, why),
         (_, None) => p.blockers.first().and_then(|b| verdict(b.reason, &b.message)),
         (_, Some(cluster)) => {
-            let (reason, message) = refused(p, cluster).or_else(|| stuck(p))?;
+            let (reason, message) = refused(p, cluster).or_else(|| stuck(p)).or_else(|| definitions_refused(p))?;
             verdict(reason, &message)
         }
     }
@@ -499,7 +532,10 @@ pub fn paused(p: &Picture<'_>) -> Option<Verdict> {
 pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
     let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
     let Some(cluster) = p.cluster else {
-        return Verdict::new(Truth::Unknown, Reason::InvalidSpec, "the spec is invalid");
+        return match p.blockers.iter().any(|b| b.reason == Reason::MadeElsewhere) {
+            true => Verdict::new(Truth::Unknown, Reason::MadeElsewhere, "no broker may run"),
+            false => Verdict::new(Truth::Unknown, Reason::InvalidSpec, "the spec is invalid"),
+        };
     };
     if cluster.hibernate {
         return no(Reason::Hibernated, "hibernated: no broker runs".into());

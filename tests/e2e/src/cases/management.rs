@@ -75,6 +75,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     })
     .await?;
     ensure!(refused.contains("a-stream"), "what could not be taken is not named: {refused}");
+    kubernetes.wait_for_condition(CLUSTER, "Stalled", "True", STEP).await?;
     management.get("/api/queues/shop/from-definitions").await?;
     let uids = |pods: &[crate::kubernetes::Pod]| pods.iter().map(|pod| pod.uid.clone()).collect::<Vec<_>>();
     let now = kubernetes.broker_pods(CLUSTER).await?;

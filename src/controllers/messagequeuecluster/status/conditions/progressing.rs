@@ -65,8 +65,14 @@ fn under_way(p: &Picture<'_>) -> Option<(Reason, String)> {
     if !p.plan.outdated.is_empty() {
         return Some((Reason::RollingOut, rolling(p, cluster)));
     }
-    if p.held.iter().any(|b| b.reason == Reason::MembersNotRemovable) {
+    if p.held
+        .iter()
+        .chain(&p.plan.held)
+        .any(|b| matches!(b.reason, Reason::MembersNotRemovable | Reason::ReplacementFailed))
+    {
         return None;
     }
-    resizing(p).or_else(|| awaited(p, cluster)).or_else(|| catching_up(p))
+    let importing = || p.definitions.clone().filter(|(reason, _)| *reason == Reason::ImportingDefinitions);
+    let importing = || importing().filter(|_| p.observed.quorum_member().is_some());
+    resizing(p).or_else(|| awaited(p, cluster)).or_else(importing).or_else(|| catching_up(p))
 }
