@@ -14,6 +14,7 @@ from typing import Any
 from urllib.parse import quote
 
 import pika
+import proxy
 from dev_cluster import MARKUP, DevCluster
 from playwright.sync_api import (
     Browser,
@@ -129,6 +130,19 @@ class ConsoleTest(unittest.TestCase):
     def picture(self, name: str) -> None:
         if PICTURES:
             self.page.screenshot(path=Path(PICTURES) / f"{name}.png")
+
+
+class BehindAProxy(ConsoleTest):
+    def test_changes_can_be_made_below_a_prefix(self) -> None:
+        server = proxy.start(cluster.console(0))
+        self.addCleanup(server.server_close)
+        self.addCleanup(server.shutdown)
+        self.page.goto(f"http://127.0.0.1:{server.server_port}{proxy.PREFIX}/")
+        self.log_in(self.page)
+        self.go("Definitions")
+        self.do("New parameter", "Set", name="through-a-proxy", value="1")
+        self.addCleanup(cluster.api, "global-parameters/through-a-proxy", method="DELETE")
+        self.assertEqual(cluster.api("global-parameters/through-a-proxy")["value"], 1)
 
 
 class LogIn(ConsoleTest):

@@ -42,6 +42,7 @@ pub use clients::certificates::{CertificateUsers, CertifiedUser};
 pub use clients::flow::Budgets;
 pub use clients::places::take_place;
 pub use clients::queue_limits::QueueLimit;
+pub use clients::refused_log_ins::RefusedLogIns;
 pub use cluster::alarms::Alarms;
 pub use cluster::hosts::{Hosts, MOST_WORKERS};
 pub use cluster::identity;

@@ -56,7 +56,8 @@ async function send(method, where, body) {
   const content = body === undefined ? {} : { body: JSON.stringify(body) };
   let answer;
   try {
-    answer = await fetch(`/api/${where}`, {
+    // The path is relative, since a proxy may serve the console below a prefix.
+    answer = await fetch(`api/${where}`, {
       method,
       headers: { ...headers, "content-type": "application/json" },
       ...content,

@@ -15,7 +15,7 @@ use bytes::BytesMut;
 use holdfast_engine::{ConnId, INTERNAL_PEER, Input};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{Semaphore, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
@@ -26,6 +26,7 @@ use crate::listen::accept;
 use crate::metrics::NodeMetrics;
 use crate::outgoing::{self, Sender, Writer};
 use crate::renewal::CurrentTls;
+use crate::strangers::{Lobby, Stranger};
 use crate::unanswered::until_unanswered;
 
 /// The size of a read starts at the minimum and grows for busy connections.
@@ -39,6 +40,9 @@ const LINGER: Duration = Duration::from_secs(2);
 /// for this long is dropped.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// How long a new connection waits for the end of the one that it replaces.
+const REPLACED_WITHIN: Duration = Duration::from_secs(1);
+
 /// A client is dropped if its host has not acknowledged sent data for this long. If nothing was sent, keepalives detect
 /// that the host is gone.
 const UNANSWERED: Duration = Duration::from_secs(120);
@@ -48,6 +52,8 @@ pub struct ClientHandle {
     pub out: Sender,
     /// True while the engine does not want the client to be read.
     pub paused: watch::Sender<bool>,
+    /// The core removes this once the client has logged in.
+    pub stranger: Option<Stranger>,
 }
 
 /// Shared by all client listeners.
@@ -57,6 +63,7 @@ pub struct Clients {
     metrics: Arc<NodeMetrics>,
     next: Arc<AtomicU64>,
     room: Arc<Semaphore>,
+    lobby: Lobby,
     patience: Duration,
     /// The part of a client's certificate that names its user.
     login_from: LoginFrom,
@@ -71,6 +78,7 @@ impl Clients {
             metrics,
             next: Arc::new(AtomicU64::new(1)),
             room,
+            lobby: Lobby::default(),
             patience: PATIENCE,
             login_from: LoginFrom::default(),
         }
@@ -85,7 +93,7 @@ impl Clients {
     pub async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
         loop {
             let (stream, from) = accept(&listener).await;
-            let Ok(permit) = self.room.clone().try_acquire_owned() else {
+            let Some(permit) = self.make_room().await else {
                 tracing::warn!(
                     client = %from,
                     "closed a connection without an answer: there are more than limits.connections or the file descriptors \
@@ -95,31 +103,44 @@ impl Clients {
             };
             self.metrics.connections_opened.inc();
             let (clients, tls) = (self.clone(), tls.as_ref().map(CurrentTls::from_client));
+            let stranger = self.lobby.enter(self.next.fetch_add(1, Ordering::Relaxed));
             tokio::spawn(async move {
                 let _permit = permit;
                 match tls {
-                    None => clients.plain(stream, from).await,
-                    Some(acceptor) => clients.encrypted(acceptor, stream, from).await,
+                    None => clients.plain(stream, from, stranger).await,
+                    Some(acceptor) => clients.encrypted(acceptor, stream, from, stranger).await,
                 }
                 clients.metrics.connections_closed.inc();
             });
         }
     }
 
-    async fn plain(&self, mut stream: TcpStream, from: SocketAddr) {
-        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
-        let (reader, writer) = stream.split();
-        self.connection((reader, writer), from, Port::Plain, gone).await;
+    /// At the limit, a new connection replaces the oldest one that has not logged in.
+    async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
+        match self.room.clone().try_acquire_owned() {
+            Err(_) if self.lobby.replace_oldest() => {
+                timeout(REPLACED_WITHIN, self.room.clone().acquire_owned()).await.ok()?.ok()
+            }
+            free => free.ok(),
+        }
     }
 
-    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr) {
+    async fn plain(&self, mut stream: TcpStream, from: SocketAddr, stranger: Stranger) {
         let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
-        match timeout(TLS_HANDSHAKE, acceptor.accept(stream)).await {
+        let (reader, writer) = stream.split();
+        self.connection((reader, writer), from, Port::Plain, gone, Some(stranger)).await;
+    }
+
+    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
+        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+        let handshake = timeout(TLS_HANDSHAKE, acceptor.accept(stream));
+        let Some(handshake) = stranger.replaced.run_until_cancelled(handshake).await else { return };
+        match handshake {
             Ok(Ok(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let user = chain.and_then(|chain| user_of(chain, self.login_from));
                 let (reader, writer) = tokio::io::split(stream);
-                self.connection((reader, writer), from, Port::Tls { user }, gone).await;
+                self.connection((reader, writer), from, Port::Tls { user }, gone, Some(stranger)).await;
             }
             Ok(Err(error)) => tracing::info!(client = %from, %error, "the TLS handshake failed"),
             Err(_) => tracing::info!(client = %from, "the TLS handshake took too long"),
@@ -128,13 +149,16 @@ impl Clients {
 
     /// Opens a connection from inside this process, which is served like any other. `None` if there are too many.
     pub fn connect_inside(&self) -> Option<DuplexStream> {
-        let permit = self.room.clone().try_acquire_owned().ok()?;
+        let permit = self.room.clone().try_acquire_owned().ok();
+        if permit.is_none() && !self.lobby.replace_oldest() {
+            return None;
+        }
         let (near, far) = tokio::io::duplex(READ_MAX_BYTES);
         let clients = self.clone();
         tokio::spawn(async move {
             let _permit = permit;
             let (reader, writer) = tokio::io::split(far);
-            clients.connection((reader, writer), INTERNAL_PEER, Port::Plain, std::future::pending()).await;
+            clients.connection((reader, writer), INTERNAL_PEER, Port::Plain, std::future::pending(), None).await;
         });
         Some(near)
     }
@@ -147,11 +171,13 @@ impl Clients {
         from: impl Display,
         port: Port,
         gone: impl Future<Output = ()>,
+        stranger: Option<Stranger>,
     ) {
         let conn = ConnId(self.next.fetch_add(1, Ordering::Relaxed));
         let (out, mut queue) = outgoing::queue();
         let (paused, pause) = watch::channel(false);
-        let handle = ClientHandle { out, paused };
+        let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
+        let handle = ClientHandle { out, paused, stranger };
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, handle };
         if self.inbox.clients.send(arrival, 0).await.is_err() {
             return;
@@ -162,6 +188,7 @@ impl Clients {
             ended = self.write(conn, &mut writer, &mut queue) => ended,
             () = level.stuck_at_the_end(self.patience) => Err(io::ErrorKind::TimedOut.into()),
             () = gone => Err(io::Error::new(io::ErrorKind::TimedOut, "its host does not answer")),
+            () = replaced.cancelled() => Err(io::Error::other("it has not logged in, and another one needs its room")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
         let _ = self.inbox.clients.send(Arrival::Input(Input::ClientClosed { conn }), 0).await;
@@ -317,7 +344,7 @@ mod tests {
         let (near, far) = tokio::io::duplex(1000);
         tokio::spawn(async move {
             let (reader, writer) = tokio::io::split(far);
-            clients.connection((reader, writer), "127.0.0.1:1", Port::Plain, std::future::pending()).await;
+            clients.connection((reader, writer), "127.0.0.1:1", Port::Plain, std::future::pending(), None).await;
         });
         let Arrival::Client { handle, .. } = next(lanes).await else { panic!("a new client first") };
         (near, handle)
@@ -351,6 +378,26 @@ mod tests {
         handle.out.write(vec![Bytes::from(vec![b'x'; 20 << 20])]);
         handle.out.close();
         assert_eq!(until_closed(&mut lanes).await, 1000, "what the pipe holds");
+    }
+
+    #[tokio::test]
+    async fn a_new_client_replaces_the_oldest_that_has_not_logged_in() {
+        let (inbox, mut lanes) = Inbox::new();
+        let listener = crate::listen::listen("127.0.0.1:0".parse().unwrap(), "amqp").unwrap();
+        let address = listener.local_addr().unwrap();
+        let clients = Clients::new(inbox, NodeMetrics::new(), 3);
+        tokio::spawn(clients.clone().serve(listener, None));
+        let mut open = Vec::new();
+        for has_logged_in in [true, false, false] {
+            let stream = TcpStream::connect(address).await.unwrap();
+            let Arrival::Client { conn, mut handle, .. } = next(&mut lanes).await else { panic!("a new client") };
+            handle.stranger.take_if(|_| has_logged_in);
+            open.push((conn, stream, handle));
+        }
+        let _new = TcpStream::connect(address).await.unwrap();
+        assert!(matches!(next(&mut lanes).await, Arrival::Input(Input::ClientClosed { conn }) if conn == open[1].0));
+        let Arrival::Client { handle: _handle, .. } = next(&mut lanes).await else { panic!("the new client") };
+        assert!(clients.connect_inside().is_some(), "the management API gets a session, too");
     }
 
     #[tokio::test]

@@ -25,7 +25,7 @@ use crate::inbox::{Arrival, Inbox, Lanes, Queued};
 use crate::journal_thread::JournalHandle;
 use crate::logging::EventLog;
 use crate::metrics::NodeMetrics;
-use crate::passwords::Passwords;
+use crate::passwords::{Door, Passwords};
 use crate::peers::{LinkHandle, Peers};
 use crate::readers::Readers;
 
@@ -307,7 +307,7 @@ impl Core {
     fn check_password(&self, token: PasswordToken, hash: String, password: Bytes) {
         let (passwords, control) = (self.services.passwords.clone(), self.services.inbox.control.clone());
         self.services.sockets.spawn(async move {
-            let ok = passwords.check(hash, password.to_vec()).await;
+            let ok = passwords.check(Door::Amqp, hash, password.to_vec(), || ()).await;
             let _ = control.send(Arrival::Input(Input::PasswordChecked { token, ok }), 0).await;
         });
     }
@@ -324,6 +324,7 @@ impl Core {
             if let Some(client) = self.clients.get_mut(&conn)
                 && !client.pending.is_empty()
             {
+                client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
                 client.handle.out.write(std::mem::take(&mut client.pending));
             }
         }

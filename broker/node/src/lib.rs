@@ -46,6 +46,7 @@ pub mod measured_files;
 pub mod memory;
 pub mod metrics;
 pub mod outgoing;
+mod password_turns;
 pub mod passwords;
 pub mod peers;
 pub mod pre_stop;

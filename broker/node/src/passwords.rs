@@ -1,61 +1,101 @@
 //! Password hashes (argon2id). They are computed on other threads, few at a time. Recent log-ins are remembered, so
 //! that many clients can reconnect without a new hash for each.
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use argon2::password_hash::{PasswordHasher, PasswordVerifier, phc::PasswordHash};
 use argon2::{Algorithm, Argon2, Params, Version};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use sha2::{Digest, Sha256, Sha512};
-use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep_until, timeout};
 
-/// Hashes computed at the same time.
-const AT_A_TIME: usize = 2;
-/// Number of log-ins that are remembered, and for how long.
+pub use crate::password_turns::Door;
+use crate::password_turns::Turns;
+
+/// Number of users whose log-ins are remembered, and for how long after the last one.
 const REMEMBERED: usize = 1024;
 const REMEMBERED_FOR: Duration = Duration::from_secs(300);
+/// Every refusal takes this long, which is longer than a hash. Its time then does not tell whether the user exists.
+const REFUSED_AFTER: Duration = Duration::from_millis(500);
+/// A check that has not had its turn by then is refused. An AMQP client has lost its connection long before.
+const TURN_WITHIN: Duration = Duration::from_secs(60);
 /// Memory in KiB and iterations of a hash. This is the pair with the least memory among those that OWASP recommends.
 const MEMORY_KIB: u32 = 7168;
 const PASSES: u32 = 5;
 
+/// The most that a hash may cost. Anybody who knows its user's name can make a member compute it.
+struct Cost {
+    memory_kib: u64,
+    /// The memory, multiplied by the iterations.
+    work_kib: u64,
+}
+
+/// Enough for what OWASP recommends, and for the second recommendation of RFC 9106.
+const MOST_IMPORTED: Cost = Cost { memory_kib: 64 << 10, work_kib: 256 << 10 };
+/// Earlier releases have imported any hash. Their users can log in unless that would endanger the member.
+const MOST_STORED: Cost = Cost { memory_kib: 256 << 10, work_kib: 4 << 20 };
+
 /// Checks passwords. Clones share everything.
 #[derive(Clone)]
 pub struct Passwords {
-    turns: Arc<Semaphore>,
-    verified: Arc<Mutex<VecDeque<Verified>>>,
+    turns: Arc<Turns>,
+    /// By hash.
+    checked: Arc<Mutex<HashMap<String, Checked>>>,
     /// Key for the remembered digests, so that they are useless outside this process.
     secret: [u8; 16],
 }
 
-struct Verified {
+/// The right password for a hash or, while that is not known, the last wrong one.
+struct Checked {
     digest: [u8; 32],
+    is_right: bool,
     until: Instant,
 }
 
 impl Passwords {
     /// `secret` must be random.
     pub fn new(secret: u128) -> Self {
-        Self { turns: Arc::new(Semaphore::new(AT_A_TIME)), verified: Arc::default(), secret: secret.to_be_bytes() }
+        Self { turns: Arc::default(), checked: Arc::default(), secret: secret.to_be_bytes() }
     }
 
-    /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing.
-    pub async fn check(&self, hash: String, password: Vec<u8>) -> bool {
+    /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing, such as the empty one that
+    /// stands for an unknown user. `refused` is called as soon as the password is known to be wrong, but the answer
+    /// comes only after [`REFUSED_AFTER`].
+    pub async fn check(&self, door: Door, hash: String, password: Vec<u8>, refused: impl FnOnce()) -> bool {
+        let refusal_at = Instant::now() + REFUSED_AFTER;
+        let is_right = timeout(TURN_WITHIN, self.is_right(door, hash, password)).await.unwrap_or(false);
+        if !is_right {
+            refused();
+            sleep_until(refusal_at).await;
+        }
+        is_right
+    }
+
+    async fn is_right(&self, door: Door, hash: String, password: Vec<u8>) -> bool {
+        if !hash.starts_with('$') {
+            // RabbitMQ's hashes take no time.
+            return matches(&hash, &password);
+        }
         let digest = self.digest(&hash, &password);
-        if self.remembers(&digest) {
-            return true;
+        if let Some(is_right) = self.remembers(&hash, &digest) {
+            return is_right;
         }
-        let Ok(_turn) = self.turns.acquire().await else { return false };
-        if self.remembers(&digest) {
-            return true;
+        let Some(front) = self.turns.front(door, &hash).await else { return false };
+        if let Some(is_right) = self.remembers(&hash, &digest) {
+            return is_right;
         }
-        let ok = tokio::task::spawn_blocking(move || matches(&hash, &password)).await.unwrap_or(false);
-        if ok {
-            self.remember(digest);
-        }
-        ok
+        let (turn, passwords) = (self.turns.turn(door, front).await, self.clone());
+        // The thread has the turn, since it goes on if the client hangs up.
+        let compute = move || {
+            let _turn = turn;
+            let is_right = matches(&hash, &password);
+            passwords.remember(hash, digest, is_right);
+            is_right
+        };
+        tokio::task::spawn_blocking(compute).await.unwrap_or(false)
     }
 
     fn digest(&self, hash: &str, password: &[u8]) -> [u8; 32] {
@@ -67,21 +107,53 @@ impl Passwords {
         sha.finalize().into()
     }
 
-    fn remembers(&self, digest: &[u8; 32]) -> bool {
-        let now = Instant::now();
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
-        while verified.front().is_some_and(|oldest| oldest.until <= now) {
-            verified.pop_front();
-        }
-        verified.iter().any(|entry| entry.digest == *digest)
+    /// Forgets what is too old.
+    fn checked(&self) -> MutexGuard<'_, HashMap<String, Checked>> {
+        let (now, mut checked) = (Instant::now(), self.checked.lock().unwrap_or_else(PoisonError::into_inner));
+        checked.retain(|_, checked| checked.until > now);
+        checked
     }
 
-    fn remember(&self, digest: [u8; 32]) {
-        let mut verified = self.verified.lock().unwrap_or_else(PoisonError::into_inner);
-        if verified.len() == REMEMBERED {
-            verified.pop_front();
+    /// Whether the password is right, if that is known. Once the right one is known, all others are wrong.
+    fn remembers(&self, hash: &str, digest: &[u8; 32]) -> Option<bool> {
+        let mut all = self.checked();
+        let checked = all.get_mut(hash)?;
+        if checked.digest != *digest {
+            return checked.is_right.then_some(false);
         }
-        verified.push_back(Verified { digest, until: Instant::now() + REMEMBERED_FOR });
+        checked.until = Instant::now() + REMEMBERED_FOR;
+        Some(checked.is_right)
+    }
+
+    fn remember(&self, hash: String, digest: [u8; 32], is_right: bool) {
+        let mut all = self.checked();
+        if all.get(&hash).is_some_and(|checked| checked.is_right) {
+            return;
+        }
+        all.insert(hash, Checked { digest, is_right, until: Instant::now() + REMEMBERED_FOR });
+        if all.len() > REMEMBERED {
+            let least_useful = all.iter().min_by_key(|(_, checked)| (checked.is_right, checked.until));
+            if let Some(hash) = least_useful.map(|(hash, _)| hash.clone()) {
+                all.remove(&hash);
+            }
+        }
+    }
+}
+
+impl Cost {
+    /// Reads a hash, unless it costs more.
+    fn read(&self, hash: &str) -> Result<PasswordHash, String> {
+        let hash = PasswordHash::new(hash).map_err(|error| format!("not a hash: {error}"))?;
+        let params = Params::try_from(&hash).map_err(|error| format!("not a hash: {error}"))?;
+        let (memory_kib, passes) = (u64::from(params.m_cost()), u64::from(params.t_cost()));
+        if memory_kib <= self.memory_kib && memory_kib * passes <= self.work_kib {
+            return Ok(hash);
+        }
+        Err(format!(
+            "the argon2 hash has m={memory_kib} and t={passes}, but m may be at most {}, and m times t at most {}: \
+             set the password itself, or hash it with smaller parameters",
+            self.memory_kib, self.work_kib
+        ))
     }
 }
 
@@ -133,7 +205,7 @@ pub fn salted_sha256(salt: [u8; RABBITMQ_SALT_BYTES], password: &[u8]) -> Vec<u8
 /// `algorithm` says otherwise.
 pub fn imported(hash: &str, algorithm: Option<&str>) -> Result<String, String> {
     if hash.starts_with("$argon2") {
-        return PasswordHash::new(hash).map(|_| hash.to_owned()).map_err(|error| format!("not a hash: {error}"));
+        return MOST_IMPORTED.read(hash).map(|_| hash.to_owned());
     }
     let algorithm = algorithm.unwrap_or(RABBITMQ_HASHES[0].1);
     let Some((salted, name)) = RABBITMQ_HASHES.iter().find(|(_, name)| *name == algorithm) else {
@@ -161,7 +233,7 @@ fn matches(hash: &str, password: &[u8]) -> bool {
     if let Some(matches) = matches_rabbitmq(hash, password) {
         return matches;
     }
-    PasswordHash::new(hash).is_ok_and(|hash| Argon2::default().verify_password(password, &hash).is_ok())
+    MOST_STORED.read(hash).is_ok_and(|hash| Argon2::default().verify_password(password, &hash).is_ok())
 }
 
 #[cfg(test)]
@@ -172,12 +244,39 @@ mod tests {
     async fn only_the_right_password_passes_also_when_cached() {
         let hash = hash(b"guest").unwrap();
         let passwords = Passwords::new(7);
-        assert!(!passwords.check(hash.clone(), b"wrong".to_vec()).await);
-        assert!(passwords.check(hash.clone(), b"guest".to_vec()).await);
-        assert!(passwords.remembers(&passwords.digest(&hash, b"guest")));
-        assert!(passwords.check(hash.clone(), b"guest".to_vec()).await);
-        assert!(!passwords.check(hash, b"wrong".to_vec()).await);
-        assert!(!passwords.check("not a hash".into(), b"guest".to_vec()).await);
+        let check = |hash: &str, password: &str| passwords.is_right(Door::Amqp, hash.into(), password.into());
+        let remembers = |password: &str| passwords.remembers(&hash, &passwords.digest(&hash, password.as_bytes()));
+        assert!(!check(&hash, "wrong").await);
+        assert_eq!(["wrong", "guest"].map(remembers), [Some(false), None]);
+        assert!(check(&hash, "guest").await);
+        assert_eq!(["wrong", "other", "guest"].map(remembers), [Some(false), Some(false), Some(true)]);
+        assert!(check(&hash, "guest").await);
+        assert!(!check(&hash, "wrong").await);
+        assert!(!check("not a hash", "guest").await);
+    }
+
+    #[tokio::test]
+    async fn every_refusal_takes_its_time_and_an_unknown_user_takes_no_turn() {
+        let (passwords, known) = (Passwords::new(7), hash(b"guest").unwrap());
+        let _taken = passwords.turns.turn(Door::Http, passwords.turns.front(Door::Http, "$").await.unwrap()).await;
+        for (door, hash) in [(Door::Http, String::new()), (Door::Amqp, known)] {
+            let (began, mut is_told) = (Instant::now(), false);
+            assert!(!passwords.check(door, hash, Vec::new(), || is_told = true).await);
+            assert!(is_told && (REFUSED_AFTER..TURN_WITHIN).contains(&began.elapsed()));
+        }
+    }
+
+    #[test]
+    fn hashes_that_cost_too_much_are_neither_imported_nor_computed() {
+        let with = |params: &str| hash(b"guest").unwrap().replace("m=7168,t=5,p=1", params);
+        for params in ["m=7168,t=5,p=1", "m=65536,t=3,p=4", "m=47104,t=1,p=1"] {
+            assert!(imported(&with(params), None).is_ok(), "{params}");
+        }
+        for params in ["m=65537,t=1,p=1", "m=65536,t=5,p=1", "m=4294967295,t=1,p=1", "m=8,t=4294967295,p=1"] {
+            assert!(imported(&with(params), None).unwrap_err().contains("at most 65536"), "{params}");
+        }
+        assert!(imported(&with("m=7168,t=5,p=16777215"), None).is_err());
+        assert!(!matches(&with("m=4294967295,t=4294967295,p=1"), b"guest"));
     }
 
     /// The first hash is RabbitMQ's documented example for the password `test12`.

@@ -31,7 +31,7 @@ use crate::http_server;
 use crate::inbox::{Arrival, Inbox, Lanes};
 use crate::journal_thread::{self, JournalBrake};
 use crate::listen::{MANAGEMENT, client_listeners, listen, on_ipv6_too};
-use crate::management::{self, Management, TlsListener};
+use crate::management::{self, Management, RefusedCallers, TlsListener};
 use crate::measured_files::{DiskMeter, MeasuredFiles};
 use crate::memory::{self, Watermark};
 use crate::metrics::NodeMetrics;
@@ -388,6 +388,7 @@ impl Process<'_> {
         let management = Management {
             inbox: inbox.clone(),
             passwords,
+            refused: RefusedCallers::new(clock),
             clients: clients.clone(),
             member,
             listeners: client_listeners(self.config),
@@ -401,12 +402,12 @@ impl Process<'_> {
         }
         let management = management::router(management);
         for listener in with_ipv6(listeners.management) {
-            self.runtime.spawn(http_server::serve(listener, None, management.clone(), budget.http));
+            self.runtime.spawn(http_server::serve_users(listener, None, management.clone(), budget.http));
         }
         if let Some(listener) = listeners.management_tls {
             let tls = self.tls.clone();
             let acceptor: http_server::Acceptor = Box::new(move || tls.from_browser());
-            self.runtime.spawn(http_server::serve(listener, Some(acceptor), management.clone(), budget.http));
+            self.runtime.spawn(http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http));
         }
         for listener in with_ipv6(listeners.amqp) {
             self.runtime.spawn(clients.clone().serve(listener, None));

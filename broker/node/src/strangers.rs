@@ -2,12 +2,13 @@
 //! file descriptor, so their number is limited. A new connection replaces the oldest. Somebody who opens many and sends
 //! nothing can therefore not keep others away.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use tokio::task::AbortHandle;
+use tokio_util::sync::CancellationToken;
 
 /// The unproven connections of one listener.
 pub struct Strangers {
@@ -46,6 +47,42 @@ impl Strangers {
         let known = Known::default();
         let task = tokio::spawn(connection(known.clone()));
         self.open.push_back((task.abort_handle(), known));
+    }
+}
+
+/// The AMQP connections that have not logged in. They share their limit with those that have, and are asked to end,
+/// since the core must be told.
+#[derive(Clone, Default)]
+pub struct Lobby(Arc<Mutex<BTreeMap<u64, CancellationToken>>>);
+
+/// A connection's place in the [`Lobby`]. It leaves when this is dropped.
+pub struct Stranger {
+    lobby: Lobby,
+    number: u64,
+    pub replaced: CancellationToken,
+}
+
+impl Lobby {
+    /// `number` must grow with each call.
+    pub fn enter(&self, number: u64) -> Stranger {
+        let replaced = CancellationToken::new();
+        self.waiting().insert(number, replaced.clone());
+        Stranger { lobby: self.clone(), number, replaced }
+    }
+
+    /// Asks the oldest connection to end. Returns false if there is none.
+    pub fn replace_oldest(&self) -> bool {
+        self.waiting().pop_first().map(|(_, replaced)| replaced.cancel()).is_some()
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<u64, CancellationToken>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Stranger {
+    fn drop(&mut self) {
+        self.lobby.waiting().remove(&self.number);
     }
 }
 

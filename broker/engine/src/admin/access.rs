@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::SessionId;
-use holdfast_queue::meta::{Binding, Destination, Limits, MetaCommand, MetaMachine, NewUser, PolicyKind, Vhost};
+use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, PolicyKind, Vhost};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_session::Refusal;
@@ -14,8 +14,8 @@ use crate::admin::imported_bindings::as_declared;
 use crate::admin::member_report::Question;
 use crate::admin::requests::refused;
 use crate::admin::{
-    AccessReport, AdminError, AdminErrorKind, AdminReply, Caller, Declared, ExchangeDetail, GlobalParametersReport,
-    ManagementAction, ManagementReply, OwnQueue, PermissionRecord, VhostReport, Vhosts,
+    AdminError, AdminErrorKind, AdminReply, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
+    ManagementReply, OwnQueue, PermissionRecord, Vhosts,
 };
 use crate::clients::Clients;
 use crate::clients::publishing::group_of;
@@ -76,6 +76,13 @@ impl Member {
         match action {
             ManagementAction::Caller { name } => return now(ManagementReply::Caller(self.cluster.caller(&name))),
             ManagementAction::Access => return now(ManagementReply::Access(self.cluster.access_report())),
+            ManagementAction::AccessOf { users, vhosts } => {
+                return now(ManagementReply::Access(self.cluster.access_of(&users, &vhosts)));
+            }
+            ManagementAction::May { user, vhost, permission, name } => {
+                let may = self.cluster.metadata().is_some_and(|meta| meta.may(&user, &vhost, permission, &name));
+                return now(ManagementReply::May(may));
+            }
             ManagementAction::Exchanges { vhosts, counted: true } => {
                 self.gather(Question::Exchanges, Wanted::Exchanges { request, vhosts });
                 return Ok(None);
@@ -328,44 +335,6 @@ impl Cluster {
         let set = self.metadata().into_iter().flat_map(MetaMachine::global_parameters);
         let parameters = set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
         GlobalParametersReport { cluster_name: self.cluster_name(), parameters }
-    }
-
-    fn caller(&self, name: &str) -> Caller {
-        let Some(meta) = self.metadata() else { return Caller::default() };
-        let user = meta.user(name).map(|user| NewUser {
-            name: name.to_owned(),
-            hash: user.hash.clone(),
-            tags: user.tags.clone(),
-        });
-        let vhosts = meta.vhosts().map(|(vhost, _)| (vhost.to_owned(), meta.may_enter(name, vhost)));
-        Caller { user, vhosts: vhosts.collect() }
-    }
-
-    fn access_report(&self) -> AccessReport {
-        let Some(meta) = self.metadata() else { return AccessReport::default() };
-        let users = meta.users().map(|(name, user)| NewUser {
-            name: name.to_owned(),
-            hash: user.hash.clone(),
-            tags: user.tags.clone(),
-        });
-        let permissions = meta.all_permissions().map(|(vhost, user, patterns)| {
-            let [configure, write, read] = patterns.map(str::to_owned);
-            PermissionRecord { vhost: vhost.to_owned(), user: user.to_owned(), configure, write, read }
-        });
-        let vhosts = meta.vhosts().map(|(name, _)| VhostReport {
-            name: name.to_owned(),
-            details: meta.vhost_details(name),
-            limits: meta.vhost_limits(name),
-            is_traced: meta.is_traced(name),
-        });
-        let limits = meta.users().map(|(name, _)| (name.to_owned(), meta.user_limits(name)));
-        AccessReport {
-            users: users.collect(),
-            vhosts: vhosts.collect(),
-            permissions: permissions.collect(),
-            topic_permissions: meta.topic_permissions().collect(),
-            user_limits: limits.filter(|(_, limits)| *limits != Limits::default()).collect(),
-        }
     }
 
     /// Describes exchanges, with figures only if the members were asked for `counts`.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, QueueId};
+use holdfast_queue::ids::{MemberId, QueueId, SessionId};
 use holdfast_queue::meta::{MetaMachine, Permission, Placement, QueueInfo, Vhost};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
@@ -206,6 +206,11 @@ impl Member {
         if !meta.may(user, vhost, Permission::Read, name) {
             let error = format!("read access to queue '{name}' in vhost '{vhost}' refused for user '{user}'");
             return Err(refused(AdminErrorKind::BadRequest, error, ""));
+        }
+        if meta.queue(queue).is_some_and(|info| info.exclusive.is_some()) {
+            // The request belongs to no connection, so it is refused as that of another connection is.
+            let nobody = SessionId { boot: self.cluster.boot, conn: u64::MAX };
+            meta.queue_named(vhost, name, nobody).map_err(|it| refused(AdminErrorKind::BadRequest, it.text, ""))?;
         }
         let leader = self.cluster.need_leader(meta, queue)?;
         self.ask_for_reports(&question(queue), wanted, BTreeSet::from([leader]), BTreeSet::new());

@@ -6,11 +6,11 @@ use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::MessageRef;
 use holdfast_queue::meta::{
-    Binding, Destination, ExchangeInfo, Limits, NewUser, QueueInfo, TopicPermission, VhostDetails,
+    Binding, Destination, ExchangeInfo, Limits, NewUser, Permission, QueueInfo, TopicPermission, VhostDetails,
 };
 use holdfast_queue::queue::Meter;
 
-use crate::admin::{MessagePaths, PathEnd, QueueReport};
+use crate::admin::{MessagePaths, PathEnd, QueueReport, Which};
 
 /// A request of the management API to the member that serves it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,6 +21,19 @@ pub enum ManagementAction {
     },
     /// Returns all users, permissions and virtual hosts.
     Access,
+    /// Returns these users and virtual hosts, as far as they exist, and the permissions of these users in these virtual
+    /// hosts. The cost does not depend on how many others there are.
+    AccessOf {
+        users: Which,
+        vhosts: Which,
+    },
+    /// Returns whether a user has a permission for the queue or exchange of this name, which need not exist.
+    May {
+        user: String,
+        vhost: String,
+        permission: Permission,
+        name: String,
+    },
     /// Creates a virtual host. Has no effect if a virtual host of this name exists.
     PutVhost {
         name: String,
@@ -187,6 +200,7 @@ pub enum Declared {
 pub enum ManagementReply {
     Caller(Caller),
     Access(AccessReport),
+    May(bool),
     Exchanges(Vec<ExchangeDetail>),
     /// Each binding with its virtual host.
     Bindings(Vec<(String, Binding)>),

@@ -4,9 +4,10 @@
 //! asks the other members for data that only they have; `member_report` describes these data, and `last_known` keeps
 //! their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults` puts this into words.
 //! `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a queue if it is empty
-//! or unused.
+//! or unused. `access_reports` describes users, virtual hosts and permissions.
 
 mod access;
+mod access_reports;
 mod conditional_delete;
 pub(crate) mod gathering;
 mod imported_bindings;
@@ -32,6 +33,7 @@ use crate::cluster::identity::MemberUuid;
 use crate::placement::backup::{BarrierReport, BarrierRequest};
 use crate::placement::queue_recovery::{QueuePlan, QueueScope};
 
+pub use access_reports::Which;
 pub use management::{
     AccessReport, Caller, ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ClientsReport,
     ConsumerReport, Declared, ExchangeDetail, ExchangeFigures, GlobalParametersReport, ManagementAction,

@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `sessions`, `held`, `in_flight` | log-in; requests and answers in order; requests that wait for fresh metadata |
 //! | `certificates` | who may log in with a certificate |
+//! | `refused_log_ins` | the log lines about refused log-ins |
 //! | `calls`, `arguments`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
 //! | `publishing`, `transactions` | routes, `basic.return`, confirms |
 //! | `copies` | refuses publishes that would have too few copies |
@@ -40,6 +41,7 @@ mod pacing;
 pub(crate) mod places;
 pub(crate) mod publishing;
 pub(crate) mod queue_limits;
+pub(crate) mod refused_log_ins;
 pub(crate) mod requests;
 pub(crate) mod sessions;
 mod settling;
@@ -62,7 +64,8 @@ use copies::Target;
 use deletions::Deletions;
 use direct_replies::AskedReply;
 use flow::Flow;
-use sessions::Client;
+use refused_log_ins::RefusedLogIns;
+use sessions::{Client, LogIn};
 use streams::Streams;
 use traffic::Exchanges;
 
@@ -72,7 +75,8 @@ pub(crate) struct Clients {
     touched: BTreeSet<ConnId>,
     barriers: BTreeSet<ConnId>,
     consumers: ConsumerIndex,
-    logins: BTreeMap<PasswordToken, ConnId>,
+    logins: BTreeMap<PasswordToken, LogIn>,
+    refused_log_ins: RefusedLogIns,
     next_password: u64,
     /// The target queues of the present publish. They are kept here to reuse the memory.
     routed: Vec<Target>,

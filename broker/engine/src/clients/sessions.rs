@@ -91,6 +91,13 @@ impl Delayed {
     }
 }
 
+/// A log-in whose password is being checked.
+pub(super) struct LogIn {
+    conn: ConnId,
+    user: String,
+    peer: String,
+}
+
 #[derive(Debug)]
 pub(crate) struct Client {
     pub(crate) session: Connection,
@@ -293,6 +300,10 @@ impl Clients {
                 }
                 self.check_barriers(conn, cluster, cx);
             }
+            // The refusal is in the log already.
+            Request::ConnectionLost { why: LostReason::LoginRefused } => {
+                self.end_session(conn, cluster, cx);
+            }
             Request::ConnectionLost { why } => {
                 let peer = self.connected.get(&conn).map(|client| client.peer.clone()).unwrap_or_default();
                 let severity = if is_misuse(&why) { Severity::Warning } else { Severity::Info };
@@ -357,21 +368,26 @@ impl Clients {
         if let Some(client) = self.connected.get_mut(&conn) {
             client.user = name;
         }
-        let Some(hash) = hash else { return self.logged_in(conn, false, cx) };
-        if needs_no_password || !matches!(credentials.mechanism, Mechanism::Plain | Mechanism::AmqPlain) {
-            return self.logged_in(conn, needs_no_password, cx);
+        if needs_no_password && hash.is_some() {
+            return self.logged_in(conn, true, cx);
         }
+        // No password matches an empty hash. Every refusal takes this way, so that its time tells nothing.
+        let has_password = matches!(credentials.mechanism, Mechanism::Plain | Mechanism::AmqPlain);
+        let hash = hash.filter(|_| has_password).unwrap_or_default();
         self.next_password += 1;
         let token = PasswordToken(self.next_password);
-        if let Some(client) = self.connected.get_mut(&conn) {
-            client.login = Some(token);
-        }
-        self.logins.insert(token, conn);
+        let Some(client) = self.connected.get_mut(&conn) else { return };
+        client.login = Some(token);
+        self.logins.insert(token, LogIn { conn, user: client.user.clone(), peer: client.peer.clone() });
         cx.outputs.push_back(Output::CheckPassword { token, hash, password: credentials.password });
     }
 
     pub(crate) fn password_checked(&mut self, token: PasswordToken, ok: bool, cx: &mut Cx) {
-        let Some(conn) = self.logins.remove(&token) else { return };
+        let Some(LogIn { conn, user, peer }) = self.logins.remove(&token) else { return };
+        // A client that has not waited for its refusal is logged, too.
+        if !ok && let Some(line) = self.refused_log_ins.line(&user, &peer, cx.now.0 / 1000) {
+            cx.event(Severity::Warning, line);
+        }
         if self.connected.get(&conn).is_some_and(|client| client.login == Some(token)) {
             self.logged_in(conn, ok, cx);
         }
@@ -382,10 +398,6 @@ impl Clients {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.login = None;
         client.session.reply_authenticated(ok, now);
-        if !ok {
-            let text = format!("refused the log-in of user '{}' from {}", client.user, client.peer);
-            cx.event(Severity::Warning, text);
-        }
         self.touch(conn);
     }
 
@@ -393,8 +405,10 @@ impl Clients {
         let now = cx.now.0;
         let user = self.connected.get(&conn).map(|client| client.user.clone()).unwrap_or_default();
         let most = cx.config.budgets.connections;
+        // Connections that have not logged in do not count. The node closes them when it needs their room.
+        let logged_in = || self.connected.values().filter(|client| !client.vhost.is_empty()).count();
         let result = match cluster.metadata() {
-            _ if self.connected.len() > most => {
+            _ if self.connected.len() > most && logged_in() >= most => {
                 Err(format!("connection refused: node connection limit ({most}) is reached"))
             }
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
@@ -576,6 +590,11 @@ impl Clients {
 }
 
 impl Member {
+    /// Whether a client has logged in and opened a virtual host.
+    pub fn is_logged_in(&self, conn: ConnId) -> bool {
+        self.clients.connected.get(&conn).is_some_and(|client| client.session.is_open())
+    }
+
     pub(crate) fn client_connected(
         &mut self,
         conn: ConnId,

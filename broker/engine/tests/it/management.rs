@@ -3,7 +3,7 @@
 use crate::test_cluster::{Cluster, bind, declare, short};
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, AdminReply, ClientsReport, ManagementAction, ManagementReply, PathEnd,
-    PermissionRecord, QueueDetail, Vhosts,
+    PermissionRecord, QueueDetail, Vhosts, Which,
 };
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::NewUser;
@@ -338,6 +338,35 @@ fn a_client_can_be_closed_from_another_member() {
     let closed = client.method(&mut cluster).1;
     let Method::ConnectionClose { reply_text, .. } = closed else { panic!("{closed:?}") };
     assert_eq!(reply_text, short("CONNECTION_FORCED - <why>"));
+}
+
+#[test]
+fn a_report_on_one_user_or_virtual_host_has_nothing_of_the_others() {
+    let mut cluster = Cluster::ready(1);
+    let user = NewUser { name: "app".into(), hash: String::new(), tags: Vec::new() };
+    let grant = |vhost: &str| PermissionRecord { vhost: vhost.into(), user: "app".into(), ..Default::default() };
+    for action in [
+        ManagementAction::PutUser(user),
+        ManagementAction::PutVhost { name: "shop".into() },
+        ManagementAction::SetPermissions(grant("/")),
+        ManagementAction::SetPermissions(grant("shop")),
+    ] {
+        assert_eq!(cluster.admin(0, AdminAction::Manage(action)), Ok(AdminReply::Done));
+    }
+    // Each case: what is asked for, and the numbers of users, virtual hosts and permissions in the report.
+    let cases = [
+        (Which::named("app"), Which::named("shop"), [1, 1, 1]),
+        (Which::named("guest"), Which::named("shop"), [1, 1, 0]),
+        (Which::named("app"), Which::None, [1, 0, 0]),
+        (Which::named("app"), Which::All, [1, 2, 2]),
+        (Which::All, Which::named("/"), [2, 1, 2]),
+        (Which::named("nobody"), Which::named("nowhere"), [0, 0, 0]),
+    ];
+    for (users, vhosts, expected) in cases {
+        let asked = ManagementAction::AccessOf { users, vhosts };
+        let ManagementReply::Access(it) = ask(&mut cluster, 0, asked.clone()) else { panic!("no report") };
+        assert_eq!([it.users.len(), it.vhosts.len(), it.permissions.len()], expected, "{asked:?}");
+    }
 }
 
 #[test]

@@ -48,6 +48,14 @@ fn a_connection_beyond_the_limit_is_refused_at_log_in() {
 }
 
 #[test]
+fn connections_that_have_not_logged_in_do_not_count_for_the_limit() {
+    let mut cluster = Cluster::ready_with(1, Budgets { connections: 2, ..Budgets::default() });
+    let _silent = [cluster.connect(0), cluster.connect(0), cluster.connect(0)];
+    let _logged_in = [cluster.client(0), cluster.client(0)];
+    assert_eq!(refusal(&cluster.connect(0).try_log_in(&mut cluster, "guest", "guest", "/")).0, 530);
+}
+
+#[test]
 fn channel_close_ok_waits_until_publishes_are_durable() {
     let mut cluster = Cluster::ready(3);
     let mut publisher = cluster.client(2);

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::State;
 use axum::routing::get;
+use holdfast_engine::admin::Which;
 use serde_json::json;
 
 use super::access::permission_json;
@@ -19,13 +20,13 @@ pub(super) fn router() -> Router<Arc<Management>> {
 }
 
 async fn about(State(management): Shared, caller: Caller) -> Answer {
-    let (health, access) = (management.health().await?, management.access().await?);
+    let health = management.health().await?;
     let id = health.cluster_id.unwrap_or_default();
     let name = management.cluster_name().await?;
     let in_addresses = || health.members.iter().find_map(|member| cluster_in(&member.address));
     // If nobody has named the cluster, its name is its id.
     let name = if name == id { in_addresses().unwrap_or(name) } else { name };
-    let own = access.permissions.iter().filter(|permission| permission.user == caller.name);
+    let own = management.access_of(Which::named(&caller.name), Which::All).await?.permissions;
     answer(json!({
         "cluster": name,
         "cluster_id": id,
@@ -33,7 +34,7 @@ async fn about(State(management): Shared, caller: Caller) -> Answer {
         "member": management.member,
         "user": caller.name,
         "tags": caller.tags,
-        "permissions": own.map(permission_json).collect::<Vec<_>>(),
+        "permissions": own.iter().map(permission_json).collect::<Vec<_>>(),
     }))
 }
 

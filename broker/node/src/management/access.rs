@@ -1,5 +1,6 @@
 //! Virtual hosts, users and permissions.
 
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
 use axum::Router;
@@ -10,20 +11,20 @@ use axum::routing::{get, post};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_engine::admin::{
-    AccessReport, AdminAction, ManagementAction, ManagementReply, PermissionRecord, VhostReport, VhostTotals,
+    AccessReport, AdminAction, ManagementAction, ManagementReply, PermissionRecord, VhostReport, VhostTotals, Which,
 };
 use holdfast_queue::meta::{Limits, NewUser};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
-use super::caller::Caller;
+use super::caller::{Administrator, Caller, LoggedIn};
 use super::lists::{Asked, list, one};
 use super::queues::stats_json;
 use super::refusal::Refusal;
 use super::tenants::{details_from, limits_json, vhost_json};
 use super::user_extras::UserExtras;
 use super::{Answer, Management, Shared, done, json as answer, parse, put};
-use crate::passwords::{self, RABBITMQ_HASHES};
+use crate::passwords::{self, Door, RABBITMQ_HASHES};
 
 pub(super) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -51,38 +52,62 @@ impl Management {
         }
     }
 
-    /// Fails with RabbitMQ's answer if the user does not exist, or if the virtual host does not.
-    pub(super) async fn access_for(&self, caller: &Caller, vhost: &str, user: &str) -> Result<AccessReport, Refusal> {
-        let access = self.access().await?;
-        match caller.has_vhost(vhost) && access.users.iter().any(|known| known.name == user) {
-            true => Ok(access),
-            false => Err(Refusal::bad("vhost_or_user_not_found")),
+    /// Returns a part of what [`Self::access`] returns, at the cost of that part.
+    pub(super) async fn access_of(&self, users: Which, vhosts: Which) -> Result<AccessReport, Refusal> {
+        match self.manage(ManagementAction::AccessOf { users, vhosts }).await? {
+            ManagementReply::Access(report) => Ok(report),
+            _ => Err(Refusal::surprise()),
         }
     }
 
-    pub(super) async fn need_user(&self, name: &str) -> Result<(), Refusal> {
-        let is_there = self.access().await?.users.iter().any(|user| user.name == name);
-        is_there.then_some(()).ok_or_else(Refusal::missing)
+    /// What a user may do in a virtual host. Fails with RabbitMQ's answer if one of them does not exist.
+    pub(super) async fn access_in(&self, vhost: &str, user: &str) -> Result<AccessReport, Refusal> {
+        let access = self.access_of(Which::named(user), Which::named(vhost)).await?;
+        match access.users.is_empty() || access.vhosts.is_empty() {
+            true => Err(Refusal::bad("vhost_or_user_not_found")),
+            false => Ok(access),
+        }
+    }
+
+    /// What a user, who must exist, may do in these virtual hosts.
+    pub(super) async fn access_of_user(&self, user: &str, vhosts: Which) -> Result<AccessReport, Refusal> {
+        let access = self.access_of(Which::named(user), vhosts).await?;
+        Some(access).filter(|access| !access.users.is_empty()).ok_or_else(Refusal::missing)
+    }
+
+    /// What these users may do in a virtual host, which must exist.
+    pub(super) async fn access_to_vhost(&self, users: Which, vhost: &str) -> Result<AccessReport, Refusal> {
+        let access = self.access_of(users, Which::named(vhost)).await?;
+        Some(access).filter(|access| !access.vhosts.is_empty()).ok_or_else(Refusal::missing)
+    }
+
+    pub(super) async fn user(&self, name: &str) -> Result<Option<NewUser>, Refusal> {
+        Ok(self.access_of(Which::named(name), Which::None).await?.users.pop())
+    }
+
+    pub(super) async fn vhost(&self, name: &str) -> Result<Option<VhostReport>, Refusal> {
+        Ok(self.access_of(Which::None, Which::named(name)).await?.vhosts.pop())
     }
 }
 
 async fn vhosts(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    let all = management.access().await?.vhosts;
+    let all = management.access_of(Which::None, Which::All).await?.vhosts;
     let totals = management.vhost_totals(caller.visible(), &asked).await?;
+    let totals: HashMap<&str, &VhostTotals> = totals.iter().map(|totals| (totals.vhost.as_str(), totals)).collect();
     let seen = all.iter().filter(|vhost| caller.is_monitor() || caller.may_enter(&vhost.name));
-    list(seen.map(|vhost| with_totals(vhost, &totals)).collect(), &asked)
+    list(seen.map(|vhost| with_totals(vhost, totals.get(vhost.name.as_str()).copied())).collect(), &asked)
 }
 
-async fn vhost(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
-    let totals = management.vhost_totals(caller.sees(&name)?, &asked).await?;
-    let all = management.access().await?.vhosts;
-    one(with_totals(all.iter().find(|vhost| vhost.name == name).ok_or_else(Refusal::missing)?, &totals), &asked)
+async fn vhost(State(management): Shared, user: LoggedIn, Path(name): Path<String>, asked: Asked) -> Answer {
+    let seen = user.in_vhost(&management, &name).await?.sees(&name)?;
+    let totals = management.vhost_totals(seen, &asked).await?;
+    let vhost = management.vhost(&name).await?.ok_or_else(Refusal::missing)?;
+    one(with_totals(&vhost, totals.iter().find(|totals| totals.vhost == name)), &asked)
 }
 
 /// A virtual host with the messages of its queues.
-fn with_totals(vhost: &VhostReport, totals: &[VhostTotals]) -> Json {
+fn with_totals(vhost: &VhostReport, totals: Option<&VhostTotals>) -> Json {
     let mut json = vhost_json(vhost);
-    let totals = totals.iter().find(|totals| totals.vhost == vhost.name);
     if let Some(figures) = totals.and_then(|totals| totals.figures.as_ref()) {
         json["messages"] = json!(figures.ready + figures.unacked);
         json["messages_ready"] = json!(figures.ready);
@@ -93,11 +118,10 @@ fn with_totals(vhost: &VhostReport, totals: &[VhostTotals]) -> Json {
 }
 
 /// Creates or changes a virtual host. Its creator gets all permissions in it, as in RabbitMQ.
-async fn put_vhost(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> Answer {
-    caller.need_administrator()?;
+async fn put_vhost(State(management): Shared, caller: Administrator, Path(name): Path<String>, body: Bytes) -> Answer {
     let body: Json = parse(&body)?;
     let details = details_from(&body)?;
-    let was_there = caller.has_vhost(&name);
+    let was_there = management.vhost(&name).await?.is_some();
     if !was_there {
         management.change(ManagementAction::PutVhost { name: name.clone() }).await?;
         // An administrator who uses a certificate is not a user, so there is nobody to give permissions to.
@@ -113,16 +137,15 @@ async fn put_vhost(State(management): Shared, caller: Caller, Path(name): Path<S
     put(was_there)
 }
 
-async fn delete_vhost(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
-    caller.need_administrator()?;
+async fn delete_vhost(State(management): Shared, _: Administrator, Path(name): Path<String>) -> Answer {
     management.change(ManagementAction::DeleteVhost { name }).await?;
     done()
 }
 
-/// A user as RabbitMQ lists and exports it, with its own limits. `limits` holds those of all users. RabbitMQ cannot
-/// read the hashes of passwords that were set in Holdfast.
+/// A user as RabbitMQ lists and exports it, with its own limits. `limits` is in the order of the users'
+/// names. RabbitMQ cannot read the hashes of passwords that were set in Holdfast.
 pub(super) fn user_json(user: &NewUser, limits: &[(String, Limits)]) -> Json {
-    let limits = limits.iter().find(|(name, _)| *name == user.name).map(|(_, limits)| limits_json(limits));
+    let limits = limits.binary_search_by(|(name, _)| name.cmp(&user.name)).ok().map(|at| limits_json(&limits[at].1));
     let known = RABBITMQ_HASHES.iter().find_map(|(_, name)| Some((*name, user.hash.strip_prefix(name)?)));
     let (algorithm, hash) = match known {
         Some((name, hash)) => (name, hash.trim_start_matches(':')),
@@ -145,15 +168,14 @@ async fn users(State(management): Shared, caller: Caller, asked: Asked) -> Answe
 async fn users_without_permissions(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
     caller.need_administrator()?;
     let AccessReport { users, permissions, user_limits, .. } = management.access().await?;
-    let without = users.iter().filter(|user| permissions.iter().all(|permission| permission.user != user.name));
+    let with: HashSet<&String> = permissions.iter().map(|permission| &permission.user).collect();
+    let without = users.iter().filter(|user| !with.contains(&user.name));
     list(without.map(|user| user_json(user, &user_limits)).collect(), &asked)
 }
 
-async fn user(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
-    caller.need_administrator()?;
-    let AccessReport { users, user_limits, .. } = management.access().await?;
-    let user = users.iter().find(|user| user.name == name).ok_or_else(Refusal::missing)?;
-    one(user_json(user, &user_limits), &asked)
+async fn user(State(management): Shared, _: Administrator, Path(name): Path<String>, asked: Asked) -> Answer {
+    let AccessReport { users, user_limits, .. } = management.access_of(Which::Named(name), Which::None).await?;
+    one(user_json(users.first().ok_or_else(Refusal::missing)?, &user_limits), &asked)
 }
 
 #[derive(Deserialize)]
@@ -163,12 +185,10 @@ struct LogIn {
 }
 
 /// Says whether a user has this password, for `rabbitmqctl authenticate_user`.
-async fn authenticate(State(management): Shared, caller: Caller, body: Bytes) -> Answer {
-    caller.need_administrator()?;
+async fn authenticate(State(management): Shared, _: Administrator, body: Bytes) -> Answer {
     let LogIn { name, password } = parse(&body)?;
-    let users = management.access().await?.users;
-    let hash = users.into_iter().find(|user| user.name == name).map(|user| user.hash).unwrap_or_default();
-    match management.passwords.check(hash, password.into_bytes()).await {
+    let hash = management.user(&name).await?.map(|user| user.hash).unwrap_or_default();
+    match management.passwords.check(Door::Http, hash, password.into_bytes(), || ()).await {
         true => done(),
         false => Err(Refusal::not_authorised("the user does not exist, or has another password")),
     }
@@ -213,33 +233,34 @@ impl UserBody {
     }
 }
 
-async fn put_user(State(management): Shared, caller: Caller, Path(name): Path<String>, body: Bytes) -> Answer {
-    caller.need_administrator()?;
-    let access = management.access().await?;
-    let was_there = access.users.iter().any(|known| known.name == name);
-    let limits = access.user_limits.iter().find(|(user, _)| *user == name).map(|(_, limits)| limits);
-    let extras = parse::<UserExtras>(&body)?.changes(&name, limits, |vhost| caller.has_vhost(vhost))?;
+async fn put_user(State(management): Shared, _: Administrator, Path(name): Path<String>, body: Bytes) -> Answer {
+    let before = management.access_of(Which::named(&name), Which::None).await?;
+    let (was_there, limits) = (!before.users.is_empty(), before.user_limits.first().map(|(_, limits)| limits));
+    let extras: UserExtras = parse(&body)?;
+    let mut vhosts = HashSet::new();
+    for vhost in extras.vhosts() {
+        vhosts.extend(management.vhost(&vhost).await?.map(|known| known.name));
+    }
+    let extras = extras.changes(&name, limits, |vhost| vhosts.contains(vhost))?;
     let user = parse::<UserBody>(&body)?.into_user(name).await?;
     management.put_user(user, extras).await?;
     put(was_there)
 }
 
-async fn delete_user(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
-    caller.need_administrator()?;
+async fn delete_user(State(management): Shared, _: Administrator, Path(name): Path<String>) -> Answer {
     management.ask(AdminAction::DeleteUser { name }).await?;
     done()
 }
 
-async fn delete_users(State(management): Shared, caller: Caller, body: Bytes) -> Answer {
+async fn delete_users(State(management): Shared, _: Administrator, body: Bytes) -> Answer {
     #[derive(Deserialize)]
     struct Named {
         users: Vec<String>,
     }
-    caller.need_administrator()?;
-    let wanted = parse::<Named>(&body)?.users;
-    let known = management.access().await?.users;
-    for name in wanted.into_iter().filter(|name| known.iter().any(|user| user.name == *name)) {
-        management.ask(AdminAction::DeleteUser { name }).await?;
+    for name in parse::<Named>(&body)?.users {
+        if management.user(&name).await?.is_some() {
+            management.ask(AdminAction::DeleteUser { name }).await?;
+        }
     }
     done()
 }
@@ -262,46 +283,37 @@ async fn permissions(State(management): Shared, caller: Caller, asked: Asked) ->
 
 async fn permissions_of_vhost(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path(vhost): Path<String>,
     asked: Asked,
 ) -> Answer {
-    caller.need_administrator()?;
-    caller.sees(&vhost)?;
-    let mut found = management.permissions().await?;
-    found.retain(|permission| permission["vhost"] == vhost.as_str());
-    list(found, &asked)
+    let permissions = management.access_to_vhost(Which::All, &vhost).await?.permissions;
+    list(permissions.iter().map(permission_json).collect(), &asked)
 }
 
 async fn permissions_of_user(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path(user): Path<String>,
     asked: Asked,
 ) -> Answer {
-    caller.need_administrator()?;
-    let AccessReport { users, permissions, .. } = management.access().await?;
-    if users.iter().all(|known| known.name != user) {
-        return Err(Refusal::missing());
-    }
-    list(permissions.iter().filter(|permission| permission.user == user).map(permission_json).collect(), &asked)
+    let permissions = management.access_of_user(&user, Which::All).await?.permissions;
+    list(permissions.iter().map(permission_json).collect(), &asked)
 }
 
 async fn permission(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
     asked: Asked,
 ) -> Answer {
-    caller.need_administrator()?;
-    let permissions = management.access().await?.permissions;
-    let found = permissions.iter().find(|permission| permission.vhost == vhost && permission.user == user);
-    one(permission_json(found.ok_or_else(Refusal::missing)?), &asked)
+    let permissions = management.access_of(Which::Named(user), Which::Named(vhost)).await?.permissions;
+    one(permission_json(permissions.first().ok_or_else(Refusal::missing)?), &asked)
 }
 
 async fn put_permission(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
@@ -311,10 +323,8 @@ async fn put_permission(
         write: String,
         read: String,
     }
-    caller.need_administrator()?;
     let Patterns { configure, write, read } = parse(&body)?;
-    let AccessReport { permissions, .. } = management.access_for(&caller, &vhost, &user).await?;
-    let was_there = permissions.iter().any(|permission| permission.vhost == vhost && permission.user == user);
+    let was_there = !management.access_in(&vhost, &user).await?.permissions.is_empty();
     let record = PermissionRecord { vhost, user, configure, write, read };
     management.change(ManagementAction::SetPermissions(record)).await?;
     put(was_there)
@@ -322,10 +332,9 @@ async fn put_permission(
 
 async fn delete_permission(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
 ) -> Answer {
-    caller.need_administrator()?;
     management.change(ManagementAction::ClearPermissions { vhost, user }).await?;
     done()
 }

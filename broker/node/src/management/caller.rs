@@ -1,18 +1,22 @@
 //! Who sent a request. A user needs one of RabbitMQ's tags: `management` shows the user's own virtual hosts,
 //! `policymaker` can also set policies there, `monitoring` shows everything, and `administrator` may do everything.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use axum::extract::FromRequestParts;
-use axum::http::HeaderMap;
-use axum::http::header::{AUTHORIZATION, HOST, ORIGIN};
+use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use holdfast_engine::admin::{ManagementAction, ManagementReply, Vhosts};
+use holdfast_engine::RefusedLogIns;
+use holdfast_engine::admin::{ManagementAction, ManagementReply, Vhosts, Which};
 
 use super::Management;
+use super::origins::check_origin;
 use super::refusal::Refusal;
+use crate::clock::Clock;
+use crate::http_server::Visitor;
+use crate::passwords::Door;
 
 /// The console sends this header with each request.
 const CONSOLE: &str = "x-holdfast-console";
@@ -27,18 +31,54 @@ const MANAGEMENT: &str = "management";
 pub(super) struct ByCertificate;
 
 /// The user who sent a request. The password is kept for AMQP sessions that the request opens.
+#[derive(Clone)]
 pub(super) struct Caller {
     pub(super) name: String,
     pub(super) password: String,
     pub(super) tags: Vec<String>,
-    /// All virtual hosts, and for each whether the user may enter it.
+    /// All virtual hosts in the order of their names, and for each whether the user may enter it.
     vhosts: Vec<(String, bool)>,
 }
 
-impl FromRequestParts<Arc<Management>> for Caller {
+/// A caller whose virtual hosts were not looked up. A request about one object takes this, so that its cost does not
+/// grow with their number.
+#[derive(Clone)]
+pub(super) struct LoggedIn(Caller);
+
+/// As [`LoggedIn`], for the routes of administrators. Other callers are refused.
+pub(super) struct Administrator {
+    /// Empty for an administrator with a certificate.
+    pub(super) name: String,
+}
+
+/// Logs refused log-ins.
+pub struct RefusedCallers {
+    clock: Clock,
+    counted: Mutex<RefusedLogIns>,
+}
+
+impl RefusedCallers {
+    pub fn new(clock: Clock) -> Self {
+        Self { clock, counted: Mutex::default() }
+    }
+
+    fn log(&self, user: &str, visitor: Option<&Visitor>) {
+        let from = visitor.map(|visitor| visitor.from.to_string()).unwrap_or_default();
+        let now_ms = self.clock.now().0 / 1000;
+        let line = self.counted.lock().unwrap_or_else(PoisonError::into_inner).line(user, &from, now_ms);
+        if let Some(line) = line {
+            tracing::warn!("the management API {line}");
+        }
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for LoggedIn {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        if let Some(admitted) = parts.extensions.get::<Self>() {
+            return Ok(admitted.clone());
+        }
         check_origin(&parts.headers)?;
         let refused = || match parts.headers.contains_key(CONSOLE) {
             // The console shows its own log-in form, so the browser must not ask for the password.
@@ -46,44 +86,69 @@ impl FromRequestParts<Arc<Management>> for Caller {
             false => Refusal::not_authenticated(),
         };
         if parts.extensions.get::<ByCertificate>().is_some() && !parts.headers.contains_key(AUTHORIZATION) {
-            return management.administrator().await;
+            // This caller is not a user, so requests that need a user's AMQP session are refused.
+            let tags = vec![ADMINISTRATOR.into()];
+            return Ok(Self(Caller { name: String::new(), password: String::new(), tags, vhosts: Vec::new() }));
         }
         let header = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
         let (name, password) = header.and_then(credentials).ok_or_else(refused)?;
-        let found = management.manage(ManagementAction::Caller { name: name.clone() }).await?;
-        let ManagementReply::Caller(found) = found else { return Err(Refusal::surprise()) };
-        let user = found.user.ok_or_else(refused)?;
-        if !management.passwords.check(user.hash, password.clone().into_bytes()).await {
-            tracing::warn!(user = ?name, "refused a log-in to the management API");
+        let visitor = parts.extensions.get::<Visitor>();
+        let (hash, tags) = management.user(&name).await?.map(|user| (user.hash, user.tags)).unwrap_or_default();
+        // The line is logged before the delay, which a stranger need not wait for.
+        let log = || management.refused.log(&name, visitor);
+        if !management.passwords.check(Door::Http, hash, password.clone().into_bytes(), log).await {
             return Err(refused());
         }
-        let caller = Self { name, password, tags: user.tags, vhosts: found.vhosts };
-        match caller.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT]) {
-            true => Ok(caller),
-            false => Err(Refusal::not_authorised("Not management user")),
+        let caller = Caller { name, password, tags, vhosts: Vec::new() };
+        if !caller.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT]) {
+            return Err(Refusal::not_authorised("Not management user"));
+        }
+        if let Some(visitor) = visitor {
+            visitor.has_logged_in();
+        }
+        Ok(Self(caller))
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for Administrator {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        let LoggedIn(caller) = LoggedIn::from_request_parts(parts, management).await?;
+        caller.need_administrator().map(|()| Self { name: caller.name })
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for Caller {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        let user = LoggedIn::from_request_parts(parts, management).await?;
+        match management.manage(ManagementAction::Caller { name: user.0.name.clone() }).await? {
+            ManagementReply::Caller(found) => Ok(user.with(found.vhosts)),
+            _ => Err(Refusal::surprise()),
         }
     }
 }
 
-impl Management {
-    /// Returns the caller of a request that came with an administrator's certificate. This caller is not a user, so
-    /// requests that need a user's AMQP session are refused.
-    async fn administrator(&self) -> Result<Caller, Refusal> {
-        let found = self.manage(ManagementAction::Caller { name: String::new() }).await?;
-        let ManagementReply::Caller(found) = found else { return Err(Refusal::surprise()) };
-        let vhosts = found.vhosts.into_iter().map(|(name, _)| (name, true)).collect();
-        Ok(Caller { name: String::new(), password: String::new(), tags: vec![ADMINISTRATOR.into()], vhosts })
+impl LoggedIn {
+    pub(super) fn need_administrator(&self) -> Result<(), Refusal> {
+        self.0.need_administrator()
     }
-}
 
-/// Refuses requests that pages of other web sites send, since the browser adds the user's stored log-in to them.
-fn check_origin(headers: &HeaderMap) -> Result<(), Refusal> {
-    let Some(origin) = headers.get(ORIGIN) else { return Ok(()) };
-    let origin = origin.to_str().ok().and_then(|origin| origin.split_once("://")).map(|(_, host)| host);
-    let host = headers.get(HOST).and_then(|host| host.to_str().ok());
-    match origin.is_some() && origin == host {
-        true => Ok(()),
-        false => Err(Refusal::not_authorised("requests of other web sites are refused")),
+    /// Returns a caller that knows of no other virtual host than this one.
+    pub(super) async fn in_vhost(self, management: &Management, vhost: &str) -> Result<Caller, Refusal> {
+        let found = management.access_of(Which::named(&self.0.name), Which::named(vhost)).await?;
+        let may_enter = !found.permissions.is_empty();
+        Ok(self.with(found.vhosts.into_iter().map(|vhost| (vhost.name, may_enter)).collect()))
+    }
+
+    fn with(self, mut vhosts: Vec<(String, bool)>) -> Caller {
+        // An administrator with a certificate may enter all.
+        if self.0.name.is_empty() {
+            vhosts.iter_mut().for_each(|(_, may_enter)| *may_enter = true);
+        }
+        Caller { vhosts, ..self.0 }
     }
 }
 
@@ -116,12 +181,22 @@ impl Caller {
         self.is_monitor().then_some(()).ok_or_else(|| Refusal::not_authorised("Not monitor user"))
     }
 
+    /// Fails unless the user may read global parameters, which can hold anything.
+    pub(super) fn reads_global_parameters(&self) -> Result<(), Refusal> {
+        let may = self.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER]);
+        may.then_some(()).ok_or_else(|| Refusal::not_authorised("User not authorised to access object"))
+    }
+
+    fn vhost(&self, name: &str) -> Option<&(String, bool)> {
+        self.vhosts.binary_search_by(|(vhost, _)| vhost.as_str().cmp(name)).ok().map(|at| &self.vhosts[at])
+    }
+
     pub(super) fn has_vhost(&self, name: &str) -> bool {
-        self.vhosts.iter().any(|(vhost, _)| vhost == name)
+        self.vhost(name).is_some()
     }
 
     pub(super) fn may_enter(&self, name: &str) -> bool {
-        self.vhosts.iter().any(|(vhost, may_enter)| *may_enter && vhost == name)
+        self.vhost(name).is_some_and(|(_, may_enter)| *may_enter)
     }
 
     /// The virtual hosts that the user sees.
@@ -192,23 +267,7 @@ mod tests {
             let seen = (caller.sees("other").is_ok(), caller.makes_policies_in("/").is_ok());
             assert_eq!((seen.0, seen.1, caller.makes_policies_in("other").is_ok()), (sees, own, other), "{tag}");
             assert!(caller.sees("/").is_ok() && caller.sees("none").is_err());
-        }
-    }
-
-    #[test]
-    fn requests_from_pages_of_other_origins_are_refused() {
-        let cases = [
-            (None, true),
-            (Some("http://localhost:15672"), true),
-            (Some("http://localhost:8080"), false),
-            (Some("https://evil.example"), false),
-            (Some("null"), false),
-        ];
-        for (origin, is_taken) in cases {
-            let mut headers = HeaderMap::new();
-            headers.insert(HOST, "localhost:15672".parse().expect("a host"));
-            headers.extend(origin.map(|origin| (ORIGIN, origin.parse().expect("an origin"))));
-            assert_eq!(check_origin(&headers).is_ok(), is_taken, "{origin:?}");
+            assert_eq!(caller.reads_global_parameters().is_ok(), tag != MANAGEMENT);
         }
     }
 }

@@ -8,9 +8,9 @@ use axum::body::Bytes;
 use axum::http::HeaderMap;
 use axum::http::header::CONTENT_TYPE;
 use futures::stream;
-use serde_json::{Map, Value as Json};
 
 use super::Management;
+use super::definition_lists::Definitions;
 use super::importing::Import;
 use super::refusal::Refusal;
 use crate::text_file;
@@ -21,24 +21,27 @@ const FIELD: &str = "file";
 const READY_EVERY: Duration = Duration::from_millis(250);
 
 /// Returns the definitions in a request: the body, or the file in a form, as `curl -F file=@definitions.json` sends it.
-pub(super) async fn sent(headers: &HeaderMap, body: Bytes) -> Result<Map<String, Json>, Refusal> {
+pub(super) async fn sent(headers: &HeaderMap, body: Bytes) -> Result<Definitions, Refusal> {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let Ok(boundary) = multer::parse_boundary(kind) else { return read(&body).map_err(Refusal::bad) };
+    let Ok(boundary) = multer::parse_boundary(kind) else { return read(body).await.map_err(Refusal::bad) };
     let mut form = multer::Multipart::new(stream::iter([Ok::<Bytes, std::io::Error>(body)]), boundary);
     let malformed = |error: multer::Error| Refusal::bad(format!("the form cannot be read: {error}"));
     while let Some(field) = form.next_field().await.map_err(malformed)? {
         if field.name() == Some(FIELD) {
-            return read(&field.bytes().await.map_err(malformed)?).map_err(Refusal::bad);
+            return read(field.bytes().await.map_err(malformed)?).await.map_err(Refusal::bad);
         }
     }
     Err(Refusal::bad(format!("the form has no field `{FIELD}` with the definitions")))
 }
 
 /// Reads definitions in UTF-8 or UTF-16. Nothing at all is an empty document, as in RabbitMQ.
-fn read(bytes: &[u8]) -> Result<Map<String, Json>, String> {
-    let text = text_file::decode(bytes)?;
-    let text = if text.is_empty() { "{}" } else { &text };
-    serde_json::from_str(text).map_err(|error| format!("the definitions are no JSON object: {error}"))
+async fn read(bytes: Bytes) -> Result<Definitions, String> {
+    let read = move || {
+        let text = text_file::decode(&bytes)?;
+        Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })
+    };
+    // That can take seconds.
+    tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())?
 }
 
 /// Imports a file as soon as this member serves clients. What cannot be imported is logged, and the member goes on.
@@ -46,7 +49,8 @@ pub async fn load(management: Arc<Management>, file: &Path) {
     while !management.health().await.is_ok_and(|health| health.ready && health.quorum) {
         tokio::time::sleep(READY_EVERY).await;
     }
-    let definitions = match std::fs::read(file).map_err(|error| error.to_string()).and_then(|bytes| read(&bytes)) {
+    let found = async { read(std::fs::read(file).map_err(|error| error.to_string())?.into()).await };
+    let definitions = match found.await {
         Ok(definitions) => definitions,
         Err(error) => {
             let hint = "correct the file, and import it through the management API or restart the member";
@@ -61,7 +65,7 @@ pub async fn load(management: Arc<Management>, file: &Path) {
     for refused in &imported.refused {
         tracing::warn!(?file, "cannot load a part of the definitions: {refused}");
     }
-    tracing::info!(?file, objects = imported.taken, refused = imported.refused.len(), "loaded definitions");
+    tracing::info!(?file, objects = imported.taken, refused = imported.not_taken, "loaded definitions");
 }
 
 #[cfg(test)]
@@ -75,7 +79,7 @@ mod tests {
         for file in [json.as_bytes().to_vec(), format!("\u{feff}{json}").into_bytes(), utf_16] {
             let mut headers = HeaderMap::new();
             let plain = sent(&headers, file.clone().into()).await.expect("definitions");
-            assert_eq!(plain["queues"][0]["name"], "Zürich");
+            assert_eq!(plain.batches("queues", 1).next().expect("a queue")[0]["name"], "Zürich");
             headers.insert(CONTENT_TYPE, "multipart/form-data; boundary=b1".parse().expect("a type"));
             let part =
                 |name: &str| format!("--b1\r\ncontent-disposition: form-data; name=\"{name}\"\r\n\r\n").into_bytes();

@@ -83,11 +83,13 @@ fn field(body: &[u8], name: &str) -> Result<Json, Refusal> {
     parse::<Map<String, Json>>(body)?.remove(name).ok_or_else(|| Refusal::bad(format!("`{name}` is missing")))
 }
 
-async fn parameters(State(management): Shared, _: Caller, asked: Asked) -> Answer {
+async fn parameters(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    caller.reads_global_parameters()?;
     list(management.global_parameters().await?, &asked)
 }
 
-async fn parameter(State(management): Shared, _: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+async fn parameter(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+    caller.reads_global_parameters()?;
     let found = management.global_parameters().await?.into_iter().find(|it| it["name"] == name.as_str());
     one(found.ok_or_else(Refusal::missing)?, &asked)
 }

@@ -3,31 +3,35 @@
 use holdfast_engine::admin::Declared;
 use holdfast_queue::meta::{Binding, Destination};
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value as Json};
+use serde_json::Value as Json;
 
+use super::definition_lists::Definitions;
 use super::refusal::Refusal;
 use super::tables;
 
 /// Fields with a default, which a wrong spelling would otherwise select.
 const OPTIONAL: [&str; 5] = ["arguments", "destination_type", "durable", "internal", "routing_key"];
 
-/// The objects of a kind; none if the definitions do not have the kind.
-pub(super) fn list<'a>(definitions: &'a Map<String, Json>, kind: &str) -> Result<&'a [Json], Refusal> {
-    check_spelling(definitions, kind)?;
-    match definitions.get(kind) {
-        None | Some(Json::Null) => Ok(&[]),
-        Some(Json::Array(objects)) => Ok(objects),
+/// Whether the definitions have a list of this kind.
+pub(super) fn has_list(definitions: &Definitions, kind: &str) -> Result<bool, Refusal> {
+    check_spelling(definitions.keys(), kind)?;
+    match definitions.value(kind) {
+        None | Some("null") => Ok(false),
+        Some(list) if list.starts_with('[') => Ok(true),
         Some(_) => Err(Refusal::bad(format!("`{kind}` must be a list: write [{{…}}, {{…}}]"))),
     }
 }
 
 /// Refuses a field that is only there in another letter case, or with other separators.
-fn check_spelling(fields: &Map<String, Json>, name: &str) -> Result<(), Refusal> {
+fn check_spelling<'a>(keys: impl Iterator<Item = &'a String>, name: &str) -> Result<(), Refusal> {
     fn letters(key: &str) -> impl Iterator<Item = u8> {
         key.bytes().filter(|byte| !b"_- ".contains(byte)).map(|byte| byte.to_ascii_lowercase())
     }
-    match fields.keys().find(|key| letters(key).eq(letters(name))) {
-        Some(key) if !fields.contains_key(name) => Err(Refusal::bad(format!("`{key}` must be written `{name}`"))),
+    let alike: Vec<&String> = keys.filter(|key| letters(key).eq(letters(name))).collect();
+    match alike.first() {
+        Some(key) if alike.iter().all(|key| *key != name) => {
+            Err(Refusal::bad(format!("`{key}` must be written `{name}`")))
+        }
         _ => Ok(()),
     }
 }
@@ -35,7 +39,7 @@ fn check_spelling(fields: &Map<String, Json>, name: &str) -> Result<(), Refusal>
 /// Reads an exchange, a queue or a binding. Returns `None` for those that only a broker itself makes.
 pub(super) fn declared(kind: &str, object: &Json) -> Result<Option<Declared>, Refusal> {
     if let Json::Object(fields) = object {
-        OPTIONAL.iter().try_for_each(|name| check_spelling(fields, name))?;
+        OPTIONAL.iter().try_for_each(|name| check_spelling(fields.keys(), name))?;
     }
     let arguments = tables::from_json(&object["arguments"]);
     let arguments = arguments.map_err(|refusal| Refusal::bad(format!("`arguments`: {}", refusal.reason())))?;
@@ -133,7 +137,8 @@ mod tests {
             assert!(refusal.reason().contains(expected), "{}", refusal.reason());
         }
         for definitions in [json!({ "queues": {} }), json!({ "queues": "q" }), json!({ "Queues": [] })] {
-            let refusal = list(definitions.as_object().expect("an object"), "queues").unwrap_err();
+            let refusal =
+                has_list(&Definitions::new(definitions.to_string()).expect("an object"), "queues").unwrap_err();
             assert!(refusal.reason().contains("`queues`"), "{}", refusal.reason());
         }
     }

@@ -12,8 +12,9 @@ use serde_json::{Map, Value as Json, json};
 
 use super::access::UserBody;
 use super::caller::Caller;
+use super::definition_lists::Definitions;
 use super::global_parameters::INTERNAL_ID;
-use super::imported_objects::{declared, list, read, text};
+use super::imported_objects::{declared, has_list, read, text};
 use super::lists::{Asked, flag};
 use super::policies::PolicyBody;
 use super::refusal::Refusal;
@@ -26,6 +27,8 @@ use crate::admin::routes::TOKEN_HEADER;
 const AT_ONCE: usize = 100;
 /// Hashing a password takes much memory.
 const USERS_AT_ONCE: usize = 2;
+/// Further objects that were not taken are only counted.
+const MOST_LISTED: usize = 1000;
 
 /// Objects can need objects of earlier kinds: a queue needs its virtual host, for example.
 const KINDS: [&str; 10] = [
@@ -60,6 +63,7 @@ pub(super) struct Import {
 #[derive(Default)]
 pub(super) struct Imported {
     pub(super) taken: usize,
+    pub(super) not_taken: usize,
     pub(super) refused: Vec<Json>,
     /// Set if the cluster was not available for an object.
     may_succeed_later: bool,
@@ -68,19 +72,23 @@ pub(super) struct Imported {
 impl Imported {
     /// Describes an object that was not imported, without fields that may be secret.
     fn refuse(&mut self, kind: &str, place: &str, object: &Json, refusal: &Refusal) {
+        self.not_taken += 1;
+        self.may_succeed_later |= refusal.is_temporary();
+        if self.refused.len() == MOST_LISTED {
+            return;
+        }
         let keys = ["vhost", "name", "user", "component", "source", "destination", "routing_key"];
         let named = keys.iter().filter(|key| object[**key].is_string());
         let mut refused: Map<String, Json> = named.map(|key| ((*key).to_owned(), object[*key].clone())).collect();
         let more = [("kind", kind), ("place", place), ("reason", refusal.reason())];
         refused.extend(more.map(|(key, text)| (key.to_owned(), json!(text))));
         self.refused.push(Json::Object(refused));
-        self.may_succeed_later |= refusal.is_temporary();
     }
 
     pub(super) fn answer(self) -> Answer {
         let Some(first) = self.refused.first() else { return done() };
         let [place, why] = ["place", "reason"].map(|key| first[key].as_str().unwrap_or_default());
-        let (refused, taken) = (self.refused.len(), self.taken);
+        let (refused, taken) = (self.not_taken, self.taken);
         let reason = format!("{refused} objects could not be taken, {taken} were. The first is {place}: {why}");
         let (status, error) = match self.may_succeed_later {
             true => (StatusCode::SERVICE_UNAVAILABLE, "service_unavailable"),
@@ -110,35 +118,45 @@ impl Import {
         }
     }
 
-    pub(super) async fn run(&self, definitions: &Map<String, Json>) -> Result<Imported, Refusal> {
+    pub(super) async fn run(&self, definitions: &Definitions) -> Result<Imported, Refusal> {
         let mut imported = Imported::default();
         for kind in KINDS.into_iter().filter(|kind| self.vhost.is_none() || !OF_THE_CLUSTER.contains(kind)) {
-            match list(definitions, kind) {
-                Ok([]) => {}
-                Ok(objects) => self.take_all(kind, objects, &mut imported).await?,
+            match has_list(definitions, kind) {
+                Ok(false) => {}
+                Ok(true) => self.take_all(kind, definitions, &mut imported).await?,
                 Err(refusal) => imported.refuse(kind, kind, &Json::Null, &refusal),
             }
         }
         Ok(imported)
     }
 
-    async fn take_all(&self, kind: &str, objects: &[Json], imported: &mut Imported) -> Result<(), Refusal> {
+    async fn take_all(&self, kind: &str, definitions: &Definitions, imported: &mut Imported) -> Result<(), Refusal> {
         let before = self.before(kind).await?;
-        let mut results = Vec::with_capacity(objects.len());
-        for together in objects.chunks(if kind == "users" { USERS_AT_ONCE } else { AT_ONCE }) {
-            results.extend(join_all(together.iter().map(|object| self.take(kind, object, &before))).await);
-        }
-        let may_differ = !self.reports_differences && results.iter().any(Result::is_err);
-        let present = if may_differ { self.present(kind).await? } else { BTreeSet::new() };
-        for (at, (object, result)) in objects.iter().zip(results).enumerate() {
-            let named = || Some((self.vhost_of(object).ok()?, text(object, "name").ok()?));
-            match result {
-                Ok(()) => imported.taken += 1,
-                Err(_) if named().is_some_and(|it| present.contains(&it)) && declared(kind, object).is_ok() => {
-                    imported.taken += 1;
-                }
-                Err(refusal) => imported.refuse(kind, &format!("{kind}[{at}]"), object, &refusal),
+        // It is read when the first object is refused.
+        let (mut present, mut at) = (None::<BTreeSet<(String, String)>>, 0);
+        for together in definitions.batches(kind, if kind == "users" { USERS_AT_ONCE } else { AT_ONCE }) {
+            let results = join_all(together.iter().map(|object| self.take(kind, object, &before))).await;
+            if present.is_none() && !self.reports_differences && results.iter().any(Result::is_err) {
+                present = self.present(kind).await?;
             }
+            for (object, result) in together.iter().zip(results) {
+                let named = || Some((self.vhost_of(object).ok()?, text(object, "name").ok()?));
+                match (result, &mut present) {
+                    (Ok(()), present) => {
+                        present.iter_mut().for_each(|present| present.extend(named()));
+                        imported.taken += 1;
+                    }
+                    (Err(_), Some(present))
+                        if named().is_some_and(|it| present.contains(&it)) && declared(kind, object).is_ok() =>
+                    {
+                        imported.taken += 1;
+                    }
+                    (Err(refusal), _) => imported.refuse(kind, &format!("{kind}[{at}]"), object, &refusal),
+                }
+                at += 1;
+            }
+            // Objects that are refused here wait for nothing, and other tasks need this thread too.
+            tokio::task::yield_now().await;
         }
         Ok(())
     }
@@ -155,17 +173,17 @@ impl Import {
     }
 
     /// The virtual hosts and names of the queues or exchanges that exist; none for other kinds.
-    async fn present(&self, kind: &str) -> Result<BTreeSet<(String, String)>, Refusal> {
+    async fn present(&self, kind: &str) -> Result<Option<BTreeSet<(String, String)>>, Refusal> {
         Ok(match kind {
             "queues" => {
                 let queues = self.management.queues(Vhosts::All, None, false).await?;
-                queues.into_iter().map(|queue| (queue.info.vhost, queue.info.name)).collect()
+                Some(queues.into_iter().map(|queue| (queue.info.vhost, queue.info.name)).collect())
             }
             "exchanges" => {
                 let exchanges = self.management.exchanges(Vhosts::All, false).await?;
-                exchanges.into_iter().map(|exchange| (exchange.vhost, exchange.name)).collect()
+                Some(exchanges.into_iter().map(|exchange| (exchange.vhost, exchange.name)).collect())
             }
-            _ => BTreeSet::new(),
+            _ => None,
         })
     }
 

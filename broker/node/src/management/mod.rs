@@ -3,6 +3,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `caller`, `refusal` | who sent a request and what that user may see; errors in RabbitMQ's form |
+//! | `admission`, `origins` | the permission and the limit of each route, which come before its body; requests of other web sites |
+//! | `bodies`, `json_size` | the memory that bodies take |
 //! | `lists`, `tables` | sorting, filters, pages and columns; AMQP tables as JSON |
 //! | `access`, `tenants`, `policies` | virtual hosts, users, permissions; their limits and topic permissions; policies |
 //! | `parameters`, `global_parameters` | limits and operator policies as parameters; parameters of the whole cluster, and its name |
@@ -11,7 +13,7 @@
 //! | `amqp`, `messages` | a session inside this process; publishes and gets through it |
 //! | `connections` | connections, channels and consumers of all members |
 //! | `paths` | who publishes to an exchange or a queue, and who gets the messages |
-//! | `definitions`, `definition_files` | export and import; the file of an import |
+//! | `definitions`, `definition_files`, `definition_lists` | export and import; the file of an import; its objects, few at a time |
 //! | `importing`, `imported_objects`, `user_extras` | the steps of an import; how its objects are read; the limits and permissions that come with a user |
 //! | `closing` | closing many connections with one request |
 //! | `overview`, `health`, `expiration` | the cluster and its members; checks for load balancers and monitoring; the check of certificates |
@@ -23,9 +25,11 @@
 
 mod about;
 mod access;
+mod admission;
 mod amqp;
 mod batches;
 mod bindings;
+mod bodies;
 mod caller;
 mod chosen;
 mod closing;
@@ -33,6 +37,7 @@ mod cluster;
 mod connections;
 mod console;
 mod definition_files;
+mod definition_lists;
 mod definitions;
 mod expiration;
 mod feature_flags;
@@ -41,9 +46,11 @@ mod health;
 mod history;
 mod imported_objects;
 mod importing;
+mod json_size;
 mod lists;
 mod messages;
 mod moving;
+mod origins;
 mod overview;
 mod parameters;
 mod paths;
@@ -61,6 +68,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{StatusCode, Uri};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply};
 use serde::de::DeserializeOwned;
@@ -71,6 +79,7 @@ use crate::clients::Clients;
 use crate::inbox::Inbox;
 use crate::passwords::Passwords;
 use crate::renewal::CurrentTls;
+pub use caller::RefusedCallers;
 pub use definition_files::load as load_definitions;
 pub use expiration::TlsListener;
 pub(crate) use health::listener_protocol;
@@ -78,12 +87,11 @@ use refusal::Refusal;
 
 /// The version of RabbitMQ whose API this is. Tools use this version to decide how they behave.
 pub(crate) const RABBITMQ_VERSION: &str = "3.13.0";
-/// The largest body of a request, as in RabbitMQ. Definitions can be large.
-const MOST_BODY_BYTES: usize = 20 << 20;
 
 pub struct Management {
     pub inbox: Inbox,
     pub passwords: Passwords,
+    pub refused: RefusedCallers,
     pub clients: Clients,
     pub member: String,
     /// The listeners of this member, by RabbitMQ's names of their protocols.
@@ -127,6 +135,7 @@ pub fn router(management: Arc<Management>) -> Router {
         .merge(about::router())
         .merge(moving::router())
         .merge(health::router())
+        .route_layer(from_fn_with_state(admission::Admission::new(management.clone()), admission::admit))
         .fallback(|| async { Refusal::missing() })
         .method_not_allowed_fallback(|| async {
             Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "that method is not for this path")
@@ -135,7 +144,7 @@ pub fn router(management: Arc<Management>) -> Router {
         .nest("/api", api)
         .merge(console::router())
         .fallback(|| async { Refusal::missing() })
-        .layer(DefaultBodyLimit::max(MOST_BODY_BYTES))
+        .layer(DefaultBodyLimit::disable())
         .with_state(management);
     // The slash at the end must be removed before the router matches the path. A layer of the router would run too
     // late.

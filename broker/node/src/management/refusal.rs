@@ -5,6 +5,9 @@ use axum::response::{IntoResponse, Response};
 use holdfast_engine::admin::{AdminError, AdminErrorKind};
 use serde_json::json;
 
+/// A longer reason is cut. It may quote a value of the body.
+const MOST_REASON_BYTES: usize = 4 << 10;
+
 #[derive(Debug)]
 pub(super) struct Refusal {
     status: StatusCode,
@@ -15,7 +18,11 @@ pub(super) struct Refusal {
 
 impl Refusal {
     pub(super) fn new(status: StatusCode, error: &'static str, reason: impl Into<String>) -> Self {
-        Self { status, error, reason: reason.into(), asks_for_password: false }
+        let mut reason: String = reason.into();
+        if reason.len() > MOST_REASON_BYTES {
+            reason = format!("{}…", &reason[..reason.floor_char_boundary(MOST_REASON_BYTES)]);
+        }
+        Self { status, error, reason, asks_for_password: false }
     }
 
     pub(super) fn bad(reason: impl Into<String>) -> Self {

@@ -6,12 +6,12 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, put};
-use holdfast_engine::admin::{ManagementAction, VhostReport};
+use holdfast_engine::admin::{ManagementAction, VhostReport, Which};
 use holdfast_queue::meta::{Limits, TopicPermission, VhostDetails};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use super::caller::Caller;
+use super::caller::{Administrator, Caller, LoggedIn};
 use super::lists::{Asked, list};
 use super::refusal::Refusal;
 use super::{Answer, Management, Shared, done, parse, put as answer_put, tables};
@@ -39,43 +39,43 @@ pub(super) fn topic_json(permission: &TopicPermission) -> Json {
     json!({ "vhost": vhost, "user": user, "exchange": exchange, "write": write, "read": read })
 }
 
+fn list_topics(permissions: &[TopicPermission], asked: &Asked) -> Answer {
+    list(permissions.iter().map(topic_json).collect(), asked)
+}
+
 impl Management {
-    async fn topics(&self, is_wanted: impl Fn(&TopicPermission) -> bool) -> Result<Vec<Json>, Refusal> {
-        let all = self.access().await?.topic_permissions;
-        Ok(all.iter().filter(|permission| is_wanted(permission)).map(topic_json).collect())
+    /// The topic permissions of a user in a virtual host. Fails if there are none.
+    async fn topics(&self, vhost: &str, user: &str) -> Result<Vec<TopicPermission>, Refusal> {
+        let found = self.access_of(Which::named(user), Which::named(vhost)).await?.topic_permissions;
+        Some(found).filter(|found| !found.is_empty()).ok_or_else(Refusal::missing)
     }
 }
 
 async fn topic_permissions(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
     caller.need_administrator()?;
-    list(management.topics(|_| true).await?, &asked)
+    list_topics(&management.access().await?.topic_permissions, &asked)
 }
 
-async fn topics_in_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
-    caller.need_administrator()?;
-    caller.sees(&vhost)?;
-    list(management.topics(|permission| permission.vhost == vhost).await?, &asked)
+async fn topics_in_vhost(
+    State(management): Shared,
+    _: Administrator,
+    Path(vhost): Path<String>,
+    asked: Asked,
+) -> Answer {
+    list_topics(&management.access_to_vhost(Which::All, &vhost).await?.topic_permissions, &asked)
 }
 
-async fn topics_of_user(State(management): Shared, caller: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
-    caller.need_administrator()?;
-    management.need_user(&user).await?;
-    list(management.topics(|permission| permission.user == user).await?, &asked)
+async fn topics_of_user(State(management): Shared, _: Administrator, Path(user): Path<String>, asked: Asked) -> Answer {
+    list_topics(&management.access_of_user(&user, Which::All).await?.topic_permissions, &asked)
 }
 
 async fn topics_of(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
     asked: Asked,
 ) -> Answer {
-    caller.need_administrator()?;
-    caller.sees(&vhost)?;
-    let found = management.topics(|permission| permission.vhost == vhost && permission.user == user).await?;
-    if found.is_empty() {
-        return Err(Refusal::missing());
-    }
-    list(found, &asked)
+    list_topics(&management.topics(&vhost, &user).await?, &asked)
 }
 
 #[derive(Deserialize)]
@@ -87,15 +87,13 @@ struct TopicBody {
 
 async fn put_topic(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
-    caller.need_administrator()?;
     let TopicBody { exchange, write, read } = parse(&body)?;
-    let is_this = |it: &TopicPermission| (&it.vhost, &it.user, &it.exchange) == (&vhost, &user, &exchange);
-    management.access_for(&caller, &vhost, &user).await?;
-    let was_there = !management.topics(is_this).await?.is_empty();
+    let known = management.access_in(&vhost, &user).await?.topic_permissions;
+    let was_there = known.iter().any(|known| known.exchange == exchange);
     let permission = TopicPermission { vhost, user, exchange, write, read };
     management.change(ManagementAction::SetTopicPermission(permission)).await?;
     answer_put(was_there)
@@ -103,7 +101,7 @@ async fn put_topic(
 
 async fn delete_topics(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, user)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
@@ -112,11 +110,8 @@ async fn delete_topics(
     struct Named {
         exchange: String,
     }
-    caller.need_administrator()?;
     let exchange = parse::<Named>(&body)?.exchange;
-    if management.topics(|it| it.vhost == vhost && it.user == user).await?.is_empty() {
-        return Err(Refusal::missing());
-    }
+    management.topics(&vhost, &user).await?;
     management.change(ManagementAction::ClearTopicPermissions { vhost, user, exchange }).await?;
     done()
 }
@@ -160,31 +155,22 @@ pub(super) fn user_limits_from(fields: &Map<String, Json>) -> Result<Limits, Ref
 }
 
 impl Management {
-    async fn limited_vhosts(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Json>, Refusal> {
-        let all = self.access().await?.vhosts;
-        let limited = all.iter().filter(|vhost| vhost.limits != Limits::default() && is_wanted(&vhost.name));
+    async fn limited_vhosts(&self, vhosts: Which, caller: &Caller) -> Result<Vec<Json>, Refusal> {
+        let all = self.access_of(Which::None, vhosts).await?.vhosts;
+        let limited = all.iter().filter(|vhost| vhost.limits != Limits::default() && caller.sees(&vhost.name).is_ok());
         Ok(limited.map(|vhost| json!({ "vhost": vhost.name, "value": limits_json(&vhost.limits) })).collect())
     }
 
-    async fn limited_users(&self, is_wanted: impl Fn(&str) -> bool) -> Result<Vec<Json>, Refusal> {
-        let all = self.access().await?.user_limits;
-        let limited = all.iter().filter(|(user, _)| is_wanted(user));
-        Ok(limited.map(|(user, limits)| json!({ "user": user, "value": limits_json(limits) })).collect())
-    }
-
     async fn change_vhost_limit(&self, vhost: String, name: &str, value: &Json) -> Answer {
-        let all = self.access().await?.vhosts;
-        let mut limits = all.iter().find(|known| known.name == vhost).ok_or_else(Refusal::missing)?.limits;
+        let mut limits = self.vhost(&vhost).await?.ok_or_else(Refusal::missing)?.limits;
         set_limit(&mut limits, &OF_VHOSTS, name, value)?;
         self.change(ManagementAction::SetVhostLimits { vhost, limits }).await?;
         done()
     }
 
     async fn change_user_limit(&self, user: String, name: &str, value: &Json) -> Answer {
-        self.need_user(&user).await?;
-        let access = self.access().await?;
-        let known = access.user_limits.iter().find(|(name, _)| *name == user);
-        let mut limits = known.map(|(_, limits)| *limits).unwrap_or_default();
+        let known = self.access_of_user(&user, Which::None).await?.user_limits.pop();
+        let mut limits = known.map(|(_, limits)| limits).unwrap_or_default();
         set_limit(&mut limits, &OF_USERS, name, value)?;
         self.change(ManagementAction::SetUserLimits { user, limits }).await?;
         done()
@@ -197,59 +183,58 @@ struct LimitBody {
 }
 
 async fn vhost_limits(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    let found = management.limited_vhosts(|vhost| caller.sees(vhost).is_ok()).await?;
-    list(found, &asked)
+    list(management.limited_vhosts(Which::All, &caller).await?, &asked)
 }
 
-async fn limits_of_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+async fn limits_of_vhost(State(management): Shared, user: LoggedIn, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    let caller = user.in_vhost(&management, &vhost).await?;
     caller.sees(&vhost)?;
-    list(management.limited_vhosts(|known| known == vhost).await?, &asked)
+    list(management.limited_vhosts(Which::Named(vhost), &caller).await?, &asked)
 }
 
 async fn put_vhost_limit(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
-    caller.need_administrator()?;
     management.change_vhost_limit(vhost, &name, &parse::<LimitBody>(&body)?.value).await
 }
 
 async fn delete_vhost_limit(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((vhost, name)): Path<(String, String)>,
 ) -> Answer {
-    caller.need_administrator()?;
     management.change_vhost_limit(vhost, &name, &json!(-1)).await
 }
 
-async fn user_limits(State(management): Shared, _: Caller, asked: Asked) -> Answer {
-    list(management.limited_users(|_| true).await?, &asked)
+fn list_user_limits(limited: &[(String, Limits)], asked: &Asked) -> Answer {
+    list(limited.iter().map(|(user, limits)| json!({ "user": user, "value": limits_json(limits) })).collect(), asked)
 }
 
-async fn limits_of_user(State(management): Shared, _: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
-    management.need_user(&user).await?;
-    list(management.limited_users(|known| known == user).await?, &asked)
+async fn user_limits(State(management): Shared, _: LoggedIn, asked: Asked) -> Answer {
+    list_user_limits(&management.access_of(Which::All, Which::None).await?.user_limits, &asked)
+}
+
+async fn limits_of_user(State(management): Shared, _: LoggedIn, Path(user): Path<String>, asked: Asked) -> Answer {
+    list_user_limits(&management.access_of_user(&user, Which::None).await?.user_limits, &asked)
 }
 
 async fn put_user_limit(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((user, name)): Path<(String, String)>,
     body: Bytes,
 ) -> Answer {
-    caller.need_administrator()?;
     management.change_user_limit(user, &name, &parse::<LimitBody>(&body)?.value).await
 }
 
 async fn delete_user_limit(
     State(management): Shared,
-    caller: Caller,
+    _: Administrator,
     Path((user, name)): Path<(String, String)>,
 ) -> Answer {
-    caller.need_administrator()?;
     management.change_user_limit(user, &name, &json!(-1)).await
 }
 
@@ -294,8 +279,7 @@ impl Management {
     /// Sets the description, tags and default queue type of a virtual host, unless they already have these values.
     pub(super) async fn describe_vhost(&self, vhost: String, details: Option<VhostDetails>) -> Result<(), Refusal> {
         let Some(details) = details else { return Ok(()) };
-        let known = self.access().await?.vhosts;
-        match known.iter().any(|known| known.name == vhost && known.details == details) {
+        match self.vhost(&vhost).await?.is_some_and(|known| known.details == details) {
             true => Ok(()),
             false => self.change(ManagementAction::SetVhostDetails { vhost, details }).await,
         }
@@ -309,8 +293,7 @@ impl Management {
             return Ok(());
         }
         let is_on = tables::boolean(object, "tracing")?;
-        let known = self.access().await?.vhosts;
-        match known.iter().any(|known| known.name == vhost && known.is_traced == is_on) {
+        match self.vhost(&vhost).await?.is_some_and(|known| known.is_traced == is_on) {
             true => Ok(()),
             false => self.change(ManagementAction::SetTracing { vhost, is_on }).await,
         }

@@ -28,6 +28,11 @@ struct Patterns {
 }
 
 impl UserExtras {
+    /// The virtual hosts that the permissions name.
+    pub(super) fn vhosts(&self) -> Vec<String> {
+        self.permissions.as_object().into_iter().flat_map(Map::keys).cloned().collect()
+    }
+
     /// Returns the changes that follow the user's own. Limits and permissions that are not named stay.
     pub(super) fn changes(
         self,

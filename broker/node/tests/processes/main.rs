@@ -13,6 +13,7 @@ mod full_disk;
 mod in_place;
 mod journal;
 mod management;
+mod management_guards;
 mod members;
 mod newcomers;
 mod rabbitmqctl;

@@ -112,17 +112,17 @@ impl Tenants {
     }
 
     fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
-        let of_vhost = |(vhost, users): (&String, &BTreeMap<String, BTreeMap<String, TopicGrant>>)| {
-            let mut all = Vec::new();
-            for (user, exchanges) in users {
-                all.extend(exchanges.iter().map(|(exchange, TopicGrant { texts: [write, read], .. })| {
-                    let [vhost, user, exchange, write, read] = [vhost, user, exchange, write, read].map(String::clone);
-                    TopicPermission { vhost, user, exchange, write, read }
-                }));
-            }
-            all
+        let pairs = self.topics.iter().flat_map(|(vhost, users)| users.keys().map(move |user| (user, vhost)));
+        pairs.flat_map(|(user, vhost)| self.topic_permissions_of(user, vhost))
+    }
+
+    fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
+        let exchanges = self.topics.get(vhost).and_then(|users| users.get(user)).into_iter().flatten();
+        let permission = |(exchange, TopicGrant { texts, .. }): (&String, &TopicGrant)| {
+            let [write, read] = texts.clone();
+            TopicPermission { vhost: vhost.to_owned(), user: user.to_owned(), exchange: exchange.clone(), write, read }
         };
-        self.topics.iter().flat_map(of_vhost)
+        exchanges.map(permission).collect()
     }
 
     pub(super) fn vhost_deleted(&mut self, name: &str) {
@@ -134,6 +134,15 @@ impl Tenants {
     pub(super) fn user_deleted(&mut self, name: &str) {
         self.user_limits.remove(name);
         self.topics.values_mut().for_each(|users| drop(users.remove(name)));
+    }
+}
+
+/// Keeps only limits that limit something.
+fn set_limits(all: &mut BTreeMap<String, Limits>, name: &str, limits: Limits) {
+    if limits == Limits::default() {
+        all.remove(name);
+    } else {
+        all.insert(name.to_owned(), limits);
     }
 }
 
@@ -153,6 +162,11 @@ impl MetaMachine {
     /// All topic permissions, ordered by virtual host, user and exchange.
     pub fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
         self.tenants.topic_permissions()
+    }
+
+    /// The topic permissions of a user in a virtual host, ordered by exchange.
+    pub fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
+        self.tenants.topic_permissions_of(user, vhost)
     }
 
     pub fn vhost_limits(&self, vhost: &str) -> Limits {
@@ -191,7 +205,9 @@ impl MetaMachine {
             && let Some(exchanges) = users.get_mut(user)
         {
             exchanges.retain(|name, _| !exchange.is_empty() && name != exchange);
-            users.retain(|_, exchanges| !exchanges.is_empty());
+            if exchanges.is_empty() {
+                users.remove(user);
+            }
             self.tenants.topics.retain(|_, users| !users.is_empty());
         }
         changes.push(Change::Access);
@@ -200,8 +216,7 @@ impl MetaMachine {
 
     pub(super) fn set_vhost_limits(&mut self, vhost: &str, limits: Limits, changes: &mut Vec<Change>) -> Outcome {
         self.vhost_mut(vhost)?;
-        self.tenants.vhost_limits.insert(vhost.to_owned(), limits);
-        self.tenants.vhost_limits.retain(|_, limits| *limits != Limits::default());
+        set_limits(&mut self.tenants.vhost_limits, vhost, limits);
         changes.push(Change::Access);
         Ok(MetaReply::Done)
     }
@@ -210,8 +225,7 @@ impl MetaMachine {
         if !self.users.contains_key(user) {
             return Err(Refusal { code: 404, text: format!("no user '{user}'") });
         }
-        self.tenants.user_limits.insert(user.to_owned(), limits);
-        self.tenants.user_limits.retain(|_, limits| *limits != Limits::default());
+        set_limits(&mut self.tenants.user_limits, user, limits);
         changes.push(Change::Access);
         Ok(MetaReply::Done)
     }

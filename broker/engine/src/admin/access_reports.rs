@@ -1,0 +1,84 @@
+//! Reports of users, virtual hosts and permissions.
+
+use holdfast_queue::meta::{Limits, MetaMachine, NewUser};
+
+use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport};
+use crate::cluster::Cluster;
+
+/// The users, or the virtual hosts, that a request is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Which {
+    All,
+    None,
+    Named(String),
+}
+
+impl Which {
+    pub fn named(name: &str) -> Self {
+        Self::Named(name.to_owned())
+    }
+
+    fn among<'a>(&'a self, all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+        match self {
+            Self::All => all.collect(),
+            Self::None => Vec::new(),
+            Self::Named(name) => vec![name],
+        }
+    }
+}
+
+impl Cluster {
+    pub(super) fn caller(&self, name: &str) -> Caller {
+        let Some(meta) = self.metadata() else { return Caller::default() };
+        let vhosts = meta.vhosts().map(|(vhost, _)| (vhost.to_owned(), meta.may_enter(name, vhost)));
+        Caller { user: user(meta, name), vhosts: vhosts.collect() }
+    }
+
+    pub(super) fn access_report(&self) -> AccessReport {
+        let Some(meta) = self.metadata() else { return AccessReport::default() };
+        AccessReport {
+            permissions: meta.all_permissions().map(|(vhost, user, patterns)| record(vhost, user, patterns)).collect(),
+            topic_permissions: meta.topic_permissions().collect(),
+            ..without_permissions(meta, &Which::All, &Which::All)
+        }
+    }
+
+    pub(super) fn access_of(&self, users: &Which, vhosts: &Which) -> AccessReport {
+        let Some(meta) = self.metadata() else { return AccessReport::default() };
+        let mut report = without_permissions(meta, users, vhosts);
+        for VhostReport { name: vhost, .. } in &report.vhosts {
+            for NewUser { name: user, .. } in &report.users {
+                report.permissions.extend(meta.permissions(user, vhost).map(|patterns| record(vhost, user, patterns)));
+                report.topic_permissions.extend(meta.topic_permissions_of(user, vhost));
+            }
+        }
+        report
+    }
+}
+
+fn without_permissions(meta: &MetaMachine, users: &Which, vhosts: &Which) -> AccessReport {
+    let users = users.among(meta.users().map(|(name, _)| name));
+    let vhosts = vhosts.among(meta.vhosts().map(|(name, _)| name));
+    let vhosts = vhosts.into_iter().filter(|name| meta.vhost(name).is_some()).map(|name| VhostReport {
+        name: name.to_owned(),
+        details: meta.vhost_details(name),
+        limits: meta.vhost_limits(name),
+        is_traced: meta.is_traced(name),
+    });
+    let limits = users.iter().map(|name| ((*name).to_owned(), meta.user_limits(name)));
+    AccessReport {
+        users: users.iter().filter_map(|name| user(meta, name)).collect(),
+        vhosts: vhosts.collect(),
+        user_limits: limits.filter(|(_, limits)| *limits != Limits::default()).collect(),
+        ..AccessReport::default()
+    }
+}
+
+fn user(meta: &MetaMachine, name: &str) -> Option<NewUser> {
+    meta.user(name).map(|user| NewUser { name: name.to_owned(), hash: user.hash.clone(), tags: user.tags.clone() })
+}
+
+fn record(vhost: &str, user: &str, patterns: [&str; 3]) -> PermissionRecord {
+    let [configure, write, read] = patterns.map(str::to_owned);
+    PermissionRecord { vhost: vhost.to_owned(), user: user.to_owned(), configure, write, read }
+}
