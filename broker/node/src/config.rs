@@ -11,6 +11,7 @@
 //! tls: {ca: /etc/holdfast/tls/ca.crt, cert: /etc/holdfast/tls/tls.crt, key: /etc/holdfast/tls/tls.key}
 //! ```
 
+use std::collections::BTreeMap;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -264,11 +265,15 @@ impl From<Listen> for String {
 }
 
 /// The address at which other members reach this one.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Advertise {
     /// `host:port` of the peer listener. The certificate must be valid for the host.
     pub peer: String,
+    /// The `peer` of the other members by their names, for a cluster whose addresses have all changed. If it is empty,
+    /// the key is not written, since earlier releases refuse it.
+    #[serde(default, deserialize_with = "section", skip_serializing_if = "BTreeMap::is_empty")]
+    pub others: BTreeMap<String, String>,
 }
 
 /// PEM files.
@@ -431,6 +436,14 @@ impl Config {
             &format!("`{}` is not host:port", self.advertise.peer),
             "write the name and port under which other members reach this one, such as \"demo-0-0.demo-nodes:5680\"",
         )?;
+        for (name, address) in &self.advertise.others {
+            need(
+                host_and_port(address).is_some(),
+                &format!("advertise.others.{name}"),
+                &format!("`{address}` is not host:port"),
+                "write what that member has as advertise.peer",
+            )?;
+        }
         need(self.listeners.peer != Listen::Off, "listeners.peer", "cannot be off", "write \"[::]:5680\"")?;
         if let Some(tls) = self.client_tls().filter(|tls| tls.login.is_some_and(|it| it != CertificateLogin::Off)) {
             let problem = "missing, and `clients.tls.login` needs it";
@@ -526,7 +539,7 @@ fn every_key() -> Value {
             }),
             anonymous_user: Some(String::new()),
         }),
-        advertise: Advertise { peer: String::new() },
+        advertise: Advertise::default(),
         tls: TlsFiles { ca: PathBuf::new(), cert: PathBuf::new(), key: PathBuf::new() },
         limits: Limits {
             memory_high_watermark_bytes: Some(0),
@@ -535,7 +548,10 @@ fn every_key() -> Value {
             ..Limits::default()
         },
     };
-    serde_json::to_value(config).expect("a configuration is plain data")
+    let mut keys = serde_json::to_value(config).expect("a configuration is plain data");
+    // The keys below this one are names of members.
+    keys["advertise"]["others"] = Value::Null;
+    keys
 }
 
 #[cfg(test)]

@@ -64,6 +64,9 @@ const TRIES: u32 = 3;
 const TLS_HANDSHAKE: Duration = Duration::from_secs(5);
 const BACKOFF_FIRST: Duration = Duration::from_millis(50);
 const BACKOFF_LAST: Duration = Duration::from_secs(1);
+/// A member that cannot be reached is worth a warning after this time, and again at this interval.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+const WARN_EVERY: Duration = Duration::from_secs(60);
 
 /// How the core reaches one link.
 pub struct LinkHandle {
@@ -239,6 +242,7 @@ impl Peers {
         let mut backoff = BACKOFF_FIRST;
         let mut complaint = String::new();
         let mut lookup = Lookup::default();
+        let mut warn_at = None;
         while !stop.is_cancelled() {
             let connected = tokio::select! {
                 connected = self.connect(&address, &mut lookup) => connected,
@@ -248,6 +252,7 @@ impl Peers {
                 Ok(stream) => {
                     tracing::info!(address, "linked to another member");
                     complaint.clear();
+                    warn_at = None;
                     let began = Instant::now();
                     let origin = LinkOrigin::Dialled { address: address.clone() };
                     let socket = stream.get_ref().0.as_raw_fd();
@@ -259,7 +264,14 @@ impl Peers {
                 }
                 Err(error) => {
                     let text = error.to_string();
-                    if text != complaint {
+                    let now = Instant::now();
+                    if now >= *warn_at.get_or_insert(now + WARN_AFTER) {
+                        warn_at = Some(now + WARN_EVERY);
+                        tracing::warn!(
+                            "cannot reach the member at {address}: {text}; start it, or check the network; if the \
+                             addresses of all members have changed, list them under advertise.others"
+                        );
+                    } else if text != complaint {
                         tracing::info!(address, error = text, "cannot reach another member");
                         complaint = text;
                     }

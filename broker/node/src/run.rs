@@ -336,6 +336,7 @@ impl Process<'_> {
             name: self.config.member.name.clone(),
             zone: self.config.member.zone.clone(),
             advertise_peer: self.config.advertise.peer.clone(),
+            advertise_others: self.config.advertise.others.clone(),
             version: env!("CARGO_PKG_VERSION").into(),
             budgets: Budgets { connections, ..budgets },
             workers: self.workers(),

@@ -76,7 +76,7 @@ impl Member {
             listeners: Listeners { amqp: at(5672), amqps: at(5671), peer: at(5680), admin: at(5690), http: at(15692) },
             management: None,
             clients: None,
-            advertise: Advertise { peer: member.advertised() },
+            advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
             tls: member.tls.clone(),
             limits: Limits {
                 journal_segment_mib: SEGMENT_MIB,

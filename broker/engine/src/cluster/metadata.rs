@@ -281,10 +281,15 @@ impl Cluster {
     /// before are dialled too, because those in the metadata may be wrong.
     pub(crate) fn dial_members(&mut self, cx: &mut Cx) {
         let known = self.identity.membership.as_ref().map(|own| own.peers.clone()).unwrap_or_default();
-        let mut addresses = self.addresses_listed();
+        let mut addresses = self.addresses_listed(cx);
         addresses.extend(self.addresses_linked());
         if !self.has_linked_all() {
-            addresses.extend(known.iter().cloned());
+            match &cx.config.advertise_others {
+                told if told.is_empty() || self.identity.membership.is_none() => {
+                    addresses.extend(known.iter().cloned())
+                }
+                told => addresses.extend(told.values().cloned()),
+            }
         }
         let addresses: BTreeSet<String> = addresses.into_iter().filter(|address| cx.is_elsewhere(address)).collect();
         let outputs: Vec<Output> = self.peers.dial_exactly(addresses.clone());
@@ -306,12 +311,16 @@ impl Cluster {
         self.metadata().is_some_and(|meta| meta.members().all(|(member, _)| is_linked(member)))
     }
 
-    /// The addresses of present and expected members in the metadata.
-    fn addresses_listed(&self) -> Vec<String> {
+    /// The addresses of present and expected members in the metadata, unless the configuration has others.
+    fn addresses_listed(&self, cx: &Cx) -> Vec<String> {
         let Some(meta) = self.metadata() else { return Vec::new() };
-        let members = meta.members().map(|(_, member)| &member.address);
-        let expected = meta.cluster().into_iter().flat_map(|cluster| &cluster.expected).map(|member| &member.address);
-        members.chain(expected).cloned().collect()
+        let members = meta.members().map(|(_, member)| (&member.name, &member.address));
+        let expected = meta.cluster().into_iter().flat_map(|cluster| &cluster.expected);
+        let all = members.chain(expected.map(|member| (&member.name, &member.address)));
+        let told = &cx.config.advertise_others;
+        // The old address of this member itself is not dialled either.
+        let all = all.filter(|(name, _)| told.is_empty() || **name != cx.config.name);
+        all.map(|(name, address)| told.get(name).unwrap_or(address).clone()).collect()
     }
 
     /// The addresses in the hellos of linked members. They are right even if the addresses in the metadata are wrong.

@@ -1,4 +1,6 @@
 use holdfast_queue::MachineVersion;
+use std::collections::BTreeMap;
+
 use holdfast_queue::time::Duration;
 use holdfast_replica::HostConfig;
 
@@ -13,6 +15,9 @@ pub struct MemberConfig {
     pub zone: String,
     /// The `host:port` at which other members reach this one's peer listener.
     pub advertise_peer: String,
+    /// The addresses of other members by their names, if they may differ from those in the metadata. The latter are
+    /// then not dialled: the cluster of which this one is a copy may run there.
+    pub advertise_others: BTreeMap<String, String>,
     /// The newest machine version that this member supports. Tests set an older one to imitate an older build.
     pub supports: MachineVersion,
     /// The server version that clients see.
@@ -48,6 +53,7 @@ impl Default for MemberConfig {
             name: String::new(),
             zone: String::new(),
             advertise_peer: String::new(),
+            advertise_others: BTreeMap::new(),
             supports: MachineVersion::NEWEST,
             version: env!("CARGO_PKG_VERSION").into(),
             max_message_bytes: 128 << 20,

@@ -66,9 +66,15 @@ impl Layout {
         let hosts = ["localhost", "127.0.0.1", "::1", &ip];
         // One member loads the definitions for the whole cluster.
         let mut definitions = args.definitions.as_ref().map(|file| std::path::absolute(file).unwrap_or(file.clone()));
+        // The data has the addresses of an earlier run, which may have had other ports.
+        let has_data = members.iter().any(|member| member.data_dir.exists());
         for member in &members {
             let tls = authority.issue(&member.name, &hosts)?;
-            let config = member.config(tls, &cluster_id, args.workers, definitions.take());
+            let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
+            if has_data {
+                let others = members.iter().filter(|other| other.name != member.name);
+                config.advertise.others = others.map(|other| (other.name.clone(), other.peer.to_string())).collect();
+            }
             write(&member.config_file, &config.to_yaml())?;
         }
         let admin = authority.issue("admin", &["admin.localhost"])?;
@@ -119,7 +125,7 @@ impl MemberPlan {
             },
             management: Some(management),
             clients: None,
-            advertise: Advertise { peer: self.peer.to_string() },
+            advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits { journal_segment_mib: SEGMENT_MIB, workers, ..Limits::default() },
         }
@@ -172,10 +178,7 @@ fn plan_member(args: &DevArgs, first: u16, dir: &Path, number: u16) -> Result<Me
     };
     Ok(MemberPlan {
         amqp: port(0, "amqp")?,
-        peer: match bootstrapped_peer(&config_file) {
-            Some(address) => free(address, "peer")?,
-            None => port(PEER_OFFSET, "peer")?,
-        },
+        peer: port(PEER_OFFSET, "peer")?,
         admin: port(ADMIN_OFFSET, "admin")?,
         http: port(HTTP_OFFSET, "http")?,
         management: match RABBITMQ_PORTS {
@@ -197,15 +200,13 @@ fn config_file(dir: &Path, number: u16) -> PathBuf {
     dir.join(format!("{}.yaml", member_name(number)))
 }
 
-/// The peer address that an earlier `dev` has bootstrapped this member with. It never changes.
-fn bootstrapped_peer(config_file: &Path) -> Option<SocketAddr> {
-    Config::load(config_file, &|_| None).ok()?.listeners.peer.address()
-}
-
 /// The number of members cannot be changed later.
 fn refuse_other_count(wanted: u16, dir: &Path) -> Result<(), Failure> {
-    let there = (0..u16::MAX).take_while(|number| config_file(dir, *number).exists()).count();
-    if there == 0 || there == usize::from(wanted) {
+    let configured = (0..u16::MAX).take_while(|number| config_file(dir, *number).exists()).count();
+    let with_data = (0..u16::MAX).take_while(|number| dir.join(member_name(*number)).exists()).count();
+    // Without the configurations, a member that has no data may have lost it.
+    let there = if configured > 0 { configured } else { with_data.max(wanted.into()) };
+    if there == usize::from(wanted) {
         return Ok(());
     }
     let problem = format!("the cluster in {} has {there} members, not {wanted}", dir.display());

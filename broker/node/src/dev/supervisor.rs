@@ -1,5 +1,6 @@
 //! Starts, watches and stops the members' processes.
 
+use std::collections::BTreeMap;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
@@ -241,6 +242,28 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failur
             }
         })
         .await?;
+    }
+    poll(until, "the cluster to store the members' addresses", || async {
+        store_addresses(layout, &clients[0]).await.map_err(|error| error.to_string())
+    })
+    .await
+}
+
+/// Corrects the addresses in the metadata, if an earlier run had others.
+async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), CallError> {
+    let known = client.call(Method::GET, "/v1/members", None, CALL).await?;
+    let known = known["members"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let (mut members, mut differs) = (BTreeMap::new(), false);
+    for member in known {
+        let planned = layout.members.iter().find(|planned| member["name"] == planned.name.as_str());
+        let address = planned.map_or_else(|| member["address"].clone(), |planned| json!(planned.peer));
+        differs |= address != member["address"];
+        // A member that is being replaced has the name of its successor.
+        members.insert(member["name"].as_str(), json!({ "name": member["name"], "address": address }));
+    }
+    if differs {
+        let body = json!({ "members": members.into_values().collect::<Vec<_>>() });
+        client.call(Method::PUT, "/v1/members", Some(&body), CALL).await?;
     }
     Ok(())
 }

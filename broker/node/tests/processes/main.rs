@@ -16,6 +16,7 @@ mod management;
 mod management_guards;
 mod members;
 mod newcomers;
+mod other_addresses;
 mod rabbitmqctl;
 mod recovery;
 mod recovery_from_damage;
