@@ -117,11 +117,11 @@ impl Member {
     }
 
     /// `now` must not go back from call to call. `wall_ms` may jump, because replication and leases do not depend on
-    /// it. It is used for time stamps, and to decide when messages, queues and holds expire.
+    /// it. Messages and queues expire by the time that the members agree on, and the holds of backups by `wall_ms`.
     pub fn handle(&mut self, now: Instant, wall_ms: u64, input: Input) {
         let stood_still = now.since(self.cx.now) >= LEASE;
         self.cx.now = self.cx.now.max(now);
-        self.cx.wall_ms = wall_ms;
+        (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
         if stood_still {
             self.clients.return_held(&mut self.cluster);
         }
@@ -179,6 +179,7 @@ impl Member {
             let mut any = self.take_to_self();
             any |= self.drain_host();
             self.after_replay();
+            self.cluster.begin_to_compare_clocks(&mut self.cx);
             self.adopt_groups();
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
@@ -209,7 +210,7 @@ impl Member {
     /// Does everything that is due. Call it at [`Member::next_deadline`]; earlier or later calls do no harm.
     pub fn tick(&mut self, now: Instant, wall_ms: u64) {
         self.cx.now = self.cx.now.max(now);
-        self.cx.wall_ms = wall_ms;
+        (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
         if let Some(host) = self.cluster.host.as_mut() {
             host.tick(&self.cluster.peers.stalled(), self.cx.now);
         }
@@ -229,6 +230,7 @@ impl Member {
                 self.clients.refuse_held(&mut self.cluster, &mut self.cx);
             }
             self.cluster.tick_peers(&mut self.cx);
+            self.cluster.tick_clocks(&mut self.cx);
             self.cluster.ask_for_lease(&mut self.cx);
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
@@ -317,6 +319,7 @@ impl Member {
         let mut metrics = self.cx.metrics;
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = self.cluster.queues_lacking_replicas();
+        self.cluster.count_clocks(&mut metrics, &self.cx);
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         metrics

@@ -324,6 +324,11 @@ impl Snapshot {
                 "When the certificate that clients see expires, seconds since 1970; 0 if they see the member's own",
                 self.client_certificate_expires_s,
             ),
+            (
+                "holdfast_time_agreed",
+                "1 if this member knows the time that the members agree on",
+                u64::from(e.has_agreed_time),
+            ),
             ("holdfast_ready", "1 once this member has been ready", u64::from(self.ready)),
             ("process_resident_memory_bytes", "Resident memory size in bytes", resident_bytes()),
         ]
@@ -435,6 +440,10 @@ impl Collector for Snapshot {
             ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be on this disk, lately");
         let latency = ConstGauge::new(self.engine.write_us as f64 / 1e6);
         latency.encode(encoder.encode_descriptor(name, help, None, latency.metric_type())?)?;
+        let (name, help) =
+            ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the others' time");
+        let offset = ConstGauge::new(self.engine.clock_offset_ms as f64 / 1e3);
+        offset.encode(encoder.encode_descriptor(name, help, None, offset.metric_type())?)?;
         for (name, help, value) in self.gauges() {
             let gauge = ConstGauge::new(value as i64);
             gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;

@@ -75,6 +75,8 @@ pub enum Mutant {
     RepliedByNumber,
     /// A direct reply to a client of another member is lost.
     ReplyLost,
+    /// A leader stamps entries with its own wall clock.
+    OwnClockTrusted,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

@@ -25,3 +25,35 @@ impl std::ops::Add<Duration> for Instant {
         Instant(self.0.saturating_add(u64::try_from(wait.as_micros()).unwrap_or(u64::MAX)))
     }
 }
+
+/// The time that a leader gives an entry, in milliseconds since 1970 (docs/decisions.md, "Group time").
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Stamp {
+    /// The time that the members agree on.
+    Agreed(u64),
+    /// The leader knows no agreed time, and has counted on from the group's last stamp. This may be far behind. Needs
+    /// [`crate::MachineVersion::AGREED_TIME`].
+    Adrift(u64),
+}
+
+/// Marks [`Stamp::Adrift`]. No clock shows a time with this bit.
+const ADRIFT: u64 = 1 << 63;
+
+impl Stamp {
+    pub fn time_ms(self) -> u64 {
+        let (Stamp::Agreed(time_ms) | Stamp::Adrift(time_ms)) = self;
+        time_ms
+    }
+
+    /// The number that entries and snapshots hold.
+    pub fn to_bits(self) -> u64 {
+        match self {
+            Stamp::Agreed(time_ms) => time_ms,
+            Stamp::Adrift(time_ms) => time_ms | ADRIFT,
+        }
+    }
+
+    pub fn from_bits(bits: u64) -> Stamp {
+        if bits & ADRIFT == 0 { Stamp::Agreed(bits) } else { Stamp::Adrift(bits & !ADRIFT) }
+    }
+}

@@ -42,6 +42,8 @@ impl MachineVersion {
     pub const COUNTED_CLASSES: MachineVersion = MachineVersion(9);
     /// Policies take `target-group-size`, a negative `delivery-limit`, and the keys that only tune RabbitMQ's internals.
     pub const MORE_POLICY_KEYS: MachineVersion = MachineVersion(9);
+    /// Members ask each other for their clocks, and an entry may have a [`crate::time::Stamp::Adrift`].
+    pub const AGREED_TIME: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

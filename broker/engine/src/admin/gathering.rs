@@ -312,10 +312,8 @@ impl Placer {
                     let all = cluster.metadata().into_iter().flat_map(|meta| meta.members());
                     let members = all.filter_map(|(member, _)| answers.of_member(member, name(member), cx));
                     let (members, risks) = (members.collect(), cluster.with_unreported_risks(gathering.risks));
-                    (
-                        *request,
-                        ManagementReply::Members(MembersReport { members, risks, repairs: gathering.repairs, silent }),
-                    )
+                    let (repairs, clocks) = (gathering.repairs, cluster.clock_offsets_ms(cx));
+                    (*request, ManagementReply::Members(MembersReport { members, risks, repairs, silent, clocks }))
                 }
                 Wanted::Clients { request } => {
                     let clients = gathering.clients.into_iter().map(|(member, client)| (name(member), client));

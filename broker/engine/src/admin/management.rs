@@ -249,6 +249,9 @@ pub struct MembersReport {
     pub repairs: Vec<RepairReport>,
     /// The names of the members that did not answer.
     pub silent: Vec<String>,
+    /// The name of each member whose clock is known, and how far that is ahead, in milliseconds. Negative if it is
+    /// behind.
+    pub clocks: Vec<(String, i64)>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

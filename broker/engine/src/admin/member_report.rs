@@ -279,10 +279,10 @@ impl Member {
             Question::Queue(one) => *one == queue,
             _ => true,
         };
-        let now_ms = self.cx.wall_ms;
         let (mut figures, mut old) = (Vec::new(), Vec::new());
         for group in groups {
             let Some(machine) = self.leaders.queue_machine(group, &self.cluster) else { continue };
+            let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
             for (queue, stats) in machine.queues().filter(|(queue, _)| wanted(*queue)) {
                 let oldest = machine.oldest_index(queue);
                 let arrived_ms = oldest.and_then(|index| machine.applied_ms(index));
@@ -299,6 +299,7 @@ impl Member {
         self.leaders.look_up_arrivals(&old, &mut self.cluster, &mut self.cx);
         for (place, old) in places.into_iter().zip(old) {
             let arrived_ms = self.leaders.arrivals().of(old.queue);
+            let now_ms = self.leaders.time_of(old.group, &self.cluster, &self.cx);
             figures[place].1.oldest_age_ms = arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
         }
         figures

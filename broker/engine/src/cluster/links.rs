@@ -216,6 +216,7 @@ impl Cluster {
                     let boot = self.peers.get(member).map(|peer| peer.boot).unwrap_or_default();
                     host.member_returned(member, boot, cx.now);
                 }
+                self.ask_for_clock(member, cx);
                 if fresh_boot {
                     cx.event_about(member, Severity::Info, "the member is connected");
                 }

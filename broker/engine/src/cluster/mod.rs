@@ -8,11 +8,13 @@
 //! | `metadata`, `leases`, `own_metadata` | the view of the metadata; the proof that it is fresh; the replica of group 0 |
 //! | `peers`, `links`, `hello`, `peer_message`, `to_self` | links, heartbeats, suspicion, relays; the peer protocol |
 //! | `stream`, `questions` | numbered commands to a group's leader, repeated until confirmed; the same for the metadata |
+//! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
 //! | `alarms` | memory and disk alarms of this and other members |
 //! | `gate` | holds back the effects of the groups led here during a backup's barrier |
 //! | `versions` | excludes members whose builds do not support the cluster's machine version |
 
 pub(crate) mod alarms;
+pub(crate) mod clocks;
 mod epochs;
 pub(crate) mod gate;
 mod hello;
@@ -27,6 +29,7 @@ pub(crate) mod peer_message;
 pub(crate) mod peers;
 mod questions;
 pub(crate) mod stream;
+mod timekeeping;
 pub(crate) mod to_self;
 mod versions;
 pub(crate) mod workers;
@@ -40,12 +43,14 @@ use holdfast_queue::time::Instant;
 
 use crate::clients::requests::MetaStream;
 use alarms::AlarmState;
+use clocks::Clocks;
 use gate::Gate;
 use hosts::Hosts;
 use identity::Identity;
 use join::AfterIdentity;
 use leases::{Granter, Holder};
 use peers::Peers;
+use timekeeping::Timekeeping;
 use to_self::ToSelf;
 use workers::{Crew, InTurn, Made};
 
@@ -63,6 +68,9 @@ pub(crate) struct Cluster {
     pub(crate) announced: BTreeMap<GroupId, (MemberId, u64)>,
     /// The groups that this member leads, and the term of each leadership.
     pub(crate) led: BTreeMap<GroupId, u64>,
+
+    pub(crate) clocks: Clocks,
+    timekeeping: Timekeeping,
 
     pub(crate) lease: Holder,
     granter: Granter,
@@ -112,6 +120,8 @@ impl Cluster {
             to_self: VecDeque::new(),
             announced: BTreeMap::new(),
             led: BTreeMap::new(),
+            clocks: Clocks::default(),
+            timekeeping: Timekeeping::default(),
             lease: Holder::of(boot),
             granter: Granter::of(boot),
             meta_applied: 0,

@@ -15,6 +15,7 @@ use crate::clients::direct_replies::ReplyAddress;
 use crate::cluster::alarms::Alarms;
 use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
+use crate::cluster::timekeeping::ClockQuestion;
 use crate::placement::backup::BarrierMessage;
 use crate::placement::queue_recovery::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 
@@ -63,6 +64,15 @@ pub(crate) enum PeerMessage {
         reason: String,
     },
     Heartbeat(Heartbeat),
+    /// This message and the next need [`holdfast_queue::MachineVersion::AGREED_TIME`].
+    AskClock(ClockQuestion),
+    /// Answers `AskClock` with the sender's wall clock, and with the agreed time if the sender knows it. Both are in
+    /// milliseconds since 1970.
+    Clock {
+        question: ClockQuestion,
+        wall_ms: u64,
+        agreed_ms: Option<u64>,
+    },
     Invite(Invite),
     Envelope(Bytes),
     /// A gateway's batch of commands for the group's leader, encoded.
@@ -232,11 +242,13 @@ pub(crate) struct MoveNote {
 }
 
 impl PeerMessage {
-    /// Most messages must stay in order. Heartbeats and messages about leases need not, because their receiver can tell
-    /// which is newer. [`holdfast_replica::Envelope::may_overtake`] decides about envelopes.
+    /// Most messages must stay in order. Heartbeats and messages about clocks and leases need not, because their
+    /// receiver can tell which is newer. [`holdfast_replica::Envelope::may_overtake`] decides about envelopes.
     pub(crate) fn lane(&self) -> Lane {
         match self {
             Self::Heartbeat(_)
+            | Self::AskClock(_)
+            | Self::Clock { .. }
             | Self::LeaseRequest { .. }
             | Self::LeaseProbe { .. }
             | Self::LeaseProbeAck { .. }
@@ -318,6 +330,12 @@ impl Codec for PeerMessage {
             Self::Hello(hello) => tagged(out, 1, |out| hello.encode(out)),
             Self::Refused { reason } => tagged(out, 2, |out| reason.encode(out)),
             Self::Heartbeat(heartbeat) => tagged(out, 3, |out| heartbeat.encode(out)),
+            Self::AskClock(question) => tagged(out, 22, |out| question.encode(out)),
+            Self::Clock { question, wall_ms, agreed_ms } => tagged(out, 23, |out| {
+                question.encode(out);
+                wall_ms.encode(out);
+                agreed_ms.encode(out);
+            }),
             Self::Invite(invite) => tagged(out, 4, |out| invite.encode(out)),
             Self::Envelope(bytes) => tagged(out, 5, |out| out.bytes(bytes)),
             Self::Commands { group, batch } => tagged(out, 6, |out| {
@@ -446,6 +464,12 @@ impl Codec for PeerMessage {
             1 => Self::Hello(Codec::decode(input)?),
             2 => Self::Refused { reason: Codec::decode(input)? },
             3 => Self::Heartbeat(Codec::decode(input)?),
+            22 => Self::AskClock(Codec::decode(input)?),
+            23 => Self::Clock {
+                question: Codec::decode(input)?,
+                wall_ms: Codec::decode(input)?,
+                agreed_ms: Codec::decode(input)?,
+            },
             4 => Self::Invite(Codec::decode(input)?),
             5 => Self::Envelope(input.bytes()?),
             6 => Self::Commands { group: Codec::decode(input)?, batch: input.bytes()? },

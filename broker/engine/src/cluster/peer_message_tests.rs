@@ -39,6 +39,7 @@ fn report_part() -> ReportPart {
 
 fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
+    let question = ClockQuestion { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
     let mut samples = vec![
         PeerMessage::Hello(Hello {
             protocol: 1,
@@ -62,6 +63,8 @@ fn samples() -> Vec<PeerMessage> {
             alarms: Alarms { memory: true, disk: false, transient: true },
             draining: true,
         }),
+        PeerMessage::AskClock(question),
+        PeerMessage::Clock { question, wall_ms: 1_700_000_000_000, agreed_ms: Some(6) },
         PeerMessage::Invite(Invite {
             cluster_id: "c".into(),
             cluster_epoch: 1,

@@ -92,6 +92,10 @@ pub struct Metrics {
     /// Bytes of deliveries to clients here that are not written to the clients' sockets yet.
     pub backlog_bytes: u64,
     pub transient_bytes: u64,
+    /// How far this member's clock is ahead of the other members' time. Negative if it is behind.
+    pub clock_offset_ms: i64,
+    /// Whether this member knows the time that the members agree on.
+    pub has_agreed_time: bool,
 }
 
 /// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.

@@ -19,8 +19,11 @@ use rng::Rng;
 pub(crate) struct Cx {
     pub(crate) config: MemberConfig,
     pub(crate) now: Instant,
-    /// In milliseconds since 1970.
+    /// This member's own clock, in milliseconds since 1970. It may be wrong, so the time of queues is another one
+    /// ([`crate::cluster::clocks`]).
     pub(crate) wall_ms: u64,
+    /// When `wall_ms` was read.
+    pub(crate) wall_read: Instant,
     pub(crate) rng: Rng,
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
@@ -32,7 +35,7 @@ pub(crate) struct Cx {
 impl Cx {
     pub(crate) fn new(config: MemberConfig, seed: u64, now: Instant, wall_ms: u64) -> Self {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
-        Self { config, now, wall_ms, rng: Rng::new(seed), outputs, metrics, still_ms: Meter::default() }
+        Self { config, now, wall_ms, wall_read: now, rng: Rng::new(seed), outputs, metrics, still_ms: Meter::default() }
     }
 
     pub(crate) fn event(&mut self, severity: Severity, text: String) {

@@ -39,16 +39,21 @@ impl Leaders {
     /// Proposes an entry for each group whose deadline has come, unless the group accepts no commands of gateways yet:
     /// a new leader first restarts the time after which unused queues are deleted.
     pub(crate) fn tick_deadlines(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let come = self.deadlines.0.iter().filter(|(_, at_ms)| **at_ms <= cx.wall_ms);
-        let come: Vec<GroupId> = come.map(|(group, _)| *group).collect();
-        for group in come {
+        // Without an agreed time, each group has a time of its own.
+        let latest_ms = cluster.clocks.agreed_ms(cx.now).unwrap_or(u64::MAX);
+        let may_have_come = self.deadlines.0.iter().filter(|(_, at_ms)| **at_ms <= latest_ms);
+        for (group, noted_ms) in may_have_come.map(|(group, at_ms)| (*group, *at_ms)).collect::<Vec<_>>() {
+            let now_ms = self.stamp(group, cluster, cx).time_ms();
+            if noted_ms > now_ms {
+                continue;
+            }
             let is_transient = group == cluster.transient_group();
             let next_ms = self.queue_machine(group, cluster).and_then(|machine| machine.next_deadline_ms());
             match next_ms.filter(|_| is_transient || self.leaderships.is_adopted(group)) {
                 None => self.deadlines.forget(group),
-                Some(at_ms) if at_ms > cx.wall_ms => self.deadlines.note(group, at_ms),
+                Some(at_ms) if at_ms > now_ms => self.deadlines.note(group, at_ms),
                 Some(_) => {
-                    self.deadlines.note(group, cx.wall_ms + PROPOSE_AGAIN_MS);
+                    self.deadlines.note(group, now_ms + PROPOSE_AGAIN_MS);
                     match is_transient {
                         true => self.transient_command(QueueCommand::Expire),
                         false => self.propose_own(group, vec![QueueCommand::Expire], cluster, cx),

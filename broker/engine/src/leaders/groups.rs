@@ -181,12 +181,18 @@ impl Leaders {
     }
 
     fn propose_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let time_ms = cx.wall_ms;
+        if group != GroupId::META && !cluster.clocks.were_compared() {
+            return; // The entry is proposed when the group begins to serve.
+        }
+        let stamp = self.stamp(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
             leading.size_hint = entry.len().min(2 * MAX_BATCH_BYTES);
-            leading.refused_bytes += entry.len();
-            leading.refused.push_back(entry.finish(time_ms));
+            let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (EntryBuilder::new(), last));
+            for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
+                leading.refused_bytes += entry.len();
+                leading.refused.push_back(entry.finish(stamp.to_bits()));
+            }
         }
         self.propose_refused(group, cluster, cx);
     }
@@ -240,6 +246,7 @@ impl Leaders {
         cluster.led.remove(&group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
+        self.drifts.forget(group);
         self.copies.stop_leading(group);
     }
 
@@ -403,6 +410,7 @@ impl Member {
         self.leaders.copies.stop_leading(group);
         self.cluster.gate.forget(group);
         self.leaders.reads.forget(group);
+        self.leaders.drifts.forget(group);
         // Members with copies of an earlier incarnation may still elect a leader among themselves. Such a leader must
         // not serve clients.
         if !me_leading || self.cluster.is_of_earlier_incarnation(group) {
@@ -429,6 +437,7 @@ impl Member {
         let Some(leading) = self.leaders.leaderships.led.get_mut(&group) else { return };
         leading.adopted = true;
         self.leaders.leaderships.news.push(group);
+        self.leaders.leaderships.dirty.push(group);
         if let Some(term) = self.cluster.led.get(&group).copied() {
             self.group_led_by(group, me, term);
         }
@@ -445,6 +454,7 @@ impl Member {
     pub(crate) fn adopt_groups(&mut self) {
         if (self.leaders.leaderships.unadopted.is_empty() && self.leaders.leaderships.unswept.is_empty())
             || !self.cluster.lease_fresh(&self.cx)
+            || !self.cluster.clocks.were_compared()
         {
             return;
         }

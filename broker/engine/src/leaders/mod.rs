@@ -10,6 +10,7 @@
 //! | `copies` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `deadlines` | entries that let messages and queues expire while nothing else happens |
+//! | `stamps` | the time that entries get |
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
 //! | `reads`, `peeks` | read messages from the disk; show waiting messages to people |
 //! | `pushed` | limits how many bytes of messages a round sends |
@@ -28,6 +29,7 @@ pub(crate) mod peeks;
 mod pushed;
 mod queues;
 pub(crate) mod reads;
+mod stamps;
 pub(crate) mod transient;
 mod transient_exchanges;
 
@@ -43,6 +45,7 @@ use groups::Leaderships;
 use history::History;
 use pushed::Pushed;
 use reads::Reads;
+use stamps::Drifts;
 use transient::TransientHost;
 
 #[derive(Default)]
@@ -51,6 +54,7 @@ pub(crate) struct Leaders {
     copies: Copies,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,
+    drifts: Drifts,
     reads: Reads,
     arrivals: Arrivals,
     history: History,

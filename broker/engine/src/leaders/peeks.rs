@@ -58,7 +58,7 @@ impl Leaders {
         let (waiting, mut shown) = (waiting.unwrap_or_default(), Vec::new());
         for ready in &waiting {
             match self.content(group, ready.at, cluster, cx) {
-                Ok(message) => shown.push(as_shown(ready, message, cx.wall_ms)),
+                Ok(message) => shown.push(as_shown(ready, message, self.time_of(group, cluster, cx))),
                 Err(Unread::Lost) => {}
                 Err(Unread::OnDisk) if shown.is_empty() => {
                     let places = waiting.iter().map(|ready| ready.at);

@@ -9,7 +9,7 @@ use holdfast_queue::codec::{Batch, Codec, Entry, EntryBuilder, Message, message_
 use holdfast_queue::ids::{BootId, GroupId, MemberId, MessageRef};
 use holdfast_queue::meta::Placement;
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueMachine};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::time::{Duration, Instant, Stamp};
 use holdfast_queue::{ApplyMeta, Machine};
 
 use crate::cluster::Cluster;
@@ -66,12 +66,9 @@ impl TransientHost {
         &self.machine
     }
 
-    fn apply(&mut self, time_ms: u64) -> Vec<QueueEffect> {
+    fn apply(&mut self, entry: EntryBuilder, stamp: Stamp) -> Vec<QueueEffect> {
         let mut effects = Vec::new();
-        if self.entry.is_empty() {
-            return effects;
-        }
-        let payload = std::mem::take(&mut self.entry).finish(time_ms);
+        let payload = entry.finish(stamp.to_bits());
         self.index += 1;
         self.held_bytes += payload.len();
         self.payloads.insert(self.index, payload.clone());
@@ -285,7 +282,10 @@ impl Leaders {
             return false;
         }
         let group = cluster.transient_group();
-        let effects = self.transient.apply(cx.wall_ms);
+        let (entry, stamp) = (std::mem::take(&mut self.transient.entry), self.stamp(group, cluster, cx));
+        let last_adrift = self.drifts.end(group, stamp, cx);
+        let mut effects = last_adrift.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));
+        effects.extend(self.transient.apply(entry, stamp));
         for effect in effects {
             self.route_effect(group, 0, effect, cluster, cx);
         }
@@ -320,7 +320,8 @@ mod tests {
 
     fn run(host: &mut TransientHost, commands: Vec<QueueCommand>) {
         host.entry.push(&Batch { origin: None, commands });
-        host.apply(1);
+        let entry = std::mem::take(&mut host.entry);
+        host.apply(entry, Stamp::Agreed(1));
         host.release(usize::MAX);
     }
 

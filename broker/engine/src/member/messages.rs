@@ -69,6 +69,10 @@ impl Member {
         match message {
             PeerMessage::Hello(_) | PeerMessage::Refused { .. } | PeerMessage::Invite(_) => {}
             PeerMessage::Heartbeat(heartbeat) => self.cluster.heartbeat(from, &heartbeat, &mut self.cx),
+            PeerMessage::AskClock(question) => self.cluster.clock_asked(from, question, &mut self.cx),
+            PeerMessage::Clock { question, wall_ms, agreed_ms } => {
+                self.cluster.clock_told(from, question, wall_ms, agreed_ms, &self.cx)
+            }
             PeerMessage::Envelope(bytes) => self.cluster.envelope(from, bytes, &mut self.cx),
             PeerMessage::Commands { group, batch } => self.take_commands(group, from, &batch),
             PeerMessage::Attach { group, boot } => {

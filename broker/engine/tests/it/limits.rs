@@ -55,7 +55,7 @@ fn passive(queue: &str) -> Method {
 }
 
 /// The number of ready messages, from a passive declare.
-fn count(client: &mut Client, cluster: &mut Cluster, queue: &str) -> u32 {
+pub(crate) fn count(client: &mut Client, cluster: &mut Cluster, queue: &str) -> u32 {
     match client.call(cluster, 1, passive(queue)) {
         Method::QueueDeclareOk { message_count, .. } => message_count,
         other => panic!("{other:?} instead of declare-ok"),
@@ -67,7 +67,7 @@ fn letters_to(queue: &str) -> [(&'static str, FieldValue); 2] {
 }
 
 /// Publishes a message that expires after `ttl`.
-fn publish_for(client: &mut Client, cluster: &mut Cluster, queue: &str, ttl: &str, body: &str) {
+pub(crate) fn publish_for(client: &mut Client, cluster: &mut Cluster, queue: &str, ttl: &str, body: &str) {
     let properties = BasicProperties { expiration: Some(short(ttl)), ..Default::default() }.encode();
     let mut out = BytesMut::new();
     let publish =

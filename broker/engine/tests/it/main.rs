@@ -6,6 +6,7 @@ mod admin;
 mod ahead;
 mod away;
 mod backup;
+mod clocks;
 mod closing;
 mod copies;
 mod damage;

@@ -91,6 +91,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
             "disk_total_bytes": figures.map(|it| it.disk_total_bytes),
             "disk_limit_bytes": figures.map(|it| it.disk_limit_bytes),
             "still_ms_per_second": figures.map(|it| it.still_ms),
+            "clock_offset_ms": report.clocks.iter().find(|(name, _)| *name == member.name).map(|(_, ms)| ms),
             "write_ms": figures.map(|it| it.write_us as f64 / 1000.0),
             "slowest_write_ms": figures.map(|it| it.slowest_write_us as f64 / 1000.0),
             "alarms": { "memory": alarms.memory, "disk": alarms.disk, "transient": alarms.transient },

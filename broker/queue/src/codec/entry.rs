@@ -9,6 +9,7 @@
 
 use super::{Codec, DecodeError, Reader, Writer};
 use crate::queue::QueueCommand;
+use crate::time::Stamp;
 use bytes::Bytes;
 
 const ENTRY_VERSION: u8 = 1;
@@ -55,7 +56,7 @@ pub struct Positioned<C> {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry<C> {
-    /// In milliseconds since the Unix epoch, by the leader's clock.
+    /// The leader's time, as [`Stamp::to_bits`] gives it.
     pub time_ms: u64,
     /// The batches, in the order in which the leader received them.
     pub batches: Vec<Batch<Positioned<C>>>,
@@ -237,7 +238,10 @@ impl EntryBuilder {
 /// The leader's time in an entry's payload, in milliseconds since the Unix epoch. `None` if the payload is malformed.
 pub fn entry_time_ms(payload: &Bytes) -> Option<u64> {
     let mut input = Reader::new(payload.clone());
-    (input.u8().ok()? == ENTRY_VERSION).then(|| input.fixed64().ok()).flatten()
+    (input.u8().ok()? == ENTRY_VERSION)
+        .then(|| input.fixed64().ok())
+        .flatten()
+        .map(|bits| Stamp::from_bits(bits).time_ms())
 }
 
 /// The message published by the command at offset `sub` of an entry's payload. The cost does not depend on the offset.

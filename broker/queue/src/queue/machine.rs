@@ -6,6 +6,7 @@ use super::consumer::{Consumer, Tag};
 use super::dead_letters::{DeadLetters, Departed};
 use super::deleted::Deleted;
 use super::effect::{Delivery, QueueEffect, QueueReply, QueueStats};
+use super::group_time::decode_time;
 use super::held::Held;
 use super::lifetimes::{Extensions, MOVE_AT_ONCE};
 use super::live::LiveIndexes;
@@ -17,6 +18,7 @@ use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, S
 use crate::machine::{ApplyMeta, Machine};
 use crate::snapshot;
 use crate::streams::{Admission, Streams};
+use crate::time::Stamp;
 use crate::version::MachineVersion;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,7 +44,9 @@ pub struct QueueMachine {
     /// without an effect.
     pub(super) deleted: Deleted,
     pub(super) streams: Streams<QueueReply>,
-    time_ms: u64,
+    pub(super) time_ms: u64,
+    /// While the group is adrift: the index of the first entry without an agreed stamp.
+    pub(super) adrift_since: Option<u64>,
     pub(super) live: LiveIndexes,
     /// Messages that left queues of this group and are not yet stored in all their target queues.
     pub(super) dead_letters: DeadLetters,
@@ -537,9 +541,9 @@ impl Machine for QueueMachine {
             return Ok(());
         }
         let entry = Entry::<QueueCommand>::from_bytes(payload)?;
-        self.time_ms = self.time_ms.max(entry.time_ms);
         let deaths = self.dead.len();
         let (dead_letters, deadline_ms) = (self.dead_letters.last(), self.next_deadline_ms());
+        self.advance_time(Stamp::from_bits(entry.time_ms), meta.index);
         self.marks.note(meta.index, self.time_ms);
         self.may_move = MOVE_AT_ONCE;
         self.wake_messages();
@@ -575,7 +579,7 @@ impl Machine for QueueMachine {
         let has_limits = self.version >= MachineVersion::QUEUE_LIMITS;
         snapshot::seal(if has_limits { SNAPSHOT_WITH_LIMITS } else { FIRST_SNAPSHOT }, |out| {
             self.version.encode(out);
-            self.time_ms.encode(out);
+            self.encode_time(out);
             self.queues.encode(out);
             self.deleted.encode(out);
             self.streams.encode(out);
@@ -594,9 +598,12 @@ impl Machine for QueueMachine {
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
         snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_LIMITS, bytes, |format, input| {
+            let version = Codec::decode(input)?;
+            let (time_ms, adrift_since) = decode_time(input)?;
             let mut machine = QueueMachine {
-                version: Codec::decode(input)?,
-                time_ms: Codec::decode(input)?,
+                version,
+                time_ms,
+                adrift_since,
                 queues: Codec::decode(input)?,
                 deleted: Codec::decode(input)?,
                 streams: Codec::decode(input)?,

@@ -8,6 +8,7 @@ mod dead_letters;
 mod deleted;
 mod duplicates;
 mod effect;
+mod group_time;
 mod held;
 mod incarnations;
 mod invariants;

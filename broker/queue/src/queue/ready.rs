@@ -1,6 +1,7 @@
 //! The ready messages of a queue, ordered by priority, and within a priority by the time of publishing. In a queue with
 //! `x-delayed-retry-min`, a returned message is delayed for a while before it can be delivered again.
 
+use super::group_time::Jump;
 use super::held::Held;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;
@@ -114,6 +115,20 @@ impl ReadyLine {
             woken += 1;
         }
         woken
+    }
+
+    /// Gives the delayed messages, and the expiring ones that arrived adrift, their times after the jump.
+    pub(super) fn postpone(&mut self, jump: Jump) {
+        let lines = std::iter::once(&self.line).chain(self.higher.values());
+        let expiring: Vec<Held> = lines.flat_map(|line| line.from(jump.first)).filter(|it| it.due_ms > 0).collect();
+        for message in &expiring {
+            self.remove(message.priority, &message.at);
+        }
+        let resting = std::mem::take(&mut self.resting);
+        self.bytes -= resting.iter().map(|resting| u64::from(resting.0.size)).sum::<u64>();
+        for message in expiring.into_iter().chain(resting.iter().map(|resting| resting.0)) {
+            self.put_back(jump.applied_to(message));
+        }
     }
 
     /// Group time (see `QueueMachine::time_ms`) at which the first delayed message returns to its place.

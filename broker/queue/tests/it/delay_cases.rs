@@ -11,6 +11,7 @@ use holdfast_queue::meta::{
     TopicPermission,
 };
 use holdfast_queue::queue::{Outcome, QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings, Retry};
+use holdfast_queue::time::Stamp;
 use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_wire::{BasicProperties, FieldTable, FieldValue};
 
@@ -62,6 +63,34 @@ fn a_requeued_message_is_delayed_longer_each_time() {
     at(&mut group, 2_100, vec![settle(consumer(1), 3, 3, Outcome::Requeue)]);
     assert_eq!(group.machine.next_deadline_ms(), Some(2_250), "twice the pause, and no more than the longest");
     assert_eq!(deliveries(&expire(&mut group, 2_250)).len(), 1);
+}
+
+#[test]
+fn time_limits_that_began_adrift_are_postponed_by_the_jump_to_the_agreed_time() {
+    let adrift = |time_ms| Stamp::Adrift(time_ms).to_bits();
+    let ready = |group: &Queue| group.machine.stats(QUEUE).expect("a queue").ready;
+    let retry = Some(Retry { min_ms: 100, max_ms: 100 });
+    let mut group = queue_with(QueueLimits { message_ttl_ms: Some(1_000), retry, ..QueueLimits::default() });
+    at(&mut group, adrift(2_000), vec![subscribe(consumer(1), 1), publish("rests"), publish("held"), publish("ready")]);
+    at(&mut group, adrift(2_050), vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);
+    expire(&mut group, 9_050);
+    assert_eq!((ready(&group), group.machine.next_deadline_ms()), (2, Some(9_150)));
+    at(&mut group, 9_999, vec![settle(consumer(1), 2, 2, Outcome::Return)]);
+    assert_eq!(ready(&group), 2, "one is delivered again, and none has expired");
+    expire(&mut group, 10_000);
+    assert_eq!((ready(&group), group.machine.check_invariants()), (0, Ok(())));
+
+    let mut group = queue_with(QueueLimits { delays: true, ..QueueLimits::default() });
+    let delayed = || vec![with_header("x-delay", FieldValue::I32(500))];
+    at(&mut group, 2_000, delayed());
+    at(&mut group, adrift(2_100), delayed());
+    expire(&mut group, 9_100);
+    assert_eq!((ready(&group), group.machine.next_deadline_ms()), (1, Some(9_600)), "the older one keeps its time");
+
+    let mut group = queue_with(QueueLimits { expires_ms: Some(5_000), ..QueueLimits::default() });
+    apply_at(&mut group, adrift(2_000), &Batch { origin: None, commands: vec![QueueCommand::RenewLeases] });
+    expire(&mut group, 9_000);
+    assert_eq!(group.machine.next_deadline_ms(), Some(14_000));
 }
 
 #[test]

@@ -190,7 +190,7 @@ impl Placer {
         let batch = Batch { origin: None, commands: vec![NextIncarnation::command(decision.incarnations.clone())] };
         let mut entry = EntryBuilder::new();
         entry.push(&batch);
-        let payload = entry.finish(cx.wall_ms);
+        let payload = entry.finish(cluster.best_time_ms(cx));
         let proposed = cluster.host.as_mut().map(|host| host.propose(GroupId::META, payload));
         let step = match proposed {
             Some(Ok(proposed)) if proposed.term == decision.term => Step::Proposed(proposed.index),

@@ -37,6 +37,8 @@ struct Running {
 
 pub struct Cluster {
     pub now: Instant,
+    /// How far the wall clock of each of the first five members is ahead, in milliseconds.
+    pub clocks: [i64; 5],
     members: Vec<Option<Running>>,
     budgets: Budgets,
     /// The newest machine version that each member's build supports.
@@ -112,10 +114,11 @@ impl Cluster {
         Cluster::blank_of(vec![MachineVersion::NEWEST; count], budgets)
     }
 
-    fn blank_of(builds: Vec<MachineVersion>, budgets: Budgets) -> Cluster {
+    pub fn blank_of(builds: Vec<MachineVersion>, budgets: Budgets) -> Cluster {
         let count = builds.len();
         let mut cluster = Cluster {
             now: Instant(1_000_000),
+            clocks: [0; 5],
             members: Vec::new(),
             disks: Vec::new(),
             starts: 0,
@@ -177,7 +180,7 @@ impl Cluster {
         Cluster::blank_of(builds, Budgets::default()).founded()
     }
 
-    fn founded(mut self) -> Cluster {
+    pub fn founded(mut self) -> Cluster {
         let (count, cluster) = (self.members.len(), &mut self);
         let reply = cluster.bootstrap("c1");
         assert_eq!(reply, Ok(AdminReply::Done));
@@ -277,6 +280,10 @@ impl Cluster {
         })
     }
 
+    fn wall_ms(&self, at: usize) -> u64 {
+        (self.now.0 / 1000).saturating_add_signed(self.clocks.get(at).copied().unwrap_or_default())
+    }
+
     fn spend(&mut self, at: usize, time: std::time::Duration) {
         if let Some(spent) = self.spent.get_mut(at) {
             *spent += time;
@@ -289,10 +296,10 @@ impl Cluster {
             let mut busy = false;
             while let Some((at, input)) = self.inputs.pop_front() {
                 busy = true;
-                let now = self.now;
+                let (now, wall_ms) = (self.now, self.wall_ms(at));
                 if let Some(running) = self.members[at].as_mut() {
                     let begun = std::time::Instant::now();
-                    running.member.handle(now, now.0 / 1000, input);
+                    running.member.handle(now, wall_ms, input);
                     self.spend(at, begun.elapsed());
                 } else if let Some((_, waiting)) = self.still.get_mut(&at) {
                     waiting.push(input);
@@ -465,9 +472,9 @@ impl Cluster {
             self.now = self.now + Duration::from_millis(10);
             self.inputs.extend(self.lines.carry(10));
             for at in 0..self.members.len() {
-                let now = self.now;
+                let (now, wall_ms) = (self.now, self.wall_ms(at));
                 if let Some(running) = self.members[at].as_mut() {
-                    running.member.tick(now, now.0 / 1000);
+                    running.member.tick(now, wall_ms);
                 }
             }
             self.settle();

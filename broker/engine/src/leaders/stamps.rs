@@ -1,0 +1,66 @@
+//! The time with which a leader stamps the entries of a group (docs/decisions.md, "Group time").
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::GroupId;
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::time::Stamp;
+use holdfast_queue::{Machine, MachineVersion};
+
+use crate::cluster::Cluster;
+use crate::cluster::clocks::Clock;
+use crate::cx::Cx;
+use crate::leaders::Leaders;
+
+/// The clocks of the groups led here that go on from their last stamps, because this member knew no agreed time.
+/// Usually empty.
+#[derive(Default)]
+pub(crate) struct Drifts(BTreeMap<GroupId, Clock>);
+
+impl Drifts {
+    /// Called when a leadership begins or ends. Another leader may have counted otherwise.
+    pub(super) fn forget(&mut self, group: GroupId) {
+        self.0.remove(&group);
+    }
+
+    /// Ends the drift of a group that is about to get an agreed `stamp`. Returns the stamp of an empty entry that must
+    /// come first: it tells the group how much time has really passed since its last entry.
+    pub(super) fn end(&mut self, group: GroupId, stamp: Stamp, cx: &Cx) -> Option<Stamp> {
+        let Stamp::Agreed(_) = stamp else { return None };
+        self.0.remove(&group).map(|clock| Stamp::Adrift(clock.time_ms(cx.now)))
+    }
+}
+
+impl Leaders {
+    /// The stamp for an entry that is proposed now.
+    pub(super) fn stamp(&mut self, group: GroupId, cluster: &Cluster, cx: &Cx) -> Stamp {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::OwnClockTrusted) {
+            return Stamp::Agreed(cx.wall_ms);
+        }
+        let is_unknown = cluster.clocks.were_compared() && cluster.clocks.agreed_ms(cx.now).is_none();
+        let can_drift = |version| version >= MachineVersion::AGREED_TIME;
+        let machine = if is_unknown { self.queue_machine(group, cluster) } else { None };
+        let Some(last_ms) = machine.filter(|machine| can_drift(machine.version())).map(|machine| machine.time_ms())
+        else {
+            return Stamp::Agreed(cluster.best_time_ms(cx));
+        };
+        // A new group has no last stamp.
+        let from_ms = if last_ms > 0 { last_ms } else { cluster.best_time_ms(cx) };
+        Stamp::Adrift(self.drifts.0.entry(group).or_insert(Clock::showing(from_ms, cx.now)).time_ms(cx.now))
+    }
+
+    /// The present time of a group led here, to tell people the ages and rates of its messages.
+    pub(crate) fn time_of(&self, group: GroupId, cluster: &Cluster, cx: &Cx) -> u64 {
+        self.drifts.0.get(&group).map_or_else(|| cluster.best_time_ms(cx), |clock| clock.time_ms(cx.now))
+    }
+}
+
+impl Cluster {
+    /// The agreed time, or else that of the earliest clock. Until the clocks were compared, this is 0, which leaves the
+    /// time of a group as it is.
+    pub(crate) fn best_time_ms(&self, cx: &Cx) -> u64 {
+        self.clocks.agreed_ms(cx.now).or(self.clocks.earliest_ms(cx.now)).unwrap_or_default()
+    }
+}
