@@ -4,6 +4,7 @@
 //! the client reports that, and the world connects it to the next member.
 
 mod churner;
+mod mortal;
 mod mover;
 mod poison;
 mod publishing;
@@ -23,6 +24,7 @@ use crate::exact::{Exact, Program};
 use crate::ledger::{Ledger, MessageId};
 use crate::rng::Rng;
 
+pub use mortal::MORTAL;
 pub use poison::{DELIVERY_LIMIT, Fate, GRAVEYARD, POISONED};
 
 const CHANNEL: u16 = 1;
@@ -496,7 +498,7 @@ impl Client {
     }
 
     fn declare(&mut self, queue: &str) {
-        let arguments = poison::arguments_of(queue);
+        let arguments = if queue == MORTAL { mortal::arguments() } else { poison::arguments_of(queue) };
         let queue = ShortStr::truncated(queue);
         self.send(&Method::QueueDeclare {
             queue,

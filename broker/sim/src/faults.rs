@@ -2,6 +2,7 @@
 //! in addition to the invariants of every run (see [`crate::invariants`]).
 
 mod clients;
+mod clocks;
 mod mixed;
 mod network;
 mod storm;
@@ -47,6 +48,7 @@ pub use mixed::{mixed_strikes, rot_while_running};
 pub use storm::storm_strikes;
 
 use How::{Elsewhere, OfMembership, Simulated};
+use clocks::clocks;
 use network::{NOTICED_US, cut_publisher, flapping, isolate_leader, non_transitive, one_way, slow_network};
 
 const fn fault(number: u8, what: &'static str, how: How) -> Fault {
@@ -135,7 +137,11 @@ pub const FAULTS: [Fault; 35] = [
         "a disk stalls for 10 s",
         Simulated("a leader hands over: no confirm takes 3 s; a follower: none takes 1 s", stall),
     ),
-    fault(24, "clocks are off by an hour and jump", Simulated("service 3 s after", clocks)),
+    fault(
+        24,
+        "clocks are off by an hour and jump",
+        Simulated("no message or queue expires early; service 3 s after", clocks),
+    ),
     fault(
         25,
         "members come, go and are replaced while another dies",
@@ -232,7 +238,7 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
         draw(rng, &mut draft);
     }
     draft.strikes.sort_by_key(|timed| timed.at_us);
-    Plan {
+    let mut plan = Plan {
         has_small_limits: draft.small_limits,
         min_in_sync: [0, 0, 2][rng.index(3)],
         segment_bytes: 64 << 10,
@@ -243,7 +249,11 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
         least_us: if draft.rolls_from.is_some() { draft.faults_us + RISES_WITHIN_US } else { 0 },
         rolls_from: draft.rolls_from,
         promises: draft.promises,
+    };
+    if plan.has_exact_clients() {
+        plan.min_in_sync = 0; // These clients expect no publish to be refused.
     }
+    plan
 }
 
 /// Returns the times of a strike that is repeated about every `every_us`, varied by up to half of that.
@@ -438,16 +448,6 @@ fn stall(rng: &mut Rng, draft: &mut Draft) {
         let who = Who::FollowerAfter(rng.index(MEMBERS));
         draft.at(3 * SECOND_US, Strike::Stall { who, each_us: 10 * SECOND_US, for_us: 10 * SECOND_US });
         draft.promises.slowest_confirm_us = Some(SECOND_US);
-    }
-}
-
-fn clocks(rng: &mut Rng, draft: &mut Draft) {
-    for at in times(rng, draft, SECOND_US) {
-        let offset_ms = rng.range(0, 7_200_000) as i64 - 3_600_000;
-        draft.at(at, Strike::Clock { member: rng.index(MEMBERS), offset_ms });
-        if rng.chance(10) {
-            draft.at(at, Strike::Kill { who: LEADER, power_loss: false, down_us: down(rng) });
-        }
     }
 }
 

@@ -149,6 +149,9 @@ pub enum Mutation {
     /// A direct reply to a client of another member is lost.
     #[cfg(feature = "mutants")]
     ReplyLost,
+    /// A leader stamps entries with its own wall clock, so a wrong one expires confirmed messages.
+    #[cfg(feature = "mutants")]
+    OwnClockTrusted,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -238,6 +241,8 @@ impl Mutation {
         Self::RepliedByNumber,
         #[cfg(feature = "mutants")]
         Self::ReplyLost,
+        #[cfg(feature = "mutants")]
+        Self::OwnClockTrusted,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -280,6 +285,8 @@ impl Mutation {
             Self::RepairedWithHoles => Profile::Rot,
             #[cfg(feature = "mutants")]
             Self::DeadLetterTwice => Profile::Fault(32),
+            #[cfg(feature = "mutants")]
+            Self::OwnClockTrusted => Profile::Fault(24),
             #[cfg(feature = "mutants")]
             Self::LeaseOverstayed
             | Self::AnsweredTooEarly
@@ -354,6 +361,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::TimedOutAnyway) => Some(Mutant::TimedOutAnyway),
             Some(Mutation::RepliedByNumber) => Some(Mutant::RepliedByNumber),
             Some(Mutation::ReplyLost) => Some(Mutant::ReplyLost),
+            Some(Mutation::OwnClockTrusted) => Some(Mutant::OwnClockTrusted),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });
