@@ -260,6 +260,21 @@ class Pages(ConsoleTest):
         still = self.page.get_by_role("article").filter(has_text="slow: stands still 61 % of the time")
         expect(still).to_contain_text("slowest write612 ms")
 
+    def test_a_member_whose_clock_is_off_is_named(self) -> None:
+        def off(route: Any) -> None:
+            answer = route.fetch()
+            report = answer.json()
+            # The offsets are added to those that the members measure.
+            for member, offset_ms in zip(report["members"], (1_500, 90_000_000, -150_000), strict=True):
+                member["clock_offset_ms"] = (member["clock_offset_ms"] or 0) + offset_ms
+            route.fulfill(response=answer, json=report)
+
+        self.page.route("**/api/holdfast/cluster", off)
+        cards = self.page.get_by_role("article")
+        expect(cards.filter(has_text="its clock is 1 d ahead")).to_contain_text("dev-1")
+        expect(cards.filter(has_text="its clock is 2 min behind")).to_contain_text("dev-2")
+        expect(self.page.get_by_text("Check the time service of its node.")).to_have_count(2)
+
     def test_a_member_that_stands_still_is_named_as_slow(self) -> None:
         """The process of dev-1 is stopped for most of each second, as on a node that lacks processor time."""
         pid = int(cluster.members()[1]["pid"])

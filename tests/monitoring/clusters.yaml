@@ -212,6 +212,24 @@ tests:
     - labels: ALERTS{alertname="HoldfastSlowJournalSyncs", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}
       value: 1
 
+- name: one clock is a day ahead and one a minute behind; in calm, one is a little off and one is corrected soon
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_clock_offset_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 0x9 86400x20}
+  - {series: 'holdfast_clock_offset_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-1-0"}', values: 0x9 -60x20}
+  - {series: 'holdfast_clock_offset_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-2-0"}', values: 0x30}
+  - {series: 'holdfast_clock_offset_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: -1.9x30}
+  - {series: 'holdfast_clock_offset_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-1-0"}', values: 0x16 3600x3 0x10}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastClockOff", alertstate="firing"}', eval_time: 14m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastClockOff", alertstate="firing"}
+    eval_time: 20m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastClockOff", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}
+      value: 1
+    - labels: ALERTS{alertname="HoldfastClockOff", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-1-0"}
+      value: 1
+
 - name: dead letters wait; those of calm are stored after some minutes
   interval: 1m
   input_series:

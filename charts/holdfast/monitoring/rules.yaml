@@ -126,6 +126,16 @@ groups:
         This is the 99th percentile; confirms of the queues with replicas there may wait for it. Look for other load on the disk, and for its
         limit of operations per second; else move the member to a faster storage class. See "Disks" in docs/troubleshooting.md.
 
+  - alert: HoldfastClockOff
+    expr: max by (namespace, messagequeuecluster, pod) (abs(holdfast_clock_offset_seconds)) > 2
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The clock of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is off by {{ $value | humanizeDuration }}"
+      description: >-
+        Check the time service of the pod's node. Queues ignore this clock, but they follow the clocks if more than half of the members have
+        the same wrong time, and messages may then expire early. See "Clocks" in docs/troubleshooting.md.
+
   - alert: HoldfastDeadLettersWaiting
     expr: sum by (namespace, messagequeuecluster, pod) (holdfast_dead_letters_waiting) > 0
     for: 10m

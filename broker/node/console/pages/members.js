@@ -1,7 +1,7 @@
 // The members by zone on the first page: what is wrong with each, and what stops if a zone is lost.
 
 import { h } from "../dom.js";
-import { ageOfFigures, count, counted, milliseconds, names, size } from "../format.js";
+import { ageOfFigures, count, counted, duration, milliseconds, names, size } from "../format.js";
 import { lostByQueue } from "../majority.js";
 
 /** From this part on, a disk or a memory counts as nearly full. */
@@ -10,6 +10,8 @@ const NEARLY_FULL = 0.9;
 const SLOW_WRITE_MS = 200;
 /** A member that stands still for more of each second is shown as slow, since its clients and queues wait for it. */
 const SLOW_MS_PER_SECOND = 300;
+/** A clock that is further from the time of the other members is shown as off. */
+const CLOCK_TOLERANCE_MS = 2000;
 
 /**
  * The part of the member's disk that is in use.
@@ -35,6 +37,17 @@ const percent = (part) => `${Math.floor(100 * (part ?? 0))} %`;
 /** @param {any} member */
 const standsStill = (member) => member.still_ms_per_second > SLOW_MS_PER_SECOND;
 
+/** @param {any} member */
+const isClockOff = (member) => Math.abs(member.clock_offset_ms ?? 0) > CLOCK_TOLERANCE_MS;
+
+/**
+ * Says how far a clock is off. It is rounded to seconds, since the measurement of a whole hour is a little less.
+ *
+ * @param {number} offsetMs
+ */
+const aheadOrBehind = (offsetMs) =>
+  `${duration(Math.round(Math.abs(offsetMs) / 1000) * 1000)} ${offsetMs > 0 ? "ahead" : "behind"}`;
+
 /**
  * Returns the problem of a member in a few words, or "".
  *
@@ -48,6 +61,7 @@ export function trouble(member) {
   if (member.alarms.disk) return "disk nearly full: publishers wait";
   if (member.alarms.memory) return "memory full: publishers wait";
   if (member.alarms.transient) return "transient queues full";
+  if (isClockOff(member)) return `its clock is ${aheadOrBehind(member.clock_offset_ms)}`;
   if (standsStill(member)) {
     return `slow: stands still ${percent(member.still_ms_per_second / 1000)} of the time`;
   }
@@ -83,6 +97,7 @@ function remedy(member) {
   const { disk, memory, transient } = member.alarms;
   if (disk) return "Make room on its disk, or enlarge it.";
   if (memory || transient) return "Consume or purge messages, or give it more memory.";
+  if (isClockOff(member)) return "Check the time service of its node.";
   if (standsStill(member)) {
     return "It gets too little processor time. Raise its CPU limit, or see what else runs on its node.";
   }
