@@ -41,11 +41,12 @@ impl IdleProof {
 }
 
 impl<F: FileSystem> Journal<F> {
-    pub(crate) fn prove_when_idle(&mut self) -> Result<(), JournalError> {
+    /// Returns true if the journal has just become idle.
+    pub(crate) fn prove_when_idle(&mut self) -> Result<bool, JournalError> {
         let call = if self.has_work() { BUSY_CALL } else { IDLE_CALL };
         let next_sequence = self.next_sequence();
         if !self.keeper.idle_proof.is_due(next_sequence, call) {
-            return Ok(());
+            return Ok(false);
         }
         self.poison();
         let is_proven = self.append_nothing()?;
@@ -53,7 +54,7 @@ impl<F: FileSystem> Journal<F> {
         if is_proven {
             self.keeper.idle_proof = IdleProof { seen: self.next_sequence(), quiet: 0, proven: self.next_sequence() };
         }
-        Ok(())
+        Ok(true)
     }
 
     /// Closes the journal. An empty batch at its end proves that the last batch was durable. The proof is needed if the

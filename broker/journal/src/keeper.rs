@@ -11,7 +11,7 @@ use crate::space::SpaceWatch;
 use crate::spare::{self, Spare};
 use crate::types::{GroupKey, JournalError, Upkeep};
 use crate::writer::{Journal, Unsealed};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A segment is mostly dead if its live part is below this many thousandths.
 const MOSTLY_DEAD: u64 = 500;
@@ -51,6 +51,8 @@ pub(crate) struct Keeper<F: FileSystem> {
     pub(crate) news: Upkeep,
     /// Number of the open segment when `pinning` was last reported.
     pins_told_in: u32,
+    /// The groups that were reported since that segment began.
+    pins_told: BTreeSet<GroupKey>,
     /// The calls of [`Journal::grant`] to wait before `pinning` is reported again on a nearly full disk.
     pins_rest: u32,
 }
@@ -79,6 +81,7 @@ impl<F: FileSystem> Keeper<F> {
             idle_proof: IdleProof::default(),
             news: Upkeep::default(),
             pins_told_in: 0,
+            pins_told: BTreeSet::new(),
             pins_rest: 0,
         }
     }
@@ -237,7 +240,7 @@ impl<F: FileSystem> Journal<F> {
             return Err(JournalError::Poisoned);
         }
         self.write_own_records()?;
-        self.prove_when_idle()?;
+        let became_idle = self.prove_when_idle()?;
         let fs = self.file_system().clone();
         if let Some(space) = self.keeper.space.look(&fs) {
             (self.keeper.spare_refused, self.keeper.own_refused) = (false, false);
@@ -246,27 +249,34 @@ impl<F: FileSystem> Journal<F> {
         if self.keeper.space.has_room() {
             self.keeper.retried.append(&mut self.keeper.refused);
         }
-        self.name_pinning();
+        self.name_pinning(became_idle);
         let news = std::mem::take(&mut self.keeper.news);
         Ok((news != Upkeep::default()).then_some(news))
     }
 
-    /// Reports the groups whose log keeps old segments, if compacting them would free much space.
+    /// Reports the groups whose log keeps old segments, if compacting them would free much space. A group is
+    /// reported once for each new segment. An idle journal begins no segment, so it looks again whenever it becomes
+    /// idle: the other records of old segments may have died since the last report.
     ///
     /// On a nearly full disk, every group whose log reaches into a full segment is reported. All publishers are
     /// blocked, so no group applies enough entries to compact its log by itself. Without the report the publishers
     /// would stay blocked for ever.
-    fn name_pinning(&mut self) {
+    fn name_pinning(&mut self, became_idle: bool) {
         let in_new_segment = self.keeper.pins_told_in != self.active_number();
+        if in_new_segment {
+            self.keeper.pins_told.clear();
+        }
         if self.keeper.space.is_low() && (in_new_segment || self.keeper.pins_rest == 0) {
             self.keeper.pins_rest = GRANTS_BETWEEN_CALLS;
             let newest = self.older().keys().next_back().copied();
             self.keeper.news.pinning = newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest));
-        } else if in_new_segment && self.is_wasteful() {
-            self.keeper.news.pinning = self.pinning();
+        } else if (in_new_segment || became_idle) && self.is_wasteful() {
+            let untold = self.pinning().into_iter().filter(|key| !self.keeper.pins_told.contains(key));
+            self.keeper.news.pinning = untold.collect();
         } else {
             return;
         }
+        self.keeper.pins_told.extend(&self.keeper.news.pinning);
         self.keeper.pins_told_in = self.active_number();
     }
 

@@ -146,7 +146,8 @@ pub struct Upkeep {
     /// Bodies that were moved durably. Answer with [`Op::MovesTaken`] when the new locations are in use.
     pub moves: Option<Moves>,
     /// Groups whose log entries keep mostly unneeded segments on disk. Each group should take a checkpoint and compact
-    /// its log now. Groups that still keep such a segment are listed again when another segment is full.
+    /// its log now. Groups that still keep such a segment are listed again when another segment is full. Groups
+    /// that have begun to keep one since are also listed when the journal becomes idle.
     ///
     /// On a nearly full disk, every group whose log reaches into a full segment is listed, and again after a while.
     pub pinning: Vec<GroupKey>,

@@ -77,6 +77,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.checkpoint = self.checkpoint.max(index);
             self.checkpoint_lost = false;
             self.maybe_compact(cx);
+            // The next checkpoint may have become due meanwhile. A group without new entries would never notice that.
+            self.maybe_checkpoint(cx);
         } else {
             self.checkpoint_wanted = true;
             self.forced_after = cx.now + NO_ROOM_RETRY;

@@ -48,7 +48,7 @@ pub(crate) struct Context<E> {
     pub draining_until: Option<Instant>,
     /// Until this time, nothing is checkpointed, compacted or reported as dead. A backup is about to hold the journal's
     /// files, which must still show every group as it was at the barrier.
-    pub history_until: Instant,
+    pub history_until: Option<Instant>,
     pub room: Room,
     /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].
     pub reads_left: u64,
@@ -75,7 +75,7 @@ impl<E> Context<E> {
 
     /// Tells whether a backup needs the groups' history to stay on disk.
     pub fn keeps_history(&self) -> bool {
-        self.now < self.history_until
+        self.history_until.is_some_and(|until| self.now < until)
     }
 
     /// Queues an envelope for sending, with the present time.

@@ -70,7 +70,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             room,
             disk_age: Duration::ZERO,
             left_slow_links: None,
-            history_until: Instant(0),
+            history_until: None,
         };
         let logger = slog::Logger::root(Discard, slog::o!());
         Self {
@@ -206,6 +206,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             self.wake_wanted.borrow_mut().insert(group, now);
         }
         may
+    }
+
+    /// As [`Host::may_emit`], but wakes no group.
+    pub fn has_lease(&self, group: GroupId, now: Instant) -> bool {
+        self.running(group).is_some_and(|replica| replica.has_lease(now, &self.cx))
     }
 
     /// Returns the index up to which the group's machine here has applied the log; 0 without a running replica.
@@ -505,6 +510,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.now = now;
         self.run_campaigns();
         self.retry_checkpoints();
+        self.end_history();
         let tick = self.cx.config.tick;
         let missed = now.since(self.last_tick).as_micros() / tick.as_micros().max(1);
         if missed == 0 {
@@ -568,7 +574,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let tick = ticking.then(|| self.last_tick + self.cx.config.tick);
         let campaign = self.cx.campaigns.first().map(|(due, _, _)| *due);
         let checkpoint = self.cx.checkpoint_retries.first().map(|(due, _)| *due);
-        tick.into_iter().chain(campaign).chain(checkpoint).min()
+        tick.into_iter().chain(campaign).chain(checkpoint).chain(self.cx.history_until).min()
     }
 
     /// Marks a member as suspected, because it is silent or unreachable. The groups that it leads elect another leader.

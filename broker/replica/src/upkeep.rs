@@ -84,10 +84,20 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// the journal's files. A time in the past ends this state immediately.
     pub fn keep_history(&mut self, until: Instant, now: Instant) {
         self.set_time(now);
-        self.cx.history_until = until;
-        if !self.cx.keeps_history() {
-            // The next poll of these groups does the work that they have put off.
-            self.cx.dirty.extend(self.running_groups());
+        self.cx.history_until = Some(until);
+        self.end_history();
+    }
+
+    /// Once the time of [`Host::keep_history`] is over, does the work that the groups have put off. Quiesced groups get
+    /// no tick that would do it.
+    pub(crate) fn end_history(&mut self) {
+        if self.cx.keeps_history() || self.cx.history_until.take().is_none() {
+            return;
+        }
+        for id in self.running_groups() {
+            self.guarded(id, |group, cx| group.maybe_compact(cx));
+            // The next poll takes checkpoints, and reports dead payloads.
+            self.cx.dirty.insert(id);
         }
     }
 

@@ -1,5 +1,7 @@
 //! Tests which messages a replica may send before its writes are durable. Mistakes here lose data.
 
+use std::time::Duration;
+
 use crate::harness::{Cluster, GROUP, key};
 use crate::ledger::put;
 use holdfast_journal::{CheckpointStored, Upkeep};
@@ -323,6 +325,60 @@ fn an_idle_group_retries_a_checkpoint_that_did_not_fit() {
     cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
     let status = cluster.status(1);
     assert_eq!((status.checkpoint, status.compacted), (status.last, status.last));
+}
+
+/// Regression: the journal reported a log while an older checkpoint of it was under way. The group had no more entries
+/// to apply, so it never took the next checkpoint, and its log kept old segments for ever.
+#[test]
+fn an_idle_group_takes_a_checkpoint_that_became_due_during_the_last_one() {
+    let mut cluster = Cluster::settled(10);
+    let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
+    cluster.member(1).disk.holds_checkpoints = true;
+    for numbers in [0..30, 30..60] {
+        cluster.put(1, numbers);
+        cluster.run_ms(100);
+        cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+    }
+    for _ in 0..2 {
+        cluster.run_ms(3_000);
+        let checkpoints = cluster.member(1).disk.store_checkpoints();
+        cluster.with(1, |host, now| host.handle_upkeep(&Upkeep { checkpoints, ..Upkeep::default() }, now));
+    }
+    let status = cluster.status(1);
+    assert!(status.quiesced, "nobody wakes it");
+    assert_eq!((status.checkpoint, status.compacted), (status.last, status.last));
+}
+
+#[test]
+fn an_idle_group_compacts_its_log_once_a_backup_needs_it_no_more() {
+    for (is_stored_meanwhile, is_ended_early) in [(false, false), (false, true), (true, false), (true, true)] {
+        let mut cluster = Cluster::settled(10);
+        cluster.put(1, 0..30);
+        cluster.run_ms(3_000);
+        let pinning = Upkeep { pinning: vec![key()], ..Upkeep::default() };
+        if is_stored_meanwhile {
+            cluster.member(1).disk.holds_checkpoints = true;
+            cluster.with(1, |host, now| host.handle_upkeep(&pinning, now));
+            cluster.run_ms(1_000);
+        }
+        cluster.with(1, |host, now| host.keep_history(now + Duration::from_secs(5), now));
+        let news = match is_stored_meanwhile {
+            true => Upkeep { checkpoints: cluster.member(1).disk.store_checkpoints(), ..Upkeep::default() },
+            false => pinning,
+        };
+        cluster.with(1, |host, now| host.handle_upkeep(&news, now));
+        cluster.run_ms(1_000);
+        assert!(cluster.status(1).compacted < cluster.status(1).last);
+        if is_ended_early {
+            cluster.with(1, |host, now| host.keep_history(now, now));
+        }
+        cluster.run_ms(if is_ended_early { 1_000 } else { 5_000 });
+        let status = cluster.status(1);
+        assert!(
+            status.quiesced && status.compacted == status.last,
+            "{is_stored_meanwhile} {is_ended_early} {status:?}"
+        );
+    }
 }
 
 /// Encoding millions of messages takes a second. Meanwhile clients wait for the member to start.

@@ -8,8 +8,8 @@ use crate::process::Process;
 
 /// Each batch begins at a multiple of this size. Most batches hold one small entry, and take up one such block.
 const BLOCK_BYTES: u64 = 4096;
-/// Segments that may stay although nothing in them is needed. The journal asks for some compactions only when it begins
-/// another segment.
+/// Segments that may stay although nothing in them is needed: the open one, the spare one, and those that are too few to
+/// be worth a compaction.
 const SPARE_SEGMENTS: u64 = 8;
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -302,6 +302,42 @@ fn a_group_that_keeps_old_segments_is_named_until_it_compacts() {
     scene.check_size();
 }
 
+/// Regression: groups were named only when a segment was full. The segments of a purged queue stayed on an idle disk,
+/// because each also held an entry of another group.
+#[test]
+fn an_idle_journal_names_the_groups_that_keep_the_segments_of_a_purged_queue() {
+    let (mut journal, _) = Journal::open(SimDisk::default(), small_config(1)).expect("open");
+    let (busy, earlier, later) = (test_key(1), test_key(2), test_key(3));
+    // Writes a batch, and lets the journal become idle. Returns the groups that it names meanwhile.
+    let mut write = |ops: Vec<Op>| {
+        journal.write(&Batch { id: BatchId(0), ops }).expect("write");
+        let mut named = Vec::new();
+        for _ in 0..30 {
+            while let Some(chore) = journal.next_chore() {
+                journal.chore_done(chore.run()).expect("a chore");
+            }
+            named.extend(journal.upkeep().expect("upkeep").unwrap_or_default().pinning);
+        }
+        named
+    };
+    let entry = |key, index, bytes| Op::Entry { key, index, term: 1, payload: vec![7; bytes].into() };
+    // One message fills a segment. The first twelve are consumed, and the last three stay.
+    for index in 1..=15 {
+        let (beside, live) =
+            if index <= 12 { (entry(earlier, index, 10), 0) } else { (entry(later, index - 12, 10), 1) };
+        let named = write(vec![
+            beside,
+            entry(busy, index, 10 << 10),
+            Op::HardState { key: busy, term: 1, vote: 1, commit: index },
+            Op::Checkpoint { key: busy, index, term: 1, conf: Bytes::new(), machine: Bytes::new() },
+            Op::Compact { key: busy, above: index - 1, up_to: index, live: vec![index; live] },
+        ]);
+        assert!(!named.contains(&later), "its segments are needed anyway");
+        assert!(index < 12 || named == [earlier], "{named:?} after message {index}");
+    }
+    assert_eq!(write(vec![Op::Dead { key: busy, indexes: vec![13, 14, 15] }]), [later], "each is named once");
+}
+
 /// If most messages of a long queue are acknowledged together, the journal has to move gigabytes. Newly published
 /// messages must not wait for that.
 #[test]
