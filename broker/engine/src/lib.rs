@@ -46,6 +46,7 @@ pub use clients::refused_log_ins::RefusedLogIns;
 pub use cluster::alarms::Alarms;
 pub use cluster::hosts::{Hosts, MOST_WORKERS};
 pub use cluster::identity;
+pub use cluster::lease_facts::{LeaseMessage, Overheard, overhear};
 pub use cluster::peer_message::is_sent_again;
 pub use cluster::workers::{Crew, InTurn, Worker};
 pub use cx::config::MemberConfig;

@@ -77,6 +77,34 @@ pub enum Mutant {
     ReplyLost,
     /// A leader stamps entries with its own wall clock.
     OwnClockTrusted,
+    /// A member uses its lease for a tenth of a second longer than it was granted.
+    LeaseALittleLong,
+    /// Group 0's leader grants leases without the answers of a majority.
+    LeaseUnproven,
+    /// A member uses a lease before it has applied the index that the lease names.
+    LeaseBeforeApplied,
+    /// A member serves the requests of its clients without a lease.
+    RoutedWithoutLease,
+    /// A member passes confirms and deliveries on to its clients without a lease.
+    ConfirmedWithoutLease,
+    /// A lease also counts for the groups that it fences.
+    FenceIgnored,
+    /// A leader's lease lasts a tick longer than the election timeout.
+    LeaderLeaseTooLong,
+    /// A leader counts its lease from the arrival of the answers, not from the sending of its envelopes.
+    LeaderLeaseFromAnswer,
+    /// A leader sends the effects of entries without a lease.
+    EffectsWithoutLease,
+    /// A queue with deduplication still knows a message that was rejected, and drops the next one like it.
+    RejectedStillKnown,
+    /// As [`Self::RejectedStillKnown`], for a message that has expired.
+    ExpiredStillKnown,
+    /// As [`Self::RejectedStillKnown`], for a message that a full queue has dropped.
+    DroppedStillKnown,
+    /// A full queue with deduplication refuses a duplicate, instead of confirming it.
+    DuplicateRefused,
+    /// An unroutable mandatory message comes back only on a channel with confirms.
+    ReturnNeedsConfirms,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

@@ -156,6 +156,12 @@ impl Envelope {
         GroupId(self.key.group)
     }
 
+    /// The sender's term, when it sent this envelope, and when the receiver sent the envelope that this one answers.
+    /// The simulator checks leaders' leases with them.
+    pub fn term_and_times(&self) -> (u64, Instant, Instant) {
+        (self.term, self.sent_at, self.echo)
+    }
+
     /// Returns the group of an encoded envelope, without decoding the rest.
     pub fn group_of(bytes: &Bytes) -> Result<GroupId, EnvelopeError> {
         let mut reader = Reader::new(bytes.clone());

@@ -3,6 +3,8 @@
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
 use holdfast_queue::ids::{MemberId, ReplicaId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Instant;
 use raft::eraftpb::{Message, MessageType};
 use tracing::trace;
@@ -49,6 +51,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.floor = floor;
         }
         if self.is_leader() {
+            #[cfg(feature = "mutants")]
+            let echo = if is_planted(Mutant::LeaderLeaseFromAnswer) && echo > Instant(0) { cx.now } else { echo };
             self.note_heard(from, echo);
             self.release_withheld(cx);
         }
@@ -84,9 +88,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             self.wake_for(&message, cx);
         }
         #[cfg(feature = "mutants")]
-        if kind == MessageType::MsgRequestVote
-            && holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::VoteReused)
-        {
+        if kind == MessageType::MsgRequestVote && is_planted(Mutant::VoteReused) {
             self.raw.raft.vote = 0;
         }
         match kind {

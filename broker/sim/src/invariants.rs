@@ -5,6 +5,7 @@ mod committed;
 mod contents;
 mod converged;
 mod copies;
+mod leases;
 mod one_leader;
 mod sound;
 mod space;
@@ -23,6 +24,8 @@ pub struct Invariants {
     committed: committed::Committed,
     /// Checked when a client reads a confirm.
     pub copies: copies::OnDisks,
+    /// Reads every frame on the links, and is checked after each round of a member.
+    pub leases: leases::Leases,
     acknowledged: acknowledged::Acknowledged,
     sound: sound::Sound,
 }

@@ -21,6 +21,7 @@
 //! | `backups` | backups under load and other faults, with slow copies of the held files |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `mutants` | planted bugs that the simulator must find |
+//! | `panics` | which panics a run expects, and does not print |
 //! | `replicas` | replication and journal alone, for many more leader changes in the same time |
 //!
 //! Invariant: no code of a run reads a clock, or depends on threads or on the order of a hash map. The same seed and
@@ -39,6 +40,7 @@ pub mod minimize;
 pub mod mutants;
 pub mod nemesis;
 pub mod network;
+mod panics;
 pub mod plan;
 pub mod process;
 pub mod replicas;

@@ -152,6 +152,48 @@ pub enum Mutation {
     /// A leader stamps entries with its own wall clock, so a wrong one expires confirmed messages.
     #[cfg(feature = "mutants")]
     OwnClockTrusted,
+    /// A member uses its lease for a tenth of a second longer than it was granted.
+    #[cfg(feature = "mutants")]
+    LeaseALittleLong,
+    /// Group 0's leader grants leases without the answers of a majority.
+    #[cfg(feature = "mutants")]
+    LeaseUnproven,
+    /// A member uses a lease before it has applied the index that the lease names.
+    #[cfg(feature = "mutants")]
+    LeaseBeforeApplied,
+    /// A member serves the requests of its clients without a lease.
+    #[cfg(feature = "mutants")]
+    RoutedWithoutLease,
+    /// A member passes confirms and deliveries on to its clients without a lease.
+    #[cfg(feature = "mutants")]
+    ConfirmedWithoutLease,
+    /// A lease also counts for the groups that it fences.
+    #[cfg(feature = "mutants")]
+    FenceIgnored,
+    /// A leader's lease lasts a tick longer than the election timeout.
+    #[cfg(feature = "mutants")]
+    LeaderLeaseTooLong,
+    /// A leader counts its lease from the arrival of the answers, not from the sending of its envelopes.
+    #[cfg(feature = "mutants")]
+    LeaderLeaseFromAnswer,
+    /// A leader sends the effects of entries without a lease.
+    #[cfg(feature = "mutants")]
+    EffectsWithoutLease,
+    /// A queue with deduplication still knows a message that was rejected, and drops the next one like it.
+    #[cfg(feature = "mutants")]
+    RejectedStillKnown,
+    /// As [`Self::RejectedStillKnown`], for a message that has expired.
+    #[cfg(feature = "mutants")]
+    ExpiredStillKnown,
+    /// As [`Self::RejectedStillKnown`], for a message that a full queue has dropped.
+    #[cfg(feature = "mutants")]
+    DroppedStillKnown,
+    /// A full queue with deduplication refuses a duplicate, instead of confirming it.
+    #[cfg(feature = "mutants")]
+    DuplicateRefused,
+    /// An unroutable mandatory message comes back only on a channel with confirms.
+    #[cfg(feature = "mutants")]
+    ReturnNeedsConfirms,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -243,6 +285,34 @@ impl Mutation {
         Self::ReplyLost,
         #[cfg(feature = "mutants")]
         Self::OwnClockTrusted,
+        #[cfg(feature = "mutants")]
+        Self::LeaseALittleLong,
+        #[cfg(feature = "mutants")]
+        Self::LeaseUnproven,
+        #[cfg(feature = "mutants")]
+        Self::LeaseBeforeApplied,
+        #[cfg(feature = "mutants")]
+        Self::RoutedWithoutLease,
+        #[cfg(feature = "mutants")]
+        Self::ConfirmedWithoutLease,
+        #[cfg(feature = "mutants")]
+        Self::FenceIgnored,
+        #[cfg(feature = "mutants")]
+        Self::LeaderLeaseTooLong,
+        #[cfg(feature = "mutants")]
+        Self::LeaderLeaseFromAnswer,
+        #[cfg(feature = "mutants")]
+        Self::EffectsWithoutLease,
+        #[cfg(feature = "mutants")]
+        Self::RejectedStillKnown,
+        #[cfg(feature = "mutants")]
+        Self::ExpiredStillKnown,
+        #[cfg(feature = "mutants")]
+        Self::DroppedStillKnown,
+        #[cfg(feature = "mutants")]
+        Self::DuplicateRefused,
+        #[cfg(feature = "mutants")]
+        Self::ReturnNeedsConfirms,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -258,6 +328,8 @@ impl Mutation {
             Self::LateReportAccepted | Self::VoteReused => Some(Drawn::Replicas),
             #[cfg(feature = "mutants")]
             Self::PartialReplicaVotes => Some(Drawn::Members(Kind::Policies)),
+            #[cfg(feature = "mutants")]
+            Self::FenceIgnored => Some(Drawn::Members(Kind::Halves)),
             _ => None,
         }
     }
@@ -310,7 +382,20 @@ impl Mutation {
             | Self::LeaseNotRenewed
             | Self::TimedOutAnyway
             | Self::RepliedByNumber
-            | Self::ReplyLost => Profile::Clients,
+            | Self::ReplyLost
+            | Self::LeaseALittleLong
+            | Self::LeaseUnproven
+            | Self::LeaseBeforeApplied
+            | Self::RoutedWithoutLease
+            | Self::ConfirmedWithoutLease
+            | Self::LeaderLeaseTooLong
+            | Self::LeaderLeaseFromAnswer
+            | Self::EffectsWithoutLease
+            | Self::RejectedStillKnown
+            | Self::ExpiredStillKnown
+            | Self::DroppedStillKnown
+            | Self::DuplicateRefused
+            | Self::ReturnNeedsConfirms => Profile::Clients,
             _ => Profile::Small,
         }
     }
@@ -362,11 +447,25 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::RepliedByNumber) => Some(Mutant::RepliedByNumber),
             Some(Mutation::ReplyLost) => Some(Mutant::ReplyLost),
             Some(Mutation::OwnClockTrusted) => Some(Mutant::OwnClockTrusted),
+            Some(Mutation::LeaseALittleLong) => Some(Mutant::LeaseALittleLong),
+            Some(Mutation::LeaseUnproven) => Some(Mutant::LeaseUnproven),
+            Some(Mutation::LeaseBeforeApplied) => Some(Mutant::LeaseBeforeApplied),
+            Some(Mutation::RoutedWithoutLease) => Some(Mutant::RoutedWithoutLease),
+            Some(Mutation::ConfirmedWithoutLease) => Some(Mutant::ConfirmedWithoutLease),
+            Some(Mutation::FenceIgnored) => Some(Mutant::FenceIgnored),
+            Some(Mutation::LeaderLeaseTooLong) => Some(Mutant::LeaderLeaseTooLong),
+            Some(Mutation::LeaderLeaseFromAnswer) => Some(Mutant::LeaderLeaseFromAnswer),
+            Some(Mutation::EffectsWithoutLease) => Some(Mutant::EffectsWithoutLease),
+            Some(Mutation::RejectedStillKnown) => Some(Mutant::RejectedStillKnown),
+            Some(Mutation::ExpiredStillKnown) => Some(Mutant::ExpiredStillKnown),
+            Some(Mutation::DroppedStillKnown) => Some(Mutant::DroppedStillKnown),
+            Some(Mutation::DuplicateRefused) => Some(Mutant::DuplicateRefused),
+            Some(Mutation::ReturnNeedsConfirms) => Some(Mutant::ReturnNeedsConfirms),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });
     }
-    let _ = mutation;
+    crate::panics::begin_run(mutation.is_some());
 }
 
 /// Plants a bug in a member's disk, before its process starts.

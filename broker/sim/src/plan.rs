@@ -340,6 +340,7 @@ fn clients(rng: &mut Rng) -> Plan {
     if rng.chance(40) {
         clients.extend([Program::Answerer, Program::Asker, Program::Asker].map(exact));
     }
+    clients.push(exact(Program::Combining));
     let strikes = faults::client_strikes(rng, clients.len(), faults_us, has_dead_letters);
     Plan {
         has_small_limits: rng.chance(60),

@@ -141,6 +141,8 @@ pub struct Process {
     pub is_ending: bool,
     /// If set, the process stops for this long at the end of its next round, before any output leaves.
     pub stops_in_round_us: Option<u64>,
+    /// When the process stopped in a round whose outputs have not left yet.
+    pub unfinished_round_us: Option<u64>,
     /// Inputs that arrived while the process was stopped.
     pub backlog: VecDeque<Input>,
     /// The extra time of each disk write, and when this slowness ends.
@@ -164,6 +166,7 @@ impl Process {
             paused_until_us: 0,
             is_ending: false,
             stops_in_round_us: None,
+            unfinished_round_us: None,
             backlog: VecDeque::new(),
             stall: (0, 0),
         }
@@ -222,7 +225,7 @@ impl Process {
         let member = Member::new(config, start).map_err(|error| format!("{}: {error}", self.name))?.with_crew(crew);
         self.life += 1;
         self.backlog.clear();
-        (self.paused_until_us, self.stops_in_round_us) = (0, None);
+        (self.paused_until_us, self.stops_in_round_us, self.unfinished_round_us) = (0, None, None);
         self.running = Some(Running {
             member,
             journal,

@@ -104,7 +104,7 @@ pub(crate) fn in_world(
     crate::mutants::plant(mutation);
     let fail = |what: String, world: Option<&World>| {
         let trace = world.map(|world| world.trace.lines().map(str::to_owned).collect()).unwrap_or_default();
-        Box::new(Failure { seed, what, trace, drawn: Vec::new() })
+        Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() })
     };
     let mut world = World::new(rng, plan, mutation).map_err(|what| fail(what, None))?;
     world.trace.live = live.is_some();

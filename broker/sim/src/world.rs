@@ -276,6 +276,7 @@ impl World {
         }
         let (now, wall) = (self.now_us, self.wall_ms(member));
         let tell = self.copies_sought > 0;
+        self.expect_panics();
         match self.processes[member].start(now, wall, &mut self.rng, self.mutation, tell) {
             Ok(found) => {
                 self.refusals = 0;
@@ -380,6 +381,7 @@ impl World {
         self.now_us = at;
         self.steps += 1;
         let Some(event) = self.events.remove(&number) else { return Ok(true) };
+        self.expect_panics();
         self.carry_out(event)?;
         self.check()?;
         Ok(true)
@@ -480,6 +482,7 @@ impl World {
             let Some(output) = running.member.poll() else { break };
             self.output(member, output)?;
         }
+        self.processes[member].unfinished_round_us = None;
         self.start_write(member);
         self.schedule_tick(member);
         Ok(())

@@ -62,3 +62,24 @@ fn panics_in_replica_code_lose_nothing() {
     }
     assert!(panicked > 200, "{panicked} panics");
 }
+
+/// The test starts itself as a process, to see what that prints.
+#[cfg(feature = "mutants")]
+#[test]
+fn only_an_unexpected_panic_is_printed() {
+    const IS_CHILD: &str = "HOLDFAST_SIM_PANICS";
+    if std::env::var_os(IS_CHILD).is_some() {
+        let play = |seed| Run { mutation: Some(Mutation::CodePanics), ..Run::new(Profile::Small, seed) }.play(None);
+        let seed = (1..=100).find(|seed| play(*seed).is_ok_and(|summary| summary.repairs.panicked > 0));
+        panic!("after the planted panics of {seed:?}");
+    }
+    let child = std::process::Command::new(std::env::current_exe().expect("this test's program"))
+        .args(["--exact", "only_an_unexpected_panic_is_printed", "--nocapture"])
+        .envs([(IS_CHILD, "1"), ("RUST_BACKTRACE", "1")])
+        .output();
+    let printed = String::from_utf8(child.expect("it starts").stderr).expect("text");
+    assert_eq!(printed.matches("panicked at").count(), 1, "{printed}");
+    for wanted in ["tests/mutants.rs:", "after the planted panics of Some(", "stack backtrace"] {
+        assert!(printed.contains(wanted), "{printed}");
+    }
+}

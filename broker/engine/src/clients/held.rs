@@ -6,6 +6,8 @@
 
 use std::collections::VecDeque;
 
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_session::{Outcome, Request};
 
 use crate::clients::Clients;
@@ -22,6 +24,8 @@ impl Clients {
     /// Handles a request of a session, or holds it back while the view of the metadata may be stale.
     pub(crate) fn request(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
         let fresh = cluster.lease_fresh(cx) && cluster.registered();
+        #[cfg(feature = "mutants")]
+        let fresh = fresh || is_planted(Mutant::RoutedWithoutLease) && cluster.registered();
         let Some(client) = self.connected.get_mut(&conn) else { return };
         // The session has ended, so no further request may be carried out.
         if client.ended && !matches!(request, Request::CloseConnection | Request::ConnectionLost { .. }) {

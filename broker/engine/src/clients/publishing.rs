@@ -252,6 +252,8 @@ impl Clients {
         let counts = open.traffic.publishes();
         #[cfg(feature = "mutants")]
         let mandatory = mandatory && !is_planted(Mutant::ReturnForgotten);
+        #[cfg(feature = "mutants")]
+        let mandatory = mandatory && (publish.confirm || !is_planted(Mutant::ReturnNeedsConfirms));
         if mandatory && !is_answer {
             cx.metrics.returned += 1;
             counts.returned.add(1, cx.wall_ms);

@@ -156,6 +156,10 @@ impl Hosts {
         self.host(group).may_emit(group, now)
     }
 
+    pub(crate) fn has_lease(&self, group: GroupId, now: Instant) -> bool {
+        self.host(group).has_lease(group, now)
+    }
+
     pub fn applied(&self, group: GroupId) -> u64 {
         self.host(group).applied(group)
     }
@@ -174,7 +178,7 @@ impl Hosts {
         self.host(group).term(group)
     }
 
-    pub(crate) fn voter_halves(&self, group: GroupId) -> Vec<Vec<MemberId>> {
+    pub fn voter_halves(&self, group: GroupId) -> Vec<Vec<MemberId>> {
         self.host(group).voter_halves(group)
     }
 

@@ -104,6 +104,12 @@ impl Holder {
         let Some(sent) = self.sent.remove(&round) else { return };
         #[cfg(feature = "mutants")]
         let sent = if is_planted(Mutant::LeaseOverstayed) { sent + LEASE } else { sent };
+        #[cfg(feature = "mutants")]
+        let sent = if is_planted(Mutant::LeaseALittleLong) { sent + MARGIN } else { sent };
+        #[cfg(feature = "mutants")]
+        let commit = if is_planted(Mutant::LeaseBeforeApplied) { 0 } else { commit };
+        #[cfg(feature = "mutants")]
+        let fenced = if is_planted(Mutant::FenceIgnored) { Vec::new() } else { fenced };
         self.granted.retain(|lease| lease.until > sent);
         self.granted.push(Granted { until: sent + LEASE, commit, fenced });
     }
@@ -135,6 +141,10 @@ impl Holder {
     }
 
     pub(crate) fn fresh_for(&self, group: GroupId, now: Instant, applied: u64) -> bool {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::ConfirmedWithoutLease) && !self.fresh(now, applied) {
+            return true;
+        }
         self.granted.iter().any(|lease| lease.counts(now, applied) && lease.fenced.binary_search(&group).is_err())
     }
 
@@ -289,6 +299,10 @@ impl Granter {
             proof.acks.insert(from);
         }
         let is_proven = |proof: &mut Proof| {
+            #[cfg(feature = "mutants")]
+            if is_planted(Mutant::LeaseUnproven) {
+                return true;
+            }
             let agrees =
                 |half: &Vec<MemberId>| half.iter().filter(|voter| proof.acks.contains(voter)).count() > half.len() / 2;
             halves.iter().all(agrees)

@@ -6,6 +6,7 @@
 //! | `identity`, `join`, `epochs` | this disk's identity; joining; members excluded by a forced recovery |
 //! | `hosts`, `workers` | all replicas, spread over workers that can run in parallel |
 //! | `metadata`, `leases`, `own_metadata` | the view of the metadata; the proof that it is fresh; the replica of group 0 |
+//! | `lease_facts` | what the simulator needs to check leases |
 //! | `peers`, `links`, `hello`, `peer_message`, `to_self` | links, heartbeats, suspicion, relays; the peer protocol |
 //! | `stream`, `questions` | numbered commands to a group's leader, repeated until confirmed; the same for the metadata |
 //! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
@@ -21,6 +22,7 @@ mod hello;
 pub(crate) mod hosts;
 pub mod identity;
 pub(crate) mod join;
+pub(crate) mod lease_facts;
 pub(crate) mod leases;
 mod links;
 mod metadata;

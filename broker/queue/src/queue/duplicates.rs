@@ -1,6 +1,8 @@
 //! Queues with `x-message-deduplication`: they take no second message with the same `x-deduplication-header` while the
 //! first one is in the queue or unacknowledged. The publisher of such a duplicate gets a confirm.
 
+#[cfg(feature = "mutants")]
+use super::dead_letters::DeathReason;
 use super::held::Held;
 use super::properties::header;
 use super::state::Queue;
@@ -79,6 +81,17 @@ impl Queue {
             return false;
         }
         self.limits.deduplicates && value_of(message).is_some_and(|value| self.known_values.places.contains_key(&value))
+    }
+
+    /// True if a planted bug keeps the value of a message that leaves the queue for this reason.
+    #[cfg(feature = "mutants")]
+    pub(super) fn is_still_known(&self, reason: DeathReason) -> bool {
+        match reason {
+            DeathReason::Rejected => is_planted(Mutant::RejectedStillKnown),
+            DeathReason::Expired => is_planted(Mutant::ExpiredStillKnown),
+            DeathReason::MaxLength => is_planted(Mutant::DroppedStillKnown),
+            _ => false,
+        }
     }
 
     /// Stores a message that is no duplicate.

@@ -80,6 +80,10 @@ impl QueueMachine {
         let is_turned_away = left.map(|left| *left -= 1).is_some();
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         if queue.is_duplicate(message) {
+            #[cfg(feature = "mutants")]
+            if is_planted(Mutant::DuplicateRefused) && !queue.has_room_for(&queue.held(at, message, now_ms)) {
+                return QueueReply::Full;
+            }
             return QueueReply::Taken;
         }
         let held = queue.held(at, message, now_ms);

@@ -210,7 +210,13 @@ impl Queue {
     }
 
     pub(super) fn give_up(&mut self, message: Held, reason: DeathReason, departed: &mut Departed) {
+        #[cfg(feature = "mutants")]
+        let known_values = self.is_still_known(reason).then(|| self.known_values.clone());
         self.known_values.forget(&message.at);
+        #[cfg(feature = "mutants")]
+        if let Some(known_values) = known_values {
+            self.known_values = known_values;
+        }
         match self.settings.dead_letters {
             true => departed.dead.push(Dead { message, reason }),
             false => departed.gone.push(message.at.index),

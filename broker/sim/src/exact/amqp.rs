@@ -2,6 +2,7 @@
 //! the connection is lost.
 
 use std::cell::{RefCell, RefMut};
+use std::collections::BTreeSet;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
@@ -153,8 +154,16 @@ impl Amqp {
     /// As [`Self::open`], but with publisher confirms.
     pub async fn open_with_confirms(&self, number: u16) -> Result<Channel, Stop> {
         let channel = self.open(number).await?;
+        if let Some(opened) = self.wire().channels.get_mut(&number) {
+            opened.has_confirms = true;
+        }
         channel.call(&Method::ConfirmSelect { no_wait: false }).await?;
         Ok(channel)
+    }
+
+    /// As [`Self::open`]. The seed decides whether the channel has publisher confirms.
+    pub async fn open_either_way(&self, number: u16) -> Result<Channel, Stop> {
+        if self.chance(60) { self.open_with_confirms(number).await } else { self.open(number).await }
     }
 
     /// As [`Self::open`], but with transactions.
@@ -268,9 +277,11 @@ impl Channel {
         id
     }
 
-    /// Awaits the outcomes of all publishes, in the order in which they arrived.
+    /// Awaits the outcomes of all publishes, in the order in which they arrived. Without confirms, there are none.
     pub async fn outcomes(&self) -> Result<Vec<(MessageId, Outcome)>, Stop> {
-        let all = |channel: &mut Opened| channel.pending.is_empty().then(|| std::mem::take(&mut channel.outcomes));
+        let all = |channel: &mut Opened| {
+            (channel.pending.is_empty() || !channel.has_confirms).then(|| std::mem::take(&mut channel.outcomes))
+        };
         self.until("confirms".into(), all).await
     }
 
@@ -278,6 +289,13 @@ impl Channel {
     pub fn outcomes_so_far(&self) -> Vec<(MessageId, Outcome)> {
         let mut wire = self.amqp.wire();
         wire.channels.get_mut(&self.number).map(|channel| std::mem::take(&mut channel.outcomes)).unwrap_or_default()
+    }
+
+    /// Returns the numbers of the messages that have come back so far, on a channel without confirms.
+    pub fn returned_so_far(&self) -> BTreeSet<u64> {
+        let mut wire = self.amqp.wire();
+        let returned = wire.channels.get_mut(&self.number).map(|channel| std::mem::take(&mut channel.returned));
+        returned.into_iter().flatten().map(|id| id.number).collect()
     }
 
     /// Commits the transaction of this channel. With the answer, everything that was published in it is confirmed.

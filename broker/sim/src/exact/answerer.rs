@@ -31,7 +31,7 @@ pub(super) fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> impl Future<Output 
 
 async fn play(amqp: &Amqp, board: &RefCell<Board>, connection: u64) -> Result<(), Stop> {
     amqp.connected().await;
-    let answers = amqp.open_with_confirms(1).await?;
+    let answers = amqp.open_either_way(1).await?;
     answers.declare(REQUESTS, false, FieldTable::default()).await?;
     let requests = amqp.open(2).await?;
     requests.sync(amqp.range(1, 20) as u16, false).await?;

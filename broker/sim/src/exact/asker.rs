@@ -89,7 +89,7 @@ async fn play(amqp: &Amqp, board: &RefCell<Board>, is_last: bool) -> Result<(), 
 
 impl Asking {
     async fn begin(amqp: &Amqp, number: u16) -> Result<Self, Stop> {
-        let channel = amqp.open_with_confirms(number).await?;
+        let channel = amqp.open_either_way(number).await?;
         channel.consume(REPLY_QUEUE, true).await?;
         Ok(Self { number, channel, requests: BTreeMap::new(), last: BTreeMap::new() })
     }

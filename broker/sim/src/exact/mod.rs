@@ -18,6 +18,7 @@
 //! | `timed` | a client program: two consumers that must acknowledge in time, of which one never acknowledges |
 //! | `leased` | a client program: the only user of a queue that is deleted when nobody uses it |
 //! | `committing` | a client program: the only user of several queues, in transactions |
+//! | `combining`, `outlook` | a client program: the only user of queues with several features at once; what it knows of them |
 //! | `binder`, `router` | one creates and removes routes, others publish along these routes through any member |
 //! | `sharers` | several consumers that share queues and prefetches |
 //! | `asker`, `answerer` | some ask, and get the answers without a queue; others answer |
@@ -30,11 +31,13 @@ mod asker;
 mod binder;
 pub mod board;
 mod book;
+mod combining;
 mod committing;
 mod consuming;
 mod expiring;
 mod leased;
 mod mourner;
+mod outlook;
 mod owner;
 mod router;
 mod sharers;
@@ -81,6 +84,8 @@ pub enum Program {
     Leased,
     /// Publishes and acknowledges in transactions.
     Committing,
+    /// Uses queues with several features at once, and publishes in every way.
+    Combining,
     /// Refuses messages whose queue has a dead-letter exchange with several queues.
     Mourner,
     /// Asks, and gets the answers without a queue.
@@ -115,6 +120,7 @@ impl Exact {
             Program::Timed => Box::pin(timed::live(amqp, board)),
             Program::Leased => Box::pin(leased::live(amqp, board)),
             Program::Committing => Box::pin(committing::live(amqp)),
+            Program::Combining => Box::pin(combining::live(amqp)),
             Program::Mourner => Box::pin(mourner::live(amqp)),
             Program::Asker => Box::pin(asker::live(amqp, board)),
             Program::Answerer => Box::pin(answerer::live(amqp, board)),

@@ -93,7 +93,7 @@ async fn take_in_time(
 /// Publishes to an exchange with delays.
 async fn delay(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
     amqp.connected().await;
-    let channel = amqp.open_with_confirms(1).await?;
+    let channel = amqp.open_either_way(1).await?;
     let exchange = Method::ExchangeDeclare {
         exchange: ShortStr::truncated(queue),
         kind: ShortStr::from_static("x-delayed-message"),
@@ -131,7 +131,7 @@ async fn delay(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
 /// Returns messages to a queue that delays them.
 async fn retry(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
     amqp.connected().await;
-    let channel = amqp.open_with_confirms(1).await?;
+    let channel = amqp.open_either_way(1).await?;
     let (min_ms, max_ms) = (amqp.range(50, 500), amqp.range(500, 1_500));
     let arguments = table(&[
         ("x-delayed-retry-type", FieldValue::text("all")),
@@ -166,7 +166,7 @@ async fn retry(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
 /// Publishes the same messages again and again to a queue that drops duplicates while it holds the original.
 async fn repeat(amqp: &Amqp, queue: &str) -> Result<(), Stop> {
     amqp.connected().await;
-    let channel = amqp.open_with_confirms(1).await?;
+    let channel = amqp.open_either_way(1).await?;
     channel.declare(queue, false, table(&[("x-message-deduplication", FieldValue::Bool(true))])).await?;
     let (mut waiting, mut known) = (VecDeque::new(), BTreeSet::new());
     for _ in 0..amqp.range(3, 20) {

@@ -77,7 +77,10 @@ pub(super) struct Channel {
     pub(super) published: u64,
     pub(super) pending: BTreeMap<u64, Pending>,
     pub(super) outcomes: Vec<(MessageId, Outcome)>,
-    returned: BTreeSet<MessageId>,
+    /// Whether the client has asked for confirms.
+    pub(super) has_confirms: bool,
+    /// Messages that came back as unroutable. With confirms, each stays here until its confirm.
+    pub(super) returned: BTreeSet<MessageId>,
     last_tag: u64,
     partial: Option<Partial>,
 }
@@ -315,7 +318,7 @@ impl Wire {
         let later = channel.pending.split_off(&(tag + 1));
         let answered = channel.pending.split_off(&if multiple { 0 } else { tag });
         channel.pending.extend(later);
-        let is_known = answered.contains_key(&tag);
+        let is_known = channel.has_confirms && answered.contains_key(&tag);
         for Pending { id, stays } in answered.into_values() {
             let outcome = match outcome {
                 Outcome::Confirmed if channel.returned.remove(&id) => Outcome::Returned,

@@ -106,7 +106,7 @@ fn run(seed: u64, mutation: Option<Mutation>, draws: &mut Draws, live: bool) -> 
     world.trace.live = live;
     let played = world.play();
     let lines = || world.trace.lines().map(str::to_owned).collect();
-    played.map_err(|what| (what, lines()))?;
+    played.map_err(|what| (crate::panics::with_places(what), lines()))?;
     Ok(world.outcome)
 }
 

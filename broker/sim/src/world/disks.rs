@@ -72,6 +72,13 @@ impl World {
         }
     }
 
+    /// Once a disk is damaged or fails to read, raft-rs may panic about an entry that it cannot get.
+    pub(super) fn expect_panics(&self) {
+        if self.damaged.or(self.rot.member).is_some() {
+            crate::panics::expect();
+        }
+    }
+
     /// Damages the disk of a member that is off.
     pub fn damage_disk(&mut self, member: usize, damage: Damage) {
         if let Some(what) = self.processes[member].disk.damage(damage, &mut self.disk_rng) {

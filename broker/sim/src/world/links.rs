@@ -74,6 +74,8 @@ impl World {
         let now = self.now_us;
         let delay = self.conditions.delay_us(now, &mut self.network_rng);
         let Some(state) = self.links.get_mut(&link.0) else { return Ok(()) };
+        let round_us = self.processes[member].unfinished_round_us.unwrap_or(now);
+        self.invariants.leases.sent((member, state.other(member)), &bytes, (round_us, now), &self.processes)?;
         let wire = self.conditions.wire_us(state.ends, bytes.len(), now);
         let at = state.arrival(member, now, wire, delay);
         self.schedule(at, Event::Frame { link: link.0, from: member, bytes });
@@ -99,6 +101,7 @@ impl World {
             return Ok(());
         }
         link.stalled_since_us = None;
+        self.invariants.leases.arrived((from, to), &bytes, &self.processes);
         self.give(to, Input::LinkFrame { link: LinkId(id), bytes })
     }
 

@@ -47,8 +47,10 @@ impl World {
     }
 
     pub(super) fn end_round(&mut self, member: usize) -> Result<(), String> {
+        self.invariants.leases.check(member, &self.processes[member], self.now_us)?;
         match self.processes[member].stops_in_round_us.take() {
             Some(for_us) => {
+                self.processes[member].unfinished_round_us.get_or_insert(self.now_us);
                 self.stop(member, for_us);
                 Ok(())
             }
