@@ -129,6 +129,7 @@ impl Member {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {
                 self.client_connected(conn, peer, tls_subject, plain_port);
             }
+            Input::ClientSocket { conn, details } => self.clients.client_socket(conn, details),
             Input::ClientBytes { conn, bytes } => self.clients.client_bytes(conn, bytes, &self.cx),
             Input::ClientWritten { conn, total } => {
                 self.clients.client_written(conn, total, &mut self.cluster, &mut self.cx)
@@ -252,6 +253,7 @@ impl Member {
             self.cluster.look_at_alarms(&mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
+            self.cx.tick_rates();
             self.tick_flow();
             self.leaders.forget_payload();
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);

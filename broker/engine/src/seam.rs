@@ -16,7 +16,7 @@ use bytes::Bytes;
 use holdfast_journal::{Batch, Upkeep, Written};
 use holdfast_replica::{Encoded, Encoding};
 
-use crate::admin::{AdminError, AdminReply, AdminRequest};
+use crate::admin::{AdminError, AdminReply, AdminRequest, SocketDetails};
 use crate::leaders::reads::{PayloadsRead, Reading};
 use crate::placement::backup::{HoldNews, HoldOrder};
 use crate::subject::Subject;
@@ -62,6 +62,8 @@ pub enum Input {
         /// Whether the connection is not encrypted.
         plain_port: bool,
     },
+    /// More about a client's connection, only for reports. The driver may leave this out.
+    ClientSocket { conn: ConnId, details: Box<SocketDetails> },
     /// Bytes from a client, in pieces of any size.
     ClientBytes { conn: ConnId, bytes: Bytes },
     /// The socket has accepted bytes: `total` since the connection began. Report this at most once for each connection

@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::BytesMut;
+use holdfast_engine::admin::SocketDetails;
 use holdfast_engine::{ConnId, INTERNAL_PEER, Input};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
@@ -26,6 +27,7 @@ use crate::listen::accept;
 use crate::metrics::NodeMetrics;
 use crate::outgoing::{self, Sender, Writer};
 use crate::renewal::CurrentTls;
+use crate::socket_details::describe;
 use crate::strangers::{Lobby, Stranger};
 use crate::unanswered::until_unanswered;
 
@@ -89,6 +91,10 @@ impl Clients {
         Self { login_from, ..self }
     }
 
+    pub fn metrics(&self) -> &NodeMetrics {
+        &self.metrics
+    }
+
     /// Accepts connections for ever. With `tls`, each begins with a TLS handshake.
     pub async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
         loop {
@@ -127,8 +133,9 @@ impl Clients {
 
     async fn plain(&self, mut stream: TcpStream, from: SocketAddr, stranger: Stranger) {
         let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+        let socket = describe(&stream, None);
         let (reader, writer) = stream.split();
-        self.connection((reader, writer), from, Port::Plain, gone, Some(stranger)).await;
+        self.connection((reader, writer), (from, Some(socket)), Port::Plain, gone, Some(stranger)).await;
     }
 
     async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
@@ -139,8 +146,9 @@ impl Clients {
             Ok(Ok(stream)) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let user = chain.and_then(|chain| user_of(chain, self.login_from));
+                let socket = describe(stream.get_ref().0, Some(stream.get_ref().1));
                 let (reader, writer) = tokio::io::split(stream);
-                self.connection((reader, writer), from, Port::Tls { user }, gone, Some(stranger)).await;
+                self.connection((reader, writer), (from, Some(socket)), Port::Tls { user }, gone, Some(stranger)).await;
             }
             Ok(Err(error)) => tracing::info!(client = %from, %error, "the TLS handshake failed"),
             Err(_) => tracing::info!(client = %from, "the TLS handshake took too long"),
@@ -158,7 +166,9 @@ impl Clients {
         tokio::spawn(async move {
             let _permit = permit;
             let (reader, writer) = tokio::io::split(far);
-            clients.connection((reader, writer), INTERNAL_PEER, Port::Plain, std::future::pending(), None).await;
+            clients
+                .connection((reader, writer), (INTERNAL_PEER, None), Port::Plain, std::future::pending(), None)
+                .await;
         });
         Some(near)
     }
@@ -168,7 +178,7 @@ impl Clients {
     async fn connection(
         &self,
         (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
-        from: impl Display,
+        (from, socket): (impl Display, Option<SocketDetails>),
         port: Port,
         gone: impl Future<Output = ()>,
         stranger: Option<Stranger>,
@@ -178,7 +188,7 @@ impl Clients {
         let (paused, pause) = watch::channel(false);
         let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
         let handle = ClientHandle { out, paused, stranger };
-        let arrival = Arrival::Client { conn, peer: from.to_string(), port, handle };
+        let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
         if self.inbox.clients.send(arrival, 0).await.is_err() {
             return;
         }
@@ -292,7 +302,11 @@ mod tests {
     async fn converse(stream: impl AsyncRead + AsyncWrite, lanes: &mut Lanes, plain: bool) {
         let (mut reader, mut writer) = tokio::io::split(stream);
         writer.write_all(b"ping").await.unwrap();
-        let Arrival::Client { port, handle, .. } = next(lanes).await else { panic!("a new client first") };
+        let Arrival::Client { port, handle, socket, .. } = next(lanes).await else { panic!("a new client first") };
+        let socket = socket.expect("it has a socket");
+        assert!(socket.local.starts_with("127.0.0.1:"), "{socket:?}");
+        let tls = socket.tls.map(|tls| (tls.protocol, tls.cipher));
+        assert_eq!(tls, (!plain).then(|| ("tlsv1.3".to_owned(), "aes_256_gcm".to_owned())));
         assert_eq!(port == Port::Plain, plain);
         let Arrival::Input(Input::ClientBytes { bytes, .. }) = next(lanes).await else { panic!("then its bytes") };
         assert_eq!(bytes, "ping");
@@ -344,7 +358,9 @@ mod tests {
         let (near, far) = tokio::io::duplex(1000);
         tokio::spawn(async move {
             let (reader, writer) = tokio::io::split(far);
-            clients.connection((reader, writer), "127.0.0.1:1", Port::Plain, std::future::pending(), None).await;
+            clients
+                .connection((reader, writer), ("127.0.0.1:1", None), Port::Plain, std::future::pending(), None)
+                .await;
         });
         let Arrival::Client { handle, .. } = next(lanes).await else { panic!("a new client first") };
         (near, handle)

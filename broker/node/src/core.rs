@@ -11,17 +11,17 @@ use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_engine::admin::{AdminError, AdminReply};
+use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken};
 use holdfast_journal::Batch;
 use tokio::runtime::Handle;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use crate::clients::{ClientHandle, Port};
 use crate::clock::{Clock, wall_ms};
 use crate::encoder::Encoder;
-use crate::inbox::{Arrival, Inbox, Lanes, Queued};
+use crate::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND};
 use crate::journal_thread::JournalHandle;
 use crate::logging::EventLog;
 use crate::metrics::NodeMetrics;
@@ -29,8 +29,9 @@ use crate::passwords::{Door, Passwords};
 use crate::peers::{LinkHandle, Peers};
 use crate::readers::Readers;
 
-/// Maximum number of arrivals that a round takes from one lane.
-const ROUND: usize = 256;
+/// A long admin request begins when the one before has its answer, or has waited for other members for this long. Their
+/// work for it, and that on their reports, therefore does not pile up in one round.
+const LONG_TURN: Duration = Duration::from_millis(250);
 /// While more bytes than this wait for the disk, clients are read only every [`CLIENTS_READ_EVERY`].
 const CLIENTS_BACKLOG_BYTES: u64 = 32 << 20;
 /// Interval at which clients are read during a backlog. Reading does not stop altogether: other clients may have caused
@@ -64,8 +65,9 @@ pub struct Services {
     pub encoder: Encoder,
     pub readers: Readers,
     pub metrics: Arc<NodeMetrics>,
-    /// The runtime that the sockets run on.
+    /// The runtime that the sockets of clients run on, and that of the links between members.
     pub sockets: Handle,
+    pub links: Handle,
     pub clock: Clock,
 }
 
@@ -77,6 +79,8 @@ pub struct Core {
     links: HashMap<LinkId, Link>,
     admin: HashMap<AdminRequestId, oneshot::Sender<Result<AdminReply, AdminError>>>,
     next_admin: u64,
+    /// The last long admin request, until it is answered.
+    long: Option<LongRequest>,
     /// The batches that this round hands over to the journal.
     batches: Vec<Batch>,
     /// Orders of this round about holds. The journal carries them out after the round's batches.
@@ -90,6 +94,12 @@ pub struct Core {
     counting: Vec<oneshot::Sender<()>>,
     clients_read_at: std::time::Instant,
     log: EventLog,
+}
+
+struct LongRequest {
+    request: AdminRequestId,
+    /// When the round that began it ended.
+    since: Option<std::time::Instant>,
 }
 
 struct Client {
@@ -111,6 +121,7 @@ impl Core {
             links: HashMap::new(),
             admin: HashMap::new(),
             next_admin: 0,
+            long: None,
             batches: Vec::new(),
             holds: Vec::new(),
             touched_clients: Vec::new(),
@@ -148,21 +159,11 @@ impl Core {
         }
         let patience = self.services.clock.until(self.member.next_deadline()).min(ROUND_EVERY);
         let patience = if clients_open { patience } else { patience.min(CLIENTS_READ_EVERY) };
-        let first = tokio::select! {
-            biased;
-            held = lanes.control.recv() => held,
-            held = lanes.peers.recv(), if peers_open => held,
-            held = lanes.clients.recv(), if clients_open => held,
-            () = tokio::time::sleep(patience) => None,
-        };
-        arrivals.extend(first);
-        take_waiting(&mut lanes.control, arrivals, ROUND);
-        if peers_open {
-            take_waiting(&mut lanes.peers, arrivals, ROUND);
-        }
-        if clients_open {
-            take_waiting(&mut lanes.clients, arrivals, ROUND);
-        }
+        let long = self
+            .long
+            .as_mut()
+            .is_none_or(|it| it.since.get_or_insert_with(std::time::Instant::now).elapsed() >= LONG_TURN);
+        lanes.take(Open { peers: peers_open, clients: clients_open, long }, patience, arrivals).await;
     }
 
     /// Returns the size of the journal's backlog above which peers are not read. If there is little memory, this is
@@ -214,13 +215,15 @@ impl Core {
                 }
                 return;
             }
-            Arrival::Client { conn, peer, port, handle } => {
+            Arrival::Client { conn, peer, port, socket, handle } => {
                 self.clients.insert(conn, Client { handle, pending: Vec::new() });
                 let (plain_port, tls_subject) = match port {
                     Port::Plain => (true, None),
                     Port::Tls { user } => (false, user),
                 };
-                Input::ClientConnected { conn, peer, tls_subject, plain_port }
+                self.member.handle(now, wall_ms, Input::ClientConnected { conn, peer, tls_subject, plain_port });
+                let Some(details) = socket else { return };
+                Input::ClientSocket { conn, details }
             }
             Arrival::Link { link, origin, handle } => {
                 self.links.insert(link, Link { handle, pending: Vec::new() });
@@ -230,6 +233,9 @@ impl Core {
                 self.next_admin += 1;
                 let request = AdminRequestId(self.next_admin);
                 self.admin.insert(request, reply);
+                if body.action.effort() == Effort::Long {
+                    self.long = Some(LongRequest { request, since: None });
+                }
                 Input::Admin { request, body }
             }
             Arrival::Count { done } => return self.counting.push(done),
@@ -281,7 +287,7 @@ impl Core {
                 }
             }
             Output::Dial { address } => {
-                let _entered = self.services.sockets.enter();
+                let _entered = self.services.links.enter();
                 self.services.peers.dial(address);
             }
             Output::Undial { address } => self.services.peers.undial(&address),
@@ -291,6 +297,7 @@ impl Core {
             Output::Read(reading) => self.services.readers.read(reading),
             Output::CheckPassword { token, hash, password } => self.check_password(token, hash, password),
             Output::AdminReply { request, reply } => {
+                self.long.take_if(|long| long.request == request);
                 if let Some(waiting) = self.admin.remove(&request) {
                     let _ = waiting.send(reply);
                 }
@@ -354,15 +361,6 @@ impl Core {
         }
         for done in self.counting.drain(..) {
             let _ = done.send(());
-        }
-    }
-}
-
-fn take_waiting(lane: &mut mpsc::Receiver<Queued>, arrivals: &mut Vec<Queued>, most: usize) {
-    for _ in 0..most {
-        match lane.try_recv() {
-            Ok(held) => arrivals.push(held),
-            Err(_) => return,
         }
     }
 }

@@ -7,7 +7,7 @@
 //!                          ▲──────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
-//! Sockets use a small tokio runtime. The member has its own thread ([`core`]), which passes its Raft groups to worker
+//! Sockets use small tokio runtimes. The member has its own thread ([`core`]), which passes its Raft groups to worker
 //! threads ([`crew`]), and the journal has another one ([`journal_thread`]). Everything that a client or a peer can
 //! fill is bounded: the lanes ([`inbox`]), and the bytes that wait for a client's socket ([`clients`]), for a link
 //! ([`peers`]) or for the disk ([`core`]).
@@ -65,6 +65,8 @@ pub mod renewal;
 pub mod restore_command;
 pub mod restored_journal;
 pub mod run;
+mod runtimes;
+mod socket_details;
 pub mod strangers;
 mod text_file;
 pub mod tls;

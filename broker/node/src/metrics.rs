@@ -10,7 +10,8 @@ use crate::management::RABBITMQ_VERSION;
 use crate::measured_files::DiskMeter;
 use holdfast_engine::{Metrics, Sizes};
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode};
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
+use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -21,6 +22,8 @@ pub struct NodeMetrics {
     pub started: Instant,
     pub connections_opened: Counter,
     pub connections_closed: Counter,
+    /// Requests to the management API that named a user.
+    pub http_logins: Logins,
     /// Time of one write with its `fdatasync`, in seconds.
     pub sync_seconds: Histogram,
     /// Batches made durable by one sync.
@@ -62,6 +65,7 @@ impl NodeMetrics {
             started: Instant::now(),
             connections_opened: Counter::default(),
             connections_closed: Counter::default(),
+            http_logins: Logins::default(),
             sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
             sync_batches: Histogram::new(exponential_buckets(1.0, 2.0, 8)),
             journal_wait_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
@@ -96,6 +100,31 @@ pub enum Endpoint {
     Aggregated,
     /// Each queue has series of its own.
     PerObject,
+    /// The same, but only the families that are asked for.
+    Detailed,
+}
+
+/// How many log-ins with one protocol were accepted and refused.
+#[derive(Debug, Default)]
+pub struct Logins {
+    accepted: AtomicU64,
+    refused: AtomicU64,
+}
+
+impl Logins {
+    pub fn count(&self, is_accepted: bool) {
+        (if is_accepted { &self.accepted } else { &self.refused }).fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// The metrics that name the member and cluster, without the last line of the format. RabbitMQ's Grafana dashboards
+/// join every other metric with them.
+pub fn render_identity(metrics: &NodeMetrics, endpoint: Endpoint) -> Result<String, fmt::Error> {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Identity::of(metrics, endpoint)));
+    let mut out = String::new();
+    encode_registry(&mut out, &registry)?;
+    Ok(out)
 }
 
 /// All metrics in Prometheus' text format. Those of single queues are added by the caller.
@@ -130,6 +159,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     );
     let journal_backlog_bytes = m.journal_backlog_bytes.load(Ordering::Relaxed);
     let ready = m.ready.load(Ordering::Relaxed);
+    registry.register_collector(Box::new(Identity::of(m, endpoint)));
     registry.register_collector(Box::new(Snapshot {
         endpoint,
         open_files: open_files(),
@@ -141,9 +171,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         certificate_expires_s: m.certificate_expires_s.load(Ordering::Relaxed),
         client_certificate_expires_s: m.client_certificate_expires_s.load(Ordering::Relaxed),
         ready,
-        member: m.member.get().cloned().unwrap_or_default(),
-        cluster: m.cluster.get().cloned().unwrap_or_default(),
-        cluster_name: m.cluster_name.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+        http_logins: [&m.http_logins.accepted, &m.http_logins.refused].map(|count| count.load(Ordering::Relaxed)),
     }));
     let mut out = String::new();
     encode(&mut out, &registry)?;
@@ -194,19 +222,42 @@ struct Snapshot {
     certificate_expires_s: u64,
     client_certificate_expires_s: u64,
     ready: bool,
+    /// Accepted and refused ones.
+    http_logins: [u64; 2],
+}
+
+#[derive(Debug)]
+struct Identity {
+    endpoint: Endpoint,
     member: String,
     cluster: String,
     cluster_name: String,
 }
 
-impl Snapshot {
-    /// The metrics that name the member and cluster. RabbitMQ's Grafana dashboards join every other metric with them.
-    fn encode_identity(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
+impl Identity {
+    fn of(metrics: &NodeMetrics, endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            member: metrics.member.get().cloned().unwrap_or_default(),
+            cluster: metrics.cluster.get().cloned().unwrap_or_default(),
+            cluster_name: metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+        }
+    }
+}
+
+impl Collector for Identity {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
+        let encoder = &mut encoder;
+        let endpoint = match self.endpoint {
+            Endpoint::Aggregated => "aggregated",
+            Endpoint::PerObject => "per-object",
+            Endpoint::Detailed => "detailed",
+        };
         let labels = [
             ("rabbitmq_node", self.member.as_str()),
             ("rabbitmq_cluster", &self.cluster_name),
             ("rabbitmq_cluster_permanent_id", &self.cluster),
-            ("rabbitmq_endpoint", if self.endpoint == Endpoint::Aggregated { "aggregated" } else { "per-object" }),
+            ("rabbitmq_endpoint", endpoint),
         ];
         let help = "The member and the cluster that these series are of";
         encode_one(encoder, "rabbitmq_identity_info", help, &labels)?;
@@ -217,14 +268,38 @@ impl Snapshot {
         ];
         encode_one(encoder, "rabbitmq_build_info", "The version of RabbitMQ whose behaviour this is", &versions)
     }
+}
+
+impl Snapshot {
+    fn encode_logins(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
+        let amqp = [self.engine.logins_accepted, self.engine.logins_refused];
+        let kinds = [
+            ("rabbitmq_auth_attempts", "Log-ins", 0..2),
+            ("rabbitmq_auth_attempts_succeeded", "Log-ins that were accepted", 0..1),
+            ("rabbitmq_auth_attempts_failed", "Log-ins that were refused", 1..2),
+        ];
+        for (name, help, counted) in kinds {
+            let mut descriptor = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            for (protocol, counts) in [("amqp091", amqp), ("http", self.http_logins)] {
+                let counter = ConstCounter::new(counts[counted.clone()].iter().sum::<u64>());
+                counter.encode(descriptor.encode_family(&[("protocol", protocol)])?)?;
+            }
+        }
+        Ok(())
+    }
 
     /// Sums over the queues whose leader is this member. [`Endpoint::PerObject`] leaves them out: its series of single
     /// queues have the same names, so the messages would count twice.
-    fn queue_sums(&self) -> [Series; 2] {
+    fn queue_sums(&self) -> [Series; 7] {
         let e = &self.engine;
         [
             ("rabbitmq_queue_messages_ready", "Messages in them that wait for a consumer", e.messages_ready),
             ("rabbitmq_queue_messages_unacked", "Messages of them that consumers have", e.messages_unacked),
+            ("rabbitmq_queue_messages", "Ready and unacknowledged messages", e.messages_ready + e.messages_unacked),
+            ("rabbitmq_queue_messages_ready_bytes", "Size of the bodies of the ready ones", e.ready_body_bytes),
+            ("rabbitmq_queue_messages_unacked_bytes", "Size of the bodies of the others", e.unacked_body_bytes),
+            ("rabbitmq_queue_messages_bytes", "Size of all their bodies", e.ready_body_bytes + e.unacked_body_bytes),
+            ("rabbitmq_queue_consumers", "Consumers of these queues", e.queue_consumers),
         ]
     }
 
@@ -365,6 +440,17 @@ impl Snapshot {
             ),
             ("rabbitmq_global_messages_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
             ("rabbitmq_global_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
+            ("rabbitmq_channel_messages_published", "Messages published by clients", e.published),
+            ("rabbitmq_channel_messages_confirmed", "Publisher confirms sent", e.confirmed),
+            ("rabbitmq_channel_messages_unroutable_returned", "Unroutable messages returned", e.returned),
+            ("rabbitmq_channel_messages_unroutable_dropped", "Unroutable messages dropped", e.dropped),
+            ("rabbitmq_channel_messages_delivered_ack", "Deliveries to be acknowledged", e.deliveries.consumed_acked),
+            ("rabbitmq_channel_messages_delivered", "Other deliveries to consumers", e.deliveries.consumed_unacked),
+            ("rabbitmq_channel_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
+            ("rabbitmq_channel_messages_acked", "Messages acknowledged by clients", e.acknowledged),
+            ("rabbitmq_channel_get_ack", "Messages got with basic.get, to be acknowledged", e.deliveries.got_acked),
+            ("rabbitmq_channel_get", "Other messages got with basic.get", e.deliveries.got_unacked),
+            ("rabbitmq_channel_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
             ("rabbitmq_channels_opened", "Channels opened", e.channels_opened),
             ("rabbitmq_channels_closed", "Channels closed", e.channels_closed),
             ("rabbitmq_queues_declared", "Queues declared by clients here", e.queues_declared),
@@ -429,12 +515,16 @@ impl Snapshot {
 
 impl Collector for Snapshot {
     fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
-        self.encode_identity(&mut encoder)?;
+        self.encode_logins(&mut encoder)?;
         if self.endpoint == Endpoint::Aggregated {
             for (name, help, value) in self.queue_sums() {
                 let gauge = ConstGauge::new(value as i64);
                 gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
             }
+            // Counted where the clients are: a sum over the queues that are led here would fall when a leader moves.
+            let (name, help) = ("rabbitmq_queue_messages_published", "Messages that clients here published to queues");
+            let published = ConstCounter::new(self.engine.routed);
+            published.encode(encoder.encode_descriptor(name, help, None, published.metric_type())?)?;
         }
         let (name, help) =
             ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be on this disk, lately");
@@ -513,6 +603,38 @@ mod tests {
             assert!(text.lines().any(|l| l == line), "{line} in\n{text}");
         }
     }
+
+    #[test]
+    fn sums_of_queues_and_log_ins_are_counted_once() {
+        let metrics = NodeMetrics::new();
+        *metrics.engine.lock().unwrap() = Metrics {
+            messages_ready: 3,
+            messages_unacked: 1,
+            queue_consumers: 2,
+            routed: 9,
+            logins_accepted: 5,
+            logins_refused: 2,
+            ..Metrics::default()
+        };
+        metrics.http_logins.count(false);
+        *metrics.cluster_name.lock().unwrap() = "a\"b".into();
+        let text = render(&metrics, 5, Endpoint::Aggregated).unwrap();
+        let sums =
+            ["rabbitmq_queue_messages 4", "rabbitmq_queue_consumers 2", "rabbitmq_queue_messages_published_total 9"];
+        let logins = [
+            "rabbitmq_auth_attempts_total{protocol=\"amqp091\"} 7",
+            "rabbitmq_auth_attempts_succeeded_total{protocol=\"amqp091\"} 5",
+            "rabbitmq_auth_attempts_failed_total{protocol=\"amqp091\"} 2",
+            "rabbitmq_auth_attempts_failed_total{protocol=\"http\"} 1",
+        ];
+        for line in sums.iter().chain(&logins) {
+            assert!(text.lines().any(|l| l == *line), "{line} in\n{text}");
+        }
+        assert!(!render(&metrics, 5, Endpoint::PerObject).unwrap().contains("rabbitmq_queue_"));
+        let identity = render_identity(&metrics, Endpoint::Detailed).unwrap();
+        assert!(identity.contains(r#"rabbitmq_cluster="a\"b","#) && identity.contains("\"detailed\"} 1"), "{identity}");
+    }
+
     /// Checks the series that RabbitMQ's dashboards "Overview" and "Quorum-Queues-Raft" use. A panel without its series
     /// is empty.
     #[test]

@@ -10,77 +10,92 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use holdfast_engine::admin::{
-    AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply, OwnQueue, QueueFigures,
-};
+use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply, OwnQueue};
+use tokio::sync::Semaphore;
 
 use crate::disk_figures::DiskFigures;
 use crate::inbox::Inbox;
-use crate::metrics::{END, Endpoint, NodeMetrics, render};
+use crate::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
+use crate::runtimes::long_work;
+
+/// How many scrapes have the figures of all queues in memory at the same time. Further ones wait.
+const AT_A_TIME: usize = 2;
 
 struct Asked {
     inbox: Inbox,
     metrics: Arc<NodeMetrics>,
     disk: DiskFigures,
+    room: Semaphore,
 }
 
 pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, disk: DiskFigures) -> Router {
     Router::new()
         .route("/metrics/per-object", get(per_object))
         .route("/metrics/detailed", get(detailed))
-        .with_state(Arc::new(Asked { inbox, metrics, disk }))
+        .with_state(Arc::new(Asked { inbox, metrics, disk, room: Semaphore::new(AT_A_TIME) }))
 }
 
-/// One kind of series: the family by which `/metrics/detailed` selects it, its name, its type and its value,
+/// One kind of series: the families by which `/metrics/detailed` selects it, its name, its type and its value,
 /// which may be unknown.
 struct Kind {
-    family: &'static str,
+    families: &'static [&'static str],
     name: &'static str,
     is_counter: bool,
-    value: fn(&QueueFigures) -> Option<u64>,
+    value: Value,
 }
 
-const fn gauge(family: &'static str, name: &'static str, value: fn(&QueueFigures) -> Option<u64>) -> Kind {
-    Kind { family, name, is_counter: false, value }
+type Value = fn(&OwnQueue) -> Option<f64>;
+
+const fn gauge(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
+    Kind { families, name, is_counter: false, value }
 }
 
-const fn counter(family: &'static str, name: &'static str, value: fn(&QueueFigures) -> Option<u64>) -> Kind {
-    Kind { family, name, is_counter: true, value }
+const fn counter(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
+    Kind { families, name, is_counter: true, value }
 }
 
-const COARSE: &str = "queue_coarse_metrics";
-const METRICS: &str = "queue_metrics";
-const RATES: &str = "queue_delivery_metrics";
+const COARSE: &[&str] = &["queue_coarse_metrics"];
+const METRICS: &[&str] = &["queue_metrics"];
+const RATES: &[&str] = &["queue_delivery_metrics"];
+
+fn count(count: u64) -> Option<f64> {
+    Some(count as f64)
+}
 
 /// 0 without ready messages, and `None` while the age is unknown.
-fn oldest_age_s(figures: &QueueFigures) -> Option<u64> {
-    if figures.ready == 0 { Some(0) } else { figures.oldest_age_ms.map(|age_ms| age_ms / 1000) }
+fn oldest_age_s(queue: &OwnQueue) -> Option<f64> {
+    count(if queue.figures.ready == 0 { 0 } else { queue.figures.oldest_age_ms? / 1000 })
 }
 
-const KINDS: [Kind; 11] = [
-    gauge(COARSE, "queue_messages_ready", |it| Some(it.ready)),
-    gauge(COARSE, "queue_messages_unacked", |it| Some(it.unacked)),
-    gauge(COARSE, "queue_messages", |it| Some(it.ready + it.unacked)),
-    gauge("queue_consumer_count", "queue_consumers", |it| Some(it.consumers)),
-    gauge(METRICS, "queue_messages_ready_bytes", |it| Some(it.ready_bytes)),
-    gauge(METRICS, "queue_messages_unacked_bytes", |it| Some(it.unacked_bytes)),
+const KINDS: &[Kind] = &[
+    gauge(COARSE, "queue_messages_ready", |it| count(it.figures.ready)),
+    gauge(COARSE, "queue_messages_unacked", |it| count(it.figures.unacked)),
+    gauge(COARSE, "queue_messages", |it| count(it.figures.ready + it.figures.unacked)),
+    gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers)),
+    gauge(METRICS, "queue_consumer_capacity", |it| Some(it.usage.capacity())),
+    gauge(METRICS, "queue_consumer_utilisation", |it| Some(it.usage.capacity())),
+    gauge(METRICS, "queue_messages_bytes", |it| count(it.figures.ready_bytes + it.figures.unacked_bytes)),
+    gauge(METRICS, "queue_messages_ready_bytes", |it| count(it.figures.ready_bytes)),
+    gauge(METRICS, "queue_messages_unacked_bytes", |it| count(it.figures.unacked_bytes)),
+    gauge(METRICS, "queue_head_message_timestamp", |it| count(it.usage.head_timestamp??)),
     gauge(METRICS, "queue_oldest_message_age_seconds", oldest_age_s),
-    counter(RATES, "queue_messages_published", |it| Some(it.published.total)),
-    counter(RATES, "queue_messages_delivered", |it| Some(it.delivered.total)),
-    counter(RATES, "queue_messages_redelivered", |it| Some(it.redelivered.total)),
-    counter(RATES, "queue_messages_acked", |it| Some(it.acknowledged.total)),
+    counter(RATES, "queue_messages_published", |it| count(it.figures.published.total)),
+    counter(RATES, "queue_messages_delivered", |it| count(it.figures.delivered.total)),
+    counter(RATES, "queue_messages_redelivered", |it| count(it.figures.redelivered.total)),
+    counter(RATES, "queue_messages_acked", |it| count(it.figures.acknowledged.total)),
 ];
 
 async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
     let disk_free = asked.disk.get().await.free_bytes;
     asked.inbox.count().await;
+    let _turn = asked.room.acquire().await;
     let Some(queues) = asked.queues().await else { return unavailable() };
-    let text = render(&asked.metrics, disk_free, Endpoint::PerObject).and_then(|mut text| {
+    let text = long_work(|| {
+        let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
         text.truncate(text.trim_end().trim_end_matches(END).len());
-        write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues)?;
-        Ok(text)
+        write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
     });
-    answer(text)
+    answer(text.await)
 }
 
 /// The parameters `family` select the series, and the parameters `vhost` the queues. Both can be given several times.
@@ -89,11 +104,17 @@ async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(Stri
         query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.clone()).collect()
     };
     let (families, vhosts) = (values("family"), values("vhost"));
+    // The cluster's name is copied with the counters.
+    asked.inbox.count().await;
+    let _turn = asked.room.acquire().await;
     let Some(mut queues) = asked.queues().await else { return unavailable() };
-    queues.retain(|queue| vhosts.is_empty() || vhosts.contains(&queue.vhost));
-    let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| family == kind.family));
-    let mut text = String::new();
-    answer(write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text))
+    let text = long_work(|| {
+        queues.retain(|queue| vhosts.is_empty() || vhosts.contains(&queue.vhost));
+        let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| kind.families.contains(&family.as_str())));
+        let mut text = render_identity(&asked.metrics, Endpoint::Detailed)?;
+        write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text)
+    });
+    answer(text.await)
 }
 
 impl Asked {
@@ -136,7 +157,7 @@ fn write_series<'a>(
         let (kind, suffix) = if *is_counter { ("counter", "_total") } else { ("gauge", "") };
         writeln!(out, "# TYPE {prefix}{name} {kind}")?;
         for (queue, labels) in queues.iter().zip(&labels) {
-            if let Some(value) = value(&queue.figures) {
+            if let Some(value) = value(queue) {
                 writeln!(out, "{prefix}{name}{suffix}{{{labels}}} {value}")?;
             }
         }
@@ -151,12 +172,14 @@ fn escaped(text: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_engine::admin::QueueFigures;
+
     use super::*;
 
     #[test]
     fn queue_names_are_escaped_in_metrics() {
         let figures = QueueFigures { ready: 3, ..QueueFigures::default() };
-        let queue = OwnQueue { vhost: "/".into(), name: "a\"b\\c\nd".into(), figures };
+        let queue = OwnQueue { vhost: "/".into(), name: "a\"b\\c\nd".into(), figures, ..OwnQueue::default() };
         let mut text = String::new();
         write_series(&mut text, "rabbitmq_", KINDS.iter().take(1), &[queue]).expect("text");
         let expected = "# TYPE rabbitmq_queue_messages_ready gauge\n\

@@ -10,7 +10,7 @@ use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
 use holdfast_queue::ids::BootId;
 use tokio::net::TcpListener;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
@@ -43,9 +43,8 @@ use crate::readers::Readers;
 use crate::recovery_dirs;
 use crate::renewal::{CurrentTls, Renewal};
 use crate::restored_journal;
+use crate::runtimes::Runtimes;
 
-/// Threads of the runtime for sockets.
-const SOCKET_THREADS: usize = 2;
 /// How long an orderly stop waits for the journal's thread to write the last batches and close the journal.
 const JOURNAL_ENDS_WITHIN: Duration = Duration::from_secs(2);
 /// How long sockets may take for the last bytes after the member has ended.
@@ -60,24 +59,14 @@ const RESERVE_SEGMENTS: u64 = 2;
 
 /// Runs a member until the process is told to stop. Returns after an orderly end.
 pub fn run(config: &Config) -> Result<(), Failure> {
-    let runtime = Builder::new_multi_thread()
-        .worker_threads(SOCKET_THREADS)
-        .max_blocking_threads(4)
-        .thread_stack_size(512 << 10)
-        .thread_name("sockets")
-        .enable_all()
-        .build()
-        .map_err(|error| internal("cannot start threads", &error))?;
-    let stop = listen_for_stop(&runtime)?;
+    let runtimes = Runtimes::start().map_err(|error| internal("cannot start threads", &error))?;
+    let stop = listen_for_stop(&runtimes.sockets)?;
     let data_dir = DataDir::open(&config.data_dir, Duration::from_secs(config.limits.lock_wait_seconds))?;
     let (tls, renewal) = Renewal::begin(&config.tls, config.client_tls())?;
-    let listeners = {
-        let _entered = runtime.enter();
-        Listeners::bind(config)?
-    };
+    let listeners = Listeners::bind(config, &runtimes)?;
     let metrics = NodeMetrics::new();
     metrics.member.get_or_init(|| config.member.name.clone());
-    runtime.spawn(renewal.watch(metrics.clone()));
+    runtimes.sockets.spawn(renewal.watch(metrics.clone()));
     let (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
     for finding in &recovered.findings {
         tracing::warn!("journal: {finding}");
@@ -89,9 +78,9 @@ pub fn run(config: &Config) -> Result<(), Failure> {
     if let Some(own) = membership_of(&recovered) {
         recovery_dirs::tidy_at_start(data_dir.path(), own.cluster_epoch);
     }
-    let process = Process { config, data_dir: &data_dir, tls, runtime: &runtime, metrics, stop };
+    let process = Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop };
     let ended = process.work(listeners, journal, recovered)?;
-    runtime.shutdown_timeout(LAST_BYTES);
+    runtimes.end(LAST_BYTES);
     match ended.clean {
         true => {
             tracing::info!("stopped: {}", ended.reason);
@@ -122,20 +111,22 @@ struct Listeners {
 }
 
 impl Listeners {
-    fn bind(config: &Config) -> Result<Self, Failure> {
-        let at = |address: Listen, purpose: &str| match address.address() {
-            Some(address) => listen(address, purpose).map(Some),
-            None => Ok(None),
+    /// A listener belongs to the runtime in whose context it is created.
+    fn bind(config: &Config, runtimes: &Runtimes) -> Result<Self, Failure> {
+        let at = |address: Listen, purpose: &str, runtime: &Runtime| {
+            let _entered = runtime.enter();
+            address.address().map(|address| listen(address, purpose)).transpose()
         };
+        let Runtimes { sockets, links, http } = runtimes;
         let l = &config.listeners;
         Ok(Self {
-            amqp: at(l.amqp, "amqp")?,
-            amqps: at(l.amqps, "amqps")?,
-            peer: at(l.peer, "peer")?,
-            admin: at(l.admin, "admin")?,
-            http: at(l.http, "http")?,
-            management: at(config.management(), MANAGEMENT)?,
-            management_tls: at(config.management_tls(), MANAGEMENT)?,
+            amqp: at(l.amqp, "amqp", sockets)?,
+            amqps: at(l.amqps, "amqps", sockets)?,
+            peer: at(l.peer, "peer", links)?,
+            admin: at(l.admin, "admin", http)?,
+            http: at(l.http, "http", sockets)?,
+            management: at(config.management(), MANAGEMENT, http)?,
+            management_tls: at(config.management_tls(), MANAGEMENT, http)?,
         })
     }
 }
@@ -241,7 +232,7 @@ struct Process<'a> {
     config: &'a Config,
     data_dir: &'a DataDir,
     tls: CurrentTls,
-    runtime: &'a Runtime,
+    runtimes: &'a Runtimes,
     metrics: Arc<NodeMetrics>,
     stop: Stop,
 }
@@ -278,7 +269,7 @@ impl Process<'_> {
                 .map_err(|error| internal("cannot start the journal's thread", &error))?;
         let (own_host, _) = host_and_port(&self.config.advertise.peer).unwrap_or_default();
         let watermark = Watermark::new(self.high_watermark_bytes(), inbox.clone());
-        self.runtime.spawn(watermark.clone().watch());
+        self.runtimes.sockets.spawn(watermark.clone().watch());
         let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, most_queued(self.high_watermark_bytes()));
         let passwords = Passwords::new(random("secret")?);
         let shared = (clock, budget, passwords.clone());
@@ -295,7 +286,8 @@ impl Process<'_> {
             encoder,
             readers,
             metrics,
-            sockets: self.runtime.handle().clone(),
+            sockets: self.runtimes.sockets.handle().clone(),
+            links: self.runtimes.links.handle().clone(),
             clock,
         };
         let (name, data_dir) = (&self.config.member.name, self.data_dir.path().display());
@@ -303,7 +295,7 @@ impl Process<'_> {
         let ended = start_core(Core::new(member, services), lanes)?;
         self.stop.runs.store(true, Ordering::Relaxed);
         let patience = Duration::from_secs(self.config.limits.shutdown_seconds);
-        self.runtime.block_on(async {
+        self.runtimes.sockets.block_on(async {
             let ended = until_ended(self.stop.told.clone(), inbox, ended, patience).await;
             let joined = tokio::task::spawn_blocking(|| drop(journal_thread.join()));
             let _ = tokio::time::timeout(JOURNAL_ENDS_WITHIN, joined).await;
@@ -376,8 +368,8 @@ impl Process<'_> {
         (clock, budget, passwords): (Clock, Budget, Passwords),
         (brake, holds, watermark): (JournalBrake, HoldKeeper<MeasuredFiles>, Watermark),
     ) -> Result<(), Failure> {
-        // Listeners can be created only in the context of the runtime.
-        let _context = self.runtime.enter();
+        let Runtimes { sockets, links, http } = self.runtimes;
+        let _context = http.enter();
         let data_dir: PathBuf = self.data_dir.path().into();
         let measured = data_dir.clone();
         let disk = DiskFigures::start(move || measure(&measured))
@@ -399,25 +391,25 @@ impl Process<'_> {
         let management = Arc::new(management);
         if let Some(file) = self.config.definitions().map(Path::to_path_buf) {
             let management = management.clone();
-            self.runtime.spawn(async move { management::load_definitions(management, &file).await });
+            http.spawn(async move { management::load_definitions(management, &file).await });
         }
         let management = management::router(management);
-        for listener in with_ipv6(listeners.management) {
-            self.runtime.spawn(http_server::serve_users(listener, None, management.clone(), budget.http));
+        for listener in with_ipv6(listeners.management, http) {
+            http.spawn(http_server::serve_users(listener, None, management.clone(), budget.http));
         }
         if let Some(listener) = listeners.management_tls {
             let tls = self.tls.clone();
             let acceptor: http_server::Acceptor = Box::new(move || tls.from_browser());
-            self.runtime.spawn(http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http));
+            http.spawn(http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http));
         }
-        for listener in with_ipv6(listeners.amqp) {
-            self.runtime.spawn(clients.clone().serve(listener, None));
+        for listener in with_ipv6(listeners.amqp, sockets) {
+            sockets.spawn(clients.clone().serve(listener, None));
         }
         if let Some(listener) = listeners.amqps {
-            self.runtime.spawn(clients.serve(listener, Some(self.tls.clone())));
+            sockets.spawn(clients.serve(listener, Some(self.tls.clone())));
         }
         if let Some(listener) = listeners.peer {
-            self.runtime.spawn(peers.clone().serve(listener, budget.unproven));
+            links.spawn(peers.clone().serve(listener, budget.unproven));
         }
         if let Some(listener) = listeners.admin {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
@@ -432,18 +424,19 @@ impl Process<'_> {
             let router = management::beside(router, management);
             let tls = self.tls.clone();
             let acceptor: http_server::Acceptor = Box::new(move || tls.from_administrator());
-            self.runtime.spawn(http_server::serve(listener, Some(acceptor), router, budget.http));
+            http.spawn(http_server::serve(listener, Some(acceptor), router, budget.http));
         }
         if let Some(listener) = listeners.http {
             let router = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
             let router = router.merge(queue_metrics::router(inbox.clone(), metrics.clone(), disk));
-            self.runtime.spawn(http_server::serve(listener, None, router, budget.http));
+            sockets.spawn(http_server::serve(listener, None, router, budget.http));
         }
         Ok(())
     }
 }
 
-fn with_ipv6(listener: Option<TcpListener>) -> impl Iterator<Item = TcpListener> {
+fn with_ipv6(listener: Option<TcpListener>, runtime: &Runtime) -> impl Iterator<Item = TcpListener> + use<> {
+    let _entered = runtime.enter();
     let other = listener.as_ref().and_then(on_ipv6_too);
     listener.into_iter().chain(other)
 }

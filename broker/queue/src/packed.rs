@@ -89,7 +89,10 @@ impl Packed<'_> {
 enum Content<R> {
     Open(VecDeque<R>),
     /// Shared between copies of the map, so that a machine with ten million messages can be copied in milliseconds.
-    Packed(Arc<[u8]>),
+    Packed {
+        bytes: Arc<[u8]>,
+        len: usize,
+    },
 }
 
 #[derive(Clone, Debug)]
@@ -103,12 +106,19 @@ impl<R: Record> Block<R> {
     fn records(&self) -> Records<'_, R> {
         match &self.content {
             Content::Open(records) => Records::Open(records.iter()),
-            Content::Packed(bytes) => Records::Packed { input: Packed(bytes), before: R::default() },
+            Content::Packed { bytes, .. } => Records::Packed { input: Packed(bytes), before: R::default() },
+        }
+    }
+
+    fn len(&self) -> usize {
+        match &self.content {
+            Content::Open(records) => records.len(),
+            Content::Packed { len, .. } => *len,
         }
     }
 
     fn open(&mut self) {
-        if let Content::Packed(_) = self.content {
+        if let Content::Packed { .. } = self.content {
             let mut records = VecDeque::with_capacity(BLOCK);
             records.extend(self.records());
             self.content = Content::Open(records);
@@ -118,7 +128,7 @@ impl<R: Record> Block<R> {
     fn opened(&mut self) -> Option<&mut VecDeque<R>> {
         match &mut self.content {
             Content::Open(records) => Some(records),
-            Content::Packed(_) => None,
+            Content::Packed { .. } => None,
         }
     }
 }
@@ -154,11 +164,11 @@ fn pack<R: Record>(records: impl IntoIterator<Item = R>, out: &mut Vec<u8>) {
     }
 }
 
-fn packed<R: Record>(records: impl IntoIterator<Item = R>) -> Arc<[u8]> {
-    let records = records.into_iter();
-    let mut bytes = Vec::with_capacity(records.size_hint().0 * 8);
+fn packed<R: Record>(records: impl ExactSizeIterator<Item = R>) -> Content<R> {
+    let len = records.len();
+    let mut bytes = Vec::with_capacity(len * 8);
     pack(records, &mut bytes);
-    bytes.into()
+    Content::Packed { bytes: bytes.into(), len }
 }
 
 /// Records sorted by key. Adding at the end and removing from the front cost about as much as with a deque. All other
@@ -194,6 +204,16 @@ impl<R: Record> PackedMap<R> {
         self.blocks.iter().flat_map(Block::records)
     }
 
+    /// All records but the first `skip` ones, in ascending order. Blocks that are skipped as a whole are not unpacked.
+    pub fn skipping(&self, mut skip: usize) -> impl Iterator<Item = R> + '_ {
+        let mut first = 0;
+        for block in &self.blocks {
+            let Some(rest) = skip.checked_sub(block.len()) else { break };
+            (first, skip) = (first + 1, rest);
+        }
+        self.blocks.range(first..).flat_map(Block::records).skip(skip)
+    }
+
     /// The records with this key or a higher one, in ascending order.
     pub fn from(&self, key: R::Key) -> impl Iterator<Item = R> + '_ {
         let first = self.block_of(&key).unwrap_or(0);
@@ -208,7 +228,7 @@ impl<R: Record> PackedMap<R> {
         let block = self.blocks.back()?;
         match &block.content {
             Content::Open(records) => records.back().copied(),
-            Content::Packed(_) => block.records().last(),
+            Content::Packed { .. } => block.records().last(),
         }
     }
 
@@ -226,7 +246,9 @@ impl<R: Record> PackedMap<R> {
                 let at = records.binary_search_by_key(key, R::key).ok()?;
                 records.get(at).copied()
             }
-            Content::Packed(_) => block.records().find(|record| record.key() >= *key).filter(|one| one.key() == *key),
+            Content::Packed { .. } => {
+                block.records().find(|record| record.key() >= *key).filter(|one| one.key() == *key)
+            }
         }
     }
 
@@ -298,7 +320,7 @@ impl<R: Record> PackedMap<R> {
             }
             let Some(lower) = lower else { break };
             let bytes = [&first, &others[..others.len() - rest.0.len()]].concat();
-            self.blocks.push_back(Block { lower, content: Content::Packed(bytes.into()) });
+            self.blocks.push_back(Block { lower, content: Content::Packed { bytes: bytes.into(), len } });
             self.len += len;
         }
         Ok(())
@@ -307,7 +329,7 @@ impl<R: Record> PackedMap<R> {
     /// Appends a full block. Its keys must be higher than all others.
     fn append_block(&mut self, records: &[R]) {
         let Some(first) = records.first() else { return };
-        self.blocks.push_back(Block { lower: first.key(), content: Content::Packed(packed(records.iter().copied())) });
+        self.blocks.push_back(Block { lower: first.key(), content: packed(records.iter().copied()) });
         self.len += records.len();
     }
 
@@ -366,7 +388,7 @@ impl<R: Record> PackedMap<R> {
             emptied |= left.is_empty();
             block.content = match block.content {
                 Content::Open(_) => Content::Open(left),
-                Content::Packed(_) => Content::Packed(packed(left)),
+                Content::Packed { .. } => packed(left.into_iter()),
             };
         }
         if emptied {
@@ -427,7 +449,7 @@ impl<R: Record> PackedMap<R> {
 
     fn open(&mut self, at: usize) -> Option<&mut VecDeque<R>> {
         let block = self.blocks.get_mut(at)?;
-        if let Content::Packed(_) = block.content {
+        if let Content::Packed { .. } = block.content {
             block.open();
             let lower = block.lower;
             self.note_open(lower);
@@ -454,7 +476,7 @@ impl<R: Record> PackedMap<R> {
         if block.lower != lower {
             return;
         }
-        block.content = Content::Packed(packed(records.iter().copied()));
+        block.content = packed(records.iter().copied());
     }
 }
 

@@ -8,6 +8,11 @@ struct Pair {
     value: u32,
 }
 
+thread_local! {
+    /// How many records this test has unpacked.
+    static UNPACKED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
 impl Record for Pair {
     type Key = u64;
 
@@ -21,6 +26,7 @@ impl Record for Pair {
     }
 
     fn unpack(before: &Self, input: &mut Packed<'_>) -> Option<Self> {
+        UNPACKED.set(UNPACKED.get() + 1);
         Some(Pair { key: follow(before.key, input.varint()?), value: input.follow32(before.value)? })
     }
 }
@@ -28,7 +34,7 @@ impl Record for Pair {
 fn bytes_of(map: &PackedMap<Pair>) -> usize {
     let of_block = |block: &Block<Pair>| match &block.content {
         Content::Open(records) => records.capacity() * size_of::<Pair>(),
-        Content::Packed(bytes) => bytes.len(),
+        Content::Packed { bytes, .. } => bytes.len(),
     };
     map.blocks.capacity() * size_of::<Block<Pair>>() + map.blocks.iter().map(of_block).sum::<usize>()
 }
@@ -41,6 +47,24 @@ fn a_packed_map_takes_under_three_bytes_per_record() {
         (map.len(), map.first(), map.last()),
         (1_000_000, Some(Pair { key: 0, value: 7 }), Some(Pair { key: 999_999, value: 7 }),)
     );
+}
+
+/// Regression: the console's search of a queue unpacked all earlier messages again for each page.
+#[test]
+fn reading_a_map_page_by_page_unpacks_each_record_a_few_times_at_most() {
+    let mut map: PackedMap<Pair> = (0..20_000).map(|key| Pair { key, value: 7 }).collect();
+    let removed: Vec<u64> = (0..20_000).step_by(7).collect();
+    map.remove_each(&removed, |_| true);
+    map.remove(&5_000);
+    let read: PackedMap<Pair> = Codec::from_bytes(&map.to_bytes()).expect("readable");
+    for map in [map, read] {
+        UNPACKED.set(0);
+        let pages = (0..map.len() + 500).step_by(100).flat_map(|skip| map.skipping(skip).take(100));
+        let found: Vec<Pair> = pages.collect();
+        assert!(UNPACKED.get() < 3 * map.len(), "{} for {} records", UNPACKED.get(), map.len());
+        assert!(map.iter().eq(found));
+        assert_eq!(map.skipping(usize::MAX).next(), None);
+    }
 }
 
 #[test]

@@ -44,6 +44,9 @@ impl MachineVersion {
     pub const MORE_POLICY_KEYS: MachineVersion = MachineVersion(9);
     /// Members ask each other for their clocks, and an entry may have a [`crate::time::Stamp::Adrift`].
     pub const AGREED_TIME: MachineVersion = MachineVersion(9);
+    /// Queues record how large the properties of each message are, so that they can report the size of the bodies.
+    /// Members report details of queues, connections and consumers, and their own counters.
+    pub const DETAILED_REPORTS: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -18,6 +18,10 @@ impl Heartbeat {
         self.received(now_us);
     }
 
+    pub fn interval_s(&self) -> u16 {
+        (self.interval_us / 1_000_000) as u16
+    }
+
     pub fn sent(&mut self, now_us: u64) {
         self.last_sent_us = now_us;
     }

@@ -29,4 +29,4 @@ pub use error::AmqpError;
 pub use request::{
     Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, Refusal, Reply, Request, Settle,
 };
-pub use view::{ChannelView, ConsumerView};
+pub use view::{ChannelView, ConsumerView, HandshakeView};

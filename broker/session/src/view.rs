@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use crate::ChannelId;
 use crate::channel::Answer;
 use crate::connection::Connection;
@@ -25,7 +27,27 @@ pub struct ConsumerView {
     pub unacked: u64,
 }
 
+/// What the client and the broker have agreed on at the start of the connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HandshakeView {
+    /// The name of the mechanism of the log-in.
+    pub mechanism: &'static str,
+    /// 0 = no heartbeats.
+    pub heartbeat_s: u16,
+    pub frame_max: u32,
+    pub channel_max: u16,
+}
+
 impl Connection {
+    pub fn view_handshake(&self) -> HandshakeView {
+        HandshakeView {
+            mechanism: self.shared.client.mechanism,
+            heartbeat_s: self.heartbeat.interval_s(),
+            frame_max: self.frame_max,
+            channel_max: self.channel_max,
+        }
+    }
+
     /// Whether the channel waits for the answer to a `basic.get` with `no-ack` set.
     pub fn gets_without_ack(&self, id: ChannelId) -> bool {
         let channel = self.channels.get(&id.number).filter(|channel| channel.id == id);
@@ -36,22 +58,22 @@ impl Connection {
     /// Returns `None` if the channel does not exist any more.
     pub fn view_channel(&self, id: ChannelId) -> Option<ChannelView> {
         let channel = self.channels.get(&id.number).filter(|channel| channel.id == id)?;
-        let unacked_of = |number: u32| {
-            let runs = channel.unacked.runs().filter(move |run| run.handle.consumer == number);
-            runs.map(|run| run.count).sum()
-        };
+        let mut unacked: BTreeMap<u32, u64> = BTreeMap::new();
+        for run in channel.unacked.runs() {
+            *unacked.entry(run.handle.consumer).or_default() += run.count;
+        }
         let consumers = channel.consumers.iter().map(|(number, consumer)| ConsumerView {
             number: *number,
             tag: consumer.tag.to_string(),
             exclusive: consumer.exclusive,
             prefetch: consumer.prefetch,
-            unacked: unacked_of(*number),
+            unacked: unacked.get(number).copied().unwrap_or_default(),
         });
         Some(ChannelView {
             confirms: channel.confirms.is_some(),
             transactional: channel.transaction.is_some(),
             prefetch: (channel.consumer_prefetch, channel.channel_prefetch),
-            unacked: channel.unacked.runs().map(|run| run.count).sum(),
+            unacked: unacked.values().sum(),
             consumers: consumers.collect(),
         })
     }

@@ -14,8 +14,8 @@ use crate::admin::imported_bindings::as_declared;
 use crate::admin::member_report::Question;
 use crate::admin::requests::refused;
 use crate::admin::{
-    AdminError, AdminErrorKind, AdminReply, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
-    ManagementReply, OwnQueue, PermissionRecord, Vhosts,
+    AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
+    ManagementAction, ManagementReply, OwnQueue, PermissionRecord, Vhosts,
 };
 use crate::clients::Clients;
 use crate::clients::publishing::group_of;
@@ -95,9 +95,9 @@ impl Member {
             }
             ManagementAction::OwnQueues => {
                 let own = self.queue_figures(&Question::Queues);
-                let named = |(queue, figures)| {
+                let named = |(queue, figures, usage)| {
                     let info = self.cluster.metadata()?.queue(queue)?;
-                    Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), figures })
+                    Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), figures, usage })
                 };
                 return now(ManagementReply::OwnQueues(own.into_iter().filter_map(named).collect()));
             }
@@ -106,11 +106,42 @@ impl Member {
                 return now(ManagementReply::Queues(queues));
             }
             ManagementAction::Queues { vhosts, name, counted: true } => {
-                let one = self.cluster.queue_in(&vhosts, name.as_deref());
-                let question = one.map_or(Question::Queues, Question::Queue);
+                let named = name.as_deref().map(|name| self.cluster.queues_in(&vhosts, Some(name)));
+                let question = match named.as_deref() {
+                    Some([]) => return now(ManagementReply::Queues(Vec::new())),
+                    Some([one]) => Question::Queue(*one),
+                    _ => Question::Queues,
+                };
                 self.gather(question, Wanted::Queues { request, vhosts, name });
                 return Ok(None);
             }
+            ManagementAction::QueueNames { vhosts } => {
+                return now(ManagementReply::QueueNames(self.cluster.queue_names_in(&vhosts)));
+            }
+            ManagementAction::SomeQueues { queues, counted: false } => {
+                return now(ManagementReply::Queues(self.cluster.details_of(&queues, None, &self.cx)));
+            }
+            ManagementAction::SomeQueues { queues, counted: true } => {
+                let is_known = self.cluster.has_detailed_reports();
+                let question = if is_known { Question::SomeQueues(queues.clone()) } else { Question::Queues };
+                self.gather(question, Wanted::SomeQueues { request, queues });
+                return Ok(None);
+            }
+            ManagementAction::Consumers { vhost, name } => {
+                let found = self.cluster.queues_in(&Vhosts::Named(vec![vhost]), Some(&name));
+                let question = match found.first() {
+                    None => return now(ManagementReply::Clients(ClientsReport::default())),
+                    Some(queue) if self.cluster.has_detailed_reports() => Question::Consumers(*queue),
+                    Some(_) => Question::Clients,
+                };
+                self.gather(question, Wanted::Clients { request });
+                return Ok(None);
+            }
+            ManagementAction::Counters if self.cluster.has_detailed_reports() => {
+                self.gather(Question::Counters, Wanted::Counters { request });
+                return Ok(None);
+            }
+            ManagementAction::Counters => return now(ManagementReply::Counters(Vec::new())),
             ManagementAction::Totals { vhosts, counted: false } => {
                 return now(ManagementReply::Totals(self.cluster.vhost_totals(&vhosts, None, &self.cx)));
             }

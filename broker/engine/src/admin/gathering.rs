@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::ids::{MemberId, QueueId, SessionId};
-use holdfast_queue::meta::{MetaMachine, Permission, Placement, QueueInfo, Vhost};
+use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, SessionId};
+use holdfast_queue::meta::{MetaMachine, Permission, Placement, Vhost};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -12,9 +12,9 @@ use crate::admin::last_known::{Answers, LastKnown};
 use crate::admin::member_report::{Question, ReportPart};
 use crate::admin::requests::refused;
 use crate::admin::{
-    AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ExchangeFigures, ManagementReply,
-    MembersReport, MessagePaths, QueueDetail, QueueFigures, RepairReport, Sample, VhostTotals, Vhosts, WaitingMessage,
-    ZoneRisk,
+    AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ExchangeFigures,
+    ManagementReply, MemberCounters, MembersReport, MessagePaths, QueueDetail, QueueFigures, QueueName, RepairReport,
+    Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
 use crate::clients::use_limits::Uses;
 use crate::cluster::Cluster;
@@ -38,6 +38,13 @@ pub(crate) enum Wanted {
         request: AdminRequestId,
         vhosts: Vhosts,
         name: Option<String>,
+    },
+    SomeQueues {
+        request: AdminRequestId,
+        queues: Vec<QueueId>,
+    },
+    Counters {
+        request: AdminRequestId,
     },
     Totals {
         request: AdminRequestId,
@@ -91,6 +98,8 @@ struct Gathering {
     repairs: Vec<RepairReport>,
     messages: Vec<WaitingMessage>,
     reach: u64,
+    single_active: BTreeMap<QueueId, ConsumerId>,
+    counters: Vec<(MemberId, MemberCounters)>,
 }
 
 impl Gathering {
@@ -106,6 +115,8 @@ impl Gathering {
         self.repairs.extend(part.repairs);
         self.messages.extend(part.messages);
         self.reach += part.reach;
+        self.single_active.extend(part.details.single_active);
+        self.counters.extend(part.details.counters.map(|counters| (from, counters)));
         self.paths.extend(part.paths.into_iter().map(|paths| (from, paths)));
         self.clients.extend(part.clients.into_iter().map(|client| (from, client)));
     }
@@ -175,6 +186,8 @@ impl Member {
             repairs: Vec::new(),
             messages: Vec::new(),
             reach: 0,
+            single_active: BTreeMap::new(),
+            counters: Vec::new(),
         };
         let gatherings = &mut self.placement.admin.gatherings;
         gatherings.last += 1;
@@ -241,7 +254,12 @@ impl Member {
         let parts = self.report(&question);
         let last = parts.len() - 1;
         for (at, part) in parts.into_iter().enumerate() {
-            self.cluster.send_or_take(from, PeerMessage::Report { number, is_last: at == last, part }, &mut self.cx);
+            let is_last = at == last;
+            let message = match self.cluster.has_detailed_reports() {
+                true => PeerMessage::DetailedReport { number, is_last, part },
+                false => PeerMessage::Report { number, is_last, part },
+            };
+            self.cluster.send_or_take(from, message, &mut self.cx);
         }
     }
 }
@@ -286,6 +304,13 @@ impl Placer {
                     let queues = cluster.queue_details(vhosts, name.as_deref(), Some(answers), cx);
                     (*request, ManagementReply::Queues(queues))
                 }
+                Wanted::SomeQueues { request, queues } => {
+                    (*request, ManagementReply::Queues(cluster.details_of(queues, Some(answers), cx)))
+                }
+                Wanted::Counters { request } => {
+                    let counters = gathering.counters.into_iter().map(|(member, counters)| (name(member), counters));
+                    (*request, ManagementReply::Counters(counters.collect()))
+                }
                 Wanted::Totals { request, vhosts } => {
                     (*request, ManagementReply::Totals(cluster.vhost_totals(vhosts, Some(answers), cx)))
                 }
@@ -316,7 +341,10 @@ impl Placer {
                     (*request, ManagementReply::Members(MembersReport { members, risks, repairs, silent, clocks }))
                 }
                 Wanted::Clients { request } => {
-                    let clients = gathering.clients.into_iter().map(|(member, client)| (name(member), client));
+                    let clients = gathering.clients.into_iter().map(|(member, mut client)| {
+                        cluster.add_activities(&mut client, &gathering.single_active);
+                        (name(member), client)
+                    });
                     (*request, ManagementReply::Clients(ClientsReport { clients: clients.collect(), silent }))
                 }
             };
@@ -326,6 +354,56 @@ impl Placer {
 }
 
 impl Cluster {
+    pub(super) fn has_detailed_reports(&self) -> bool {
+        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::DETAILED_REPORTS)
+    }
+
+    /// Notes which of a client's consumers get messages. `single_active` is what the leaders of queues have reported.
+    fn add_activities(&self, client: &mut ClientReport, single_active: &BTreeMap<QueueId, ConsumerId>) {
+        let Some((meta, vhost)) = self.metadata().and_then(|meta| Some((meta, meta.vhost(&client.vhost)?))) else {
+            return;
+        };
+        for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
+            let Some(queue) = vhost.queues.get(&consumer.queue) else { continue };
+            consumer.activity = match (single_active.get(queue), &consumer.details) {
+                (Some(active), Some(it)) if *active == it.id => Some(ConsumerActivity::SingleActive),
+                (Some(_), Some(_)) => Some(ConsumerActivity::Waiting),
+                _ if meta.settings_of(*queue).is_some_and(|(_, limits)| limits.single_active) => None,
+                _ => Some(ConsumerActivity::Up),
+            };
+        }
+    }
+
+    /// The queues of these virtual hosts, in the order of their creation. With `name`, only those of this name.
+    pub(super) fn queues_in(&self, vhosts: &Vhosts, name: Option<&str>) -> Vec<QueueId> {
+        let Some(meta) = self.metadata() else { return Vec::new() };
+        let wanted = vhosts.within(meta).into_iter().map(|(_, vhost)| &vhost.queues);
+        let mut queues: Vec<QueueId> = match name {
+            Some(name) => wanted.filter_map(|queues| queues.get(name)).copied().collect(),
+            None => wanted.flat_map(|queues| queues.values()).copied().collect(),
+        };
+        queues.sort_unstable();
+        queues
+    }
+
+    pub(super) fn queue_names_in(&self, vhosts: &Vhosts) -> Vec<QueueName> {
+        let Some(meta) = self.metadata() else { return Vec::new() };
+        let wanted = vhosts.within(meta).into_iter();
+        let queues =
+            wanted.flat_map(|(vhost, info)| info.queues.iter().map(move |(name, queue)| (vhost, name, *queue)));
+        let named = queues.map(|(vhost, name, queue)| {
+            let policy = meta.policy_of(queue);
+            QueueName {
+                queue,
+                vhost: vhost.to_owned(),
+                name: name.clone(),
+                policy: policy.and_then(|policy| policy.user.clone()),
+                operator_policy: policy.and_then(|policy| policy.operator.clone()),
+            }
+        });
+        named.collect()
+    }
+
     /// Describes queues. Without `answers`, their leaders were not asked.
     pub(super) fn queue_details(
         &self,
@@ -334,19 +412,22 @@ impl Cluster {
         answers: Option<Answers>,
         cx: &Cx,
     ) -> Vec<QueueDetail> {
+        self.details_of(&self.queues_in(vhosts, name), answers, cx)
+    }
+
+    /// The same for chosen queues.
+    pub(super) fn details_of(&self, queues: &[QueueId], answers: Option<Answers>, cx: &Cx) -> Vec<QueueDetail> {
         let Some(meta) = self.metadata() else { return Vec::new() };
-        let detail = |(queue, info): (QueueId, &QueueInfo)| {
+        let detail = |queue: QueueId| {
+            let info = meta.queue(queue)?;
             let report = self.queue_report(meta, queue, info);
             let known = answers.and_then(|answers| answers.of_queue(queue, cx));
+            let usage = answers.and_then(|answers| answers.usage_of(queue));
             let is_late = answers.zip(report.leader.as_ref()).is_some_and(|(it, leader)| it.late.contains(leader));
             let (figures, stale_since_ms) = (known.map(|(figures, _)| figures), known.and_then(|(_, since)| since));
-            QueueDetail { info: info.clone(), report, figures, stale_since_ms, is_late }
+            Some(QueueDetail { info: info.clone(), report, figures, usage, stale_since_ms, is_late })
         };
-        if let Some(queue) = self.queue_in(vhosts, name) {
-            return meta.queue(queue).map(|info| detail((queue, info))).into_iter().collect();
-        }
-        let is_wanted = |info: &QueueInfo| vhosts.include(&info.vhost) && name.is_none_or(|name| name == info.name);
-        meta.queues().filter(|(_, info)| is_wanted(info)).map(detail).collect()
+        queues.iter().copied().filter_map(detail).collect()
     }
 
     /// Sums up the queues of virtual hosts. Without `answers`, their leaders were not asked.
@@ -377,12 +458,5 @@ impl Cluster {
             None => None,
         };
         leader.ok_or_else(|| refused(AdminErrorKind::Unavailable, "the queue has no leader now", "ask again"))
-    }
-
-    /// Returns the queue of this name, if `vhosts` is a single virtual host.
-    pub(super) fn queue_in(&self, vhosts: &Vhosts, name: Option<&str>) -> Option<QueueId> {
-        let Vhosts::Named(vhosts) = vhosts else { return None };
-        let [vhost] = vhosts.as_slice() else { return None };
-        self.metadata()?.vhost(vhost)?.queues.get(name?).copied()
     }
 }

@@ -7,23 +7,32 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::gathering::ANSWERS_WITHIN;
 use crate::admin::member_report::ReportPart;
-use crate::admin::{MemberFigures, MemberStatus, QueueFigures};
+use crate::admin::{MemberFigures, MemberStatus, QueueFigures, QueueUsage};
 use crate::cx::Cx;
 
 /// Older figures are not shown.
 const KEPT_FOR: Duration = Duration::from_secs(300);
 /// In older figures, the rates are 0. If nobody leads a queue, no message moves, but the queue still has its messages.
 const RATES_KEPT_FOR: Duration = Duration::from_secs(10);
+/// Old figures are looked for at most this often, since that visits all queues.
+const SWEEP_EVERY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct LastKnown {
     queues: BTreeMap<QueueId, (Instant, QueueFigures)>,
+    /// The details that came with the figures in `queues`.
+    usages: BTreeMap<QueueId, QueueUsage>,
     members: BTreeMap<MemberId, (Instant, MemberFigures)>,
+    next_sweep: Instant,
 }
 
 impl LastKnown {
     /// Takes the figures out of a part of a report.
     pub(super) fn take(&mut self, from: MemberId, part: &mut ReportPart, now: Instant) {
+        if part.details.usages.is_empty() {
+            part.queues.iter().for_each(|(queue, _)| drop(self.usages.remove(queue)));
+        }
+        self.usages.extend(part.details.usages.drain(..));
         self.queues.extend(part.queues.drain(..).map(|(queue, figures)| (queue, (now, figures))));
         self.members.extend(part.members.drain(..).map(|figures| (from, (now, figures))));
     }
@@ -33,11 +42,18 @@ impl LastKnown {
     pub(super) fn take_late(&mut self, from: MemberId, mut part: ReportPart, now: Instant) {
         let is_newer = |queue: &QueueId| self.queues.get(queue).is_some_and(|(at, _)| now.since(*at) < ANSWERS_WITHIN);
         part.queues.retain(|(queue, _)| !is_newer(queue));
+        part.details.usages.retain(|(queue, _)| !is_newer(queue));
         self.take(from, &mut part, now);
     }
 
     pub(super) fn forget_old(&mut self, now: Instant) {
-        self.queues.retain(|_, (at, _)| now.since(*at) <= KEPT_FOR);
+        if now < self.next_sweep {
+            return;
+        }
+        self.next_sweep = now + SWEEP_EVERY;
+        for (queue, _) in self.queues.extract_if(.., |_, (at, _)| now.since(*at) > KEPT_FOR) {
+            self.usages.remove(&queue);
+        }
         self.members.retain(|_, (at, _)| now.since(*at) <= KEPT_FOR);
     }
 }
@@ -60,6 +76,10 @@ impl Answers<'_> {
         let is_old = cx.now.since(*at) > RATES_KEPT_FOR;
         let figures = if is_old { figures.without_rates() } else { *figures };
         Some((figures, self.stale_since(*at, cx)))
+    }
+
+    pub(super) fn usage_of(&self, queue: QueueId) -> Option<QueueUsage> {
+        self.known.usages.get(&queue).cloned()
     }
 
     pub(super) fn of_member(&self, member: MemberId, name: String, cx: &Cx) -> Option<MemberStatus> {

@@ -4,13 +4,17 @@ use std::ops::{Add, AddAssign};
 
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::MessageRef;
+use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::meta::{
-    Binding, Destination, ExchangeInfo, Limits, NewUser, Permission, QueueInfo, TopicPermission, VhostDetails,
+    Binding, Destination, ExchangeInfo, Limits, MetaMachine, NewUser, Permission, QueueInfo, TopicPermission, Vhost,
+    VhostDetails,
 };
 use holdfast_queue::queue::Meter;
 
-use crate::admin::{MessagePaths, PathEnd, QueueReport, Which};
+use crate::admin::{
+    ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, MessagePaths, PathEnd, QueueReport,
+    QueueUsage, Which,
+};
 
 /// A request of the management API to the member that serves it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,6 +128,15 @@ pub enum ManagementAction {
         name: Option<String>,
         counted: bool,
     },
+    /// Returns what names each queue. That is enough to choose a page of a list, and costs much less than `Queues`.
+    QueueNames {
+        vhosts: Vhosts,
+    },
+    /// The same as `Queues` for chosen queues, in their order. Those that do not exist any more are left out.
+    SomeQueues {
+        queues: Vec<QueueId>,
+        counted: bool,
+    },
     /// Returns the number of queues in each virtual host. If `counted` is set, the sums of their counts are included.
     Totals {
         vhosts: Vhosts,
@@ -161,6 +174,15 @@ pub enum ManagementAction {
     },
     /// Returns the clients of all members.
     Clients,
+    /// The same, but only with the consumers of one queue, their channels and their clients. While members of an
+    /// earlier release belong to the cluster, the answer has all clients.
+    Consumers {
+        vhost: String,
+        name: String,
+    },
+    /// Returns the counters of the members that answer. There are none while members of an earlier release belong to
+    /// the cluster.
+    Counters,
     /// Returns how many messages pass through an exchange, a queue or a connection: which channels publish them, which
     /// exchanges and queues they reach, and which channels get them. All members are asked for their clients' figures.
     Paths(PathEnd),
@@ -180,6 +202,14 @@ pub enum Vhosts {
 }
 
 impl Vhosts {
+    /// Those that exist, with their names.
+    pub(super) fn within<'a>(&'a self, meta: &'a MetaMachine) -> Vec<(&'a str, &'a Vhost)> {
+        match self {
+            Self::All => meta.vhosts().collect(),
+            Self::Named(names) => names.iter().filter_map(|name| Some((name.as_str(), meta.vhost(name)?))).collect(),
+        }
+    }
+
     pub(super) fn include(&self, name: &str) -> bool {
         match self {
             Self::All => true,
@@ -205,6 +235,9 @@ pub enum ManagementReply {
     /// Each binding with its virtual host.
     Bindings(Vec<(String, Binding)>),
     Queues(Vec<QueueDetail>),
+    QueueNames(Vec<QueueName>),
+    /// Each member's name and counters.
+    Counters(Vec<(String, MemberCounters)>),
     Totals(Vec<VhostTotals>),
     /// `samples` are in the order of time, each with its time in milliseconds since 1970.
     History {
@@ -237,6 +270,17 @@ pub struct OwnQueue {
     pub vhost: String,
     pub name: String,
     pub figures: QueueFigures,
+    pub usage: QueueUsage,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueueName {
+    pub queue: QueueId,
+    pub vhost: String,
+    pub name: String,
+    /// The names of the policy and of the operator policy that apply to the queue.
+    pub policy: Option<String>,
+    pub operator_policy: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -396,13 +440,15 @@ pub struct QueueDetail {
     pub report: QueueReport,
     /// `None` if the queue's leader was not asked, or has not answered for some minutes.
     pub figures: Option<QueueFigures>,
+    /// `None` without `figures`, and if the leader has reported no details.
+    pub usage: Option<QueueUsage>,
     /// When the figures were reported, in milliseconds since 1970, if the leader has not answered this request.
     pub stale_since_ms: Option<u64>,
     /// Whether the queue's leader runs, but is too slow to answer.
     pub is_late: bool,
 }
 
-/// The counts of a queue, by its leader.
+/// The counts of a queue, by its leader. Bytes are those of the bodies.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct QueueFigures {
     pub ready: u64,
@@ -416,6 +462,8 @@ pub struct QueueFigures {
     pub delivered: Rate,
     pub redelivered: Rate,
     pub acknowledged: Rate,
+    /// `None` if the leader has reported no details.
+    pub growth: Option<Growth>,
 }
 
 impl QueueFigures {
@@ -427,6 +475,7 @@ impl QueueFigures {
             delivered: still(self.delivered),
             redelivered: still(self.redelivered),
             acknowledged: still(self.acknowledged),
+            growth: self.growth.map(|_| Growth::default()),
             ..self
         }
     }
@@ -444,6 +493,11 @@ impl AddAssign<&QueueFigures> for QueueFigures {
         self.delivered = self.delivered + other.delivered;
         self.redelivered = self.redelivered + other.redelivered;
         self.acknowledged = self.acknowledged + other.acknowledged;
+        if let Some(more) = other.growth {
+            let sum = self.growth.get_or_insert_default();
+            sum.ready += more.ready;
+            sum.unacked += more.unacked;
+        }
     }
 }
 
@@ -531,6 +585,8 @@ pub struct ClientReport {
     /// The properties that the client sent about itself at log-in.
     pub properties: Arguments,
     pub channels: Vec<ChannelReport>,
+    /// `None` if the client's member has reported no details.
+    pub details: Option<ClientDetails>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -587,4 +643,8 @@ pub struct ConsumerReport {
     pub unacked: u64,
     /// The time within which a message must be acknowledged; 0 means no limit.
     pub timeout_ms: u64,
+    /// `None` if the consumer's member has reported no details.
+    pub details: Option<ConsumerDetails>,
+    /// Found out by the member that gathers the reports. `None` if only the queue's leader can tell, and has not.
+    pub activity: Option<ConsumerActivity>,
 }

@@ -2,24 +2,26 @@
 //! clients.
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{MessageRef, QueueId};
-use holdfast_queue::meta::Placement;
+use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::queue::{Meter, QueueMachine, QueueStats};
 use holdfast_queue::time::Duration;
-use holdfast_session::ConsumerView;
+use holdfast_session::{ConsumerView, HandshakeView};
 
+use crate::admin::details::PartDetails;
 use crate::admin::{
-    ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientReport, ConsumerReport, ExchangeFigures,
-    MemberFigures, MessagePaths, MoveReport, MoveState, PathDeliveries, PathEnd, QueueFigures, Rate, RepairReport,
-    Sample, WaitingMessage, ZoneRisk,
+    ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerDetails,
+    ConsumerReport, ExchangeFigures, Growth, MemberFigures, MessagePaths, MoveReport, MoveState, PathDeliveries,
+    PathEnd, QueueFigures, QueueUsage, Rate, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 use crate::clients::INTERNAL_PEER;
 use crate::clients::ack_timeouts::AckTimeout;
 use crate::clients::arguments::arguments_of;
-use crate::clients::sessions::Client;
+use crate::clients::publishing::group_of;
+use crate::clients::sessions::{Channel, Client};
 use crate::clients::use_limits::Uses;
 use crate::cluster::Cluster;
 use crate::leaders::arrivals::OldMessage;
+use crate::leaders::heads::Head;
 use crate::member::Member;
 
 /// The maximum size of the properties that a client sent about itself. Reports leave out larger properties.
@@ -56,6 +58,12 @@ pub(crate) enum Question {
         queue: QueueId,
         messages: Vec<MessageRef>,
     },
+    /// The figures of these queues. This question and the next two need
+    /// [`holdfast_queue::MachineVersion::DETAILED_REPORTS`].
+    SomeQueues(Vec<QueueId>),
+    /// The consumers of a queue, with their channels and clients.
+    Consumers(QueueId),
+    Counters,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -73,6 +81,7 @@ pub(crate) struct ReportPart {
     pub(crate) messages: Vec<WaitingMessage>,
     pub(crate) paths: Vec<MessagePaths>,
     pub(crate) reach: u64,
+    pub(crate) details: PartDetails,
 }
 
 impl Codec for Question {
@@ -83,6 +92,15 @@ impl Codec for Question {
                 out.u8(2);
                 queue.encode(out);
             }
+            Self::SomeQueues(queues) => {
+                out.u8(20);
+                queues.encode(out);
+            }
+            Self::Consumers(queue) => {
+                out.u8(21);
+                queue.encode(out);
+            }
+            Self::Counters => out.u8(22),
             Self::Clients => out.u8(3),
             Self::Uses => out.u8(4),
             Self::Member => out.u8(5),
@@ -113,6 +131,9 @@ impl Codec for Question {
         match input.u8()? {
             1 => Ok(Self::Queues),
             2 => Ok(Self::Queue(Codec::decode(input)?)),
+            20 => Ok(Self::SomeQueues(Codec::decode(input)?)),
+            21 => Ok(Self::Consumers(Codec::decode(input)?)),
+            22 => Ok(Self::Counters),
             3 => Ok(Self::Clients),
             4 => Ok(Self::Uses),
             5 => Ok(Self::Member),
@@ -159,9 +180,10 @@ impl Codec for PathEnd {
     }
 }
 
-/// Implements `Codec` for structs: their fields are encoded in the given order.
+/// Implements `Codec` for structs: their fields are encoded in the given order. Those after a semicolon are not encoded,
+/// and are decoded as their defaults.
 macro_rules! fields {
-    ($($ty:ident { $($field:ident),* })*) => {
+    ($($ty:ident { $($field:ident),* $(; $($other:ident),*)? })*) => {
         $(impl Codec for $ty {
             fn encode(&self, out: &mut Writer) {
                 $(self.$field.encode(out);)*
@@ -169,14 +191,15 @@ macro_rules! fields {
 
             fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
                 $(let $field = Codec::decode(input)?;)*
-                Ok(Self { $($field),* })
+                Ok(Self { $($field,)* $($($other: Default::default(),)*)? })
             }
         })*
     };
 }
+pub(super) use fields;
 
 fields! {
-    ReportPart { queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach }
+    ReportPart { queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach; details }
     MessagePaths { published, filled, routed, delivered }
     ChannelPlace { conn, channel, peer, user, own_name }
     PathDeliveries { delivered, redelivered, acknowledged }
@@ -192,18 +215,19 @@ fields! {
     Sample { ready, unacked, published, delivered, redelivered, acknowledged }
     Uses { vhost, user, connections, channels }
     QueueFigures {
-        ready, ready_bytes, unacked, unacked_bytes, consumers, oldest_age_ms, published, delivered, redelivered, acknowledged
+        ready, ready_bytes, unacked, unacked_bytes, consumers, oldest_age_ms, published, delivered, redelivered, acknowledged;
+        growth
     }
     ClientReport {
         conn, peer, user, vhost, tls, blocked, connected_ms, received_bytes, sent_bytes, published, delivered,
-        acknowledged, properties, channels
+        acknowledged, properties, channels; details
     }
     ChannelReport {
         number, confirms, transactional, prefetch, unacked, unconfirmed, consumers, publishes, deliveries
     }
     ChannelPublishes { published, confirmed, returned, dropped }
     ChannelDeliveries { consumed_acked, consumed_unacked, got_acked, got_unacked, got_empty, redelivered, acknowledged }
-    ConsumerReport { tag, queue, no_ack, exclusive, prefetch, unacked, timeout_ms }
+    ConsumerReport { tag, queue, no_ack, exclusive, prefetch, unacked, timeout_ms; details, activity }
 }
 
 impl Member {
@@ -219,12 +243,17 @@ impl Member {
             bytes += size;
         };
         match question {
-            Question::Queues | Question::Queue(_) => {
-                for figures in self.queue_figures(question) {
-                    next(&mut parts, 32);
-                    parts.last_mut().into_iter().for_each(|part| part.queues.push(figures));
+            Question::Queues | Question::Queue(_) | Question::SomeQueues(_) => {
+                for (queue, figures, usage) in self.queue_figures(question) {
+                    let tags = [&usage.single_active_tag, &usage.exclusive_tag];
+                    next(&mut parts, 48 + tags.into_iter().flatten().map(String::len).sum::<usize>());
+                    if let Some(part) = parts.last_mut() {
+                        part.queues.push((queue, figures));
+                        part.details.usages.push((queue, usage));
+                    }
                 }
             }
+            Question::Counters => parts[0].details.counters = Some(self.cx.counters()),
             Question::Exchanges => {
                 let now_ms = self.cx.wall_ms;
                 for (vhost, name, traffic) in self.clients.exchanges.all() {
@@ -250,47 +279,69 @@ impl Member {
             }
             // `Leaders::show_messages` sends this answer, because it may have to read the messages from the disk.
             Question::Messages { .. } => {}
-            Question::Clients => {
-                let open = self.clients.all().filter(|(_, client)| client.session.is_open());
-                for (conn, client) in open.filter(|(_, client)| client.peer != INTERNAL_PEER) {
-                    let report = client_report(conn.0, client, &self.cluster, self.cx.wall_ms);
-                    next(&mut parts, report.to_bytes().len());
-                    parts.last_mut().into_iter().for_each(|part| part.clients.push(report.clone()));
+            Question::Clients | Question::Consumers(_) => {
+                let only = if let Question::Consumers(queue) = question { Some(*queue) } else { None };
+                for (_, machine, queue) in self.led_queues(only.as_ref().map(std::slice::from_ref)) {
+                    let Some((active, _)) = machine.single_active_consumer(queue) else { continue };
+                    next(&mut parts, 32);
+                    parts.last_mut().into_iter().for_each(|part| part.details.single_active.push((queue, active)));
+                }
+                let is_wanted = |client: &Client| {
+                    let has_consumer = |queue| client.channels.values().any(|channel| consumes(channel, queue));
+                    client.session.is_open() && client.peer != INTERNAL_PEER && only.is_none_or(has_consumer)
+                };
+                for (conn, client) in self.clients.all().filter(|(_, client)| is_wanted(client)) {
+                    let report = client_report(conn.0, client, only, &self.cluster, self.cx.wall_ms);
+                    next(&mut parts, size_of_client(&report));
+                    if let Some(part) = parts.last_mut() {
+                        part.clients.push(report);
+                    }
                 }
             }
         }
         parts
     }
 
-    pub(super) fn queue_figures(&mut self, question: &Question) -> Vec<(QueueId, QueueFigures)> {
+    /// The queues that this member leads or has alone, each with its group and machine. With `only`, those among these.
+    fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(GroupId, &QueueMachine, QueueId)> {
         let own = self.cluster.transient_group();
-        let groups = match question {
-            Question::Queue(queue) => {
-                let info = self.cluster.metadata().and_then(|meta| meta.queue(*queue));
-                let group = info.map(|info| match info.placement {
-                    Placement::Replicated { group } => group,
-                    Placement::Transient { .. } => own,
-                });
-                group.filter(|group| *group == own || self.cluster.led.contains_key(group)).into_iter().collect()
-            }
-            _ => self.cluster.led.keys().copied().chain([own]).collect::<Vec<_>>(),
+        let machine_of = |group| self.leaders.queue_machine(group, &self.cluster);
+        let Some(only) = only else {
+            let groups = self.cluster.led.keys().copied().chain([own]);
+            let machines = groups.filter_map(|group| Some((group, machine_of(group)?)));
+            return machines.flat_map(|(group, it)| it.queues().map(move |(queue, _)| (group, it, queue))).collect();
         };
-        let wanted = |queue: QueueId| match question {
-            Question::Queue(one) => *one == queue,
-            _ => true,
+        let led = |queue: &QueueId| {
+            let group = group_of(self.cluster.metadata()?, *queue)?;
+            let is_led = group == own || self.cluster.led.contains_key(&group);
+            Some((group, machine_of(group).filter(|_| is_led)?, *queue))
         };
-        let (mut figures, mut old) = (Vec::new(), Vec::new());
-        for group in groups {
-            let Some(machine) = self.leaders.queue_machine(group, &self.cluster) else { continue };
+        only.iter().filter_map(led).collect()
+    }
+
+    pub(super) fn queue_figures(&mut self, question: &Question) -> Vec<(QueueId, QueueFigures, QueueUsage)> {
+        let only = match question {
+            Question::Queue(queue) => Some(std::slice::from_ref(queue)),
+            Question::SomeQueues(queues) => Some(queues.as_slice()),
+            _ => None,
+        };
+        let (mut figures, mut old, mut heads) = (Vec::new(), Vec::new(), Vec::new());
+        for (group, machine, queue) in self.led_queues(only) {
+            let Some(stats) = machine.stats(queue) else { continue };
             let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
-            for (queue, stats) in machine.queues().filter(|(queue, _)| wanted(*queue)) {
-                let oldest = machine.oldest_index(queue);
-                let arrived_ms = oldest.and_then(|index| machine.applied_ms(index));
-                if let (Some(index), None) = (oldest, arrived_ms) {
-                    old.push((figures.len(), OldMessage { group, queue, index }));
-                }
-                figures.push((queue, figures_of(machine, (queue, stats), arrived_ms, now_ms)));
+            let oldest = machine.oldest_index(queue);
+            let arrived_ms = oldest.and_then(|index| machine.applied_ms(index));
+            if let (Some(index), None) = (oldest, arrived_ms) {
+                old.push((figures.len(), OldMessage { group, queue, index }));
             }
+            heads.extend(machine.head(queue).map(|at| (figures.len(), Head { group, queue, at })));
+            let usage = QueueUsage {
+                capacity_millionths: (machine.consumer_capacity(queue, now_ms) * 1e6).round() as u32,
+                head_timestamp: Some(None),
+                single_active_tag: machine.single_active_consumer(queue).map(|(_, tag)| tag),
+                exclusive_tag: machine.exclusive_consumer_tag(queue),
+            };
+            figures.push((queue, figures_of(machine, (queue, stats), arrived_ms, now_ms), usage));
         }
         let (places, old): (Vec<usize>, Vec<OldMessage>) = old.into_iter().unzip();
         if *question == Question::Queues {
@@ -301,6 +352,11 @@ impl Member {
             let arrived_ms = self.leaders.arrivals().of(old.queue);
             let now_ms = self.leaders.time_of(old.group, &self.cluster, &self.cx);
             figures[place].1.oldest_age_ms = arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms));
+        }
+        let (places, heads): (Vec<usize>, Vec<Head>) = heads.into_iter().unzip();
+        let timestamps = self.leaders.head_timestamps(&heads, &mut self.cluster, &mut self.cx);
+        for (place, timestamp) in places.into_iter().zip(timestamps) {
+            figures[place].2.head_timestamp = timestamp;
         }
         figures
     }
@@ -313,18 +369,21 @@ fn figures_of(
     now_ms: u64,
 ) -> QueueFigures {
     let activity = machine.activity(queue).unwrap_or_default();
+    let (ready_bytes, unacked_bytes) = machine.body_bytes(queue);
+    let (ready, unacked) = machine.growth(queue, now_ms);
     let rate = |meter: Meter| Rate::of(&meter, now_ms);
     QueueFigures {
         ready: stats.ready,
-        ready_bytes: stats.ready_bytes,
+        ready_bytes,
         unacked: stats.unacked,
-        unacked_bytes: stats.unacked_bytes,
+        unacked_bytes,
         consumers: stats.consumers,
         oldest_age_ms: arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms)),
         published: rate(activity.published),
         delivered: rate(activity.delivered),
         redelivered: rate(activity.redelivered),
         acknowledged: rate(activity.acknowledged),
+        growth: Some(Growth { ready, unacked }),
     }
 }
 
@@ -368,12 +427,15 @@ impl Member {
     }
 }
 
-fn client_report(conn: u64, client: &Client, cluster: &Cluster, now_ms: u64) -> ClientReport {
+/// With `only`, the report has only the consumers of this queue, and their channels.
+fn client_report(conn: u64, client: &Client, only: Option<QueueId>, cluster: &Cluster, now_ms: u64) -> ClientReport {
     let properties = client.session.client_properties().filter(|it| it.as_bytes().len() <= MOST_PROPERTIES_BYTES);
-    let channels = client.channels.iter().map(|(id, channel)| {
+    let channels = client.channels.iter().filter(|(_, channel)| only.is_none_or(|queue| consumes(channel, queue)));
+    let channels = channels.map(|(id, channel)| {
         let view = client.session.view_channel(*id).unwrap_or_default();
         let consumer = |seen: ConsumerView| {
-            let consumer = channel.consumers.get(&seen.number)?;
+            let consumer =
+                channel.consumers.get(&seen.number).filter(|it| only.is_none_or(|queue| it.queue == queue))?;
             let queue = cluster.metadata().and_then(|meta| meta.queue(consumer.queue))?;
             Some(ConsumerReport {
                 tag: seen.tag,
@@ -383,6 +445,11 @@ fn client_report(conn: u64, client: &Client, cluster: &Cluster, now_ms: u64) -> 
                 prefetch: seen.prefetch,
                 unacked: seen.unacked,
                 timeout_ms: consumer.timeout.as_ref().map_or(0, AckTimeout::limit_ms),
+                details: Some(ConsumerDetails {
+                    id: client.consumer_id(*id, seen.number),
+                    arguments: consumer.arguments.as_ref().map(arguments_of),
+                }),
+                activity: None,
             })
         };
         let (publishes, deliveries) = channel.traffic.report(now_ms);
@@ -399,6 +466,8 @@ fn client_report(conn: u64, client: &Client, cluster: &Cluster, now_ms: u64) -> 
         }
     });
     let (traffic, rate) = (&client.traffic, |meter: &Meter| Rate::of(meter, now_ms));
+    let HandshakeView { mechanism, heartbeat_s, frame_max, channel_max } = client.session.view_handshake();
+    let (mechanism, socket) = (mechanism.to_owned(), client.socket.as_deref().cloned());
     ClientReport {
         conn,
         peer: client.peer.clone(),
@@ -414,5 +483,17 @@ fn client_report(conn: u64, client: &Client, cluster: &Cluster, now_ms: u64) -> 
         acknowledged: rate(&traffic.acknowledged),
         properties: properties.map(arguments_of).unwrap_or_default(),
         channels: channels.collect(),
+        details: Some(ClientDetails { mechanism, heartbeat_s, frame_max, channel_max, socket }),
     }
+}
+
+fn consumes(channel: &Channel, queue: QueueId) -> bool {
+    channel.consumers.values().any(|consumer| consumer.queue == queue)
+}
+
+/// About how large a client's report is when it is encoded with its details.
+fn size_of_client(client: &ClientReport) -> usize {
+    let consumers = client.channels.iter().flat_map(|channel| &channel.consumers);
+    let details: usize = consumers.map(|consumer| consumer.details.to_bytes().len()).sum();
+    client.to_bytes().len() + client.details.to_bytes().len() + details
 }

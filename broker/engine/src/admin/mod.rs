@@ -1,14 +1,17 @@
 //! The requests of the admin API as types, which the node maps to HTTP and JSON. To add a request, begin with an
 //! [`AdminAction`] here. `requests` carries them out; `reports` and `queue_reports` build the answers that describe the
 //! cluster. `management` contains the types of the management API, and `access` carries out its requests. `gathering`
-//! asks the other members for data that only they have; `member_report` describes these data, and `last_known` keeps
-//! their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults` puts this into words.
-//! `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a queue if it is empty
-//! or unused. `access_reports` describes users, virtual hosts and permissions.
+//! asks the other members for data that only they have; `member_report` and `details` describe these data, and
+//! `last_known` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults`
+//! puts this into words. `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a
+//! queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions. `effort` tells the
+//! driver which requests are much work.
 
 mod access;
 mod access_reports;
 mod conditional_delete;
+mod details;
+mod effort;
 pub(crate) mod gathering;
 mod imported_bindings;
 mod last_known;
@@ -34,11 +37,16 @@ use crate::placement::backup::{BarrierReport, BarrierRequest};
 use crate::placement::queue_recovery::{QueuePlan, QueueScope};
 
 pub use access_reports::Which;
+pub use details::{
+    CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
+    SocketDetails, TlsDetails,
+};
+pub use effort::Effort;
 pub use management::{
     AccessReport, Caller, ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ClientsReport,
     ConsumerReport, Declared, ExchangeDetail, ExchangeFigures, GlobalParametersReport, ManagementAction,
     ManagementReply, MemberFigures, MemberStatus, MembersReport, OwnQueue, PermissionRecord, QueueDetail, QueueFigures,
-    Rate, RepairReport, SHOWN_BYTES, Sample, VhostReport, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
+    QueueName, Rate, RepairReport, SHOWN_BYTES, Sample, VhostReport, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
 pub use message_paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use zone_faults::ZoneFault;

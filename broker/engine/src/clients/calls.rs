@@ -391,6 +391,7 @@ impl Clients {
         let ends_with_leader = arguments.get("x-cancel-on-ha-failover") == Some(FieldValue::Bool(true));
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
         new.ends_with_leader = ends_with_leader;
+        new.keep_arguments(&arguments);
         new.own_timeout_ms = timeout_of(&arguments, name.as_str(), &caller.vhost)?;
         self.add_consumer(conn, channel, consumer, new, cluster, cx);
         let command = QueueCommand::Subscribe {

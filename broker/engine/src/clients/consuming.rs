@@ -11,7 +11,7 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{Delivery, Outcome, QueueCommand, QueueEffect, Span};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::ChannelId;
-use holdfast_wire::{FieldValue, Properties, ShortStr};
+use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 
 use crate::clients::Clients;
 use crate::clients::ack_timeouts::AckTimeout;
@@ -35,6 +35,8 @@ pub(crate) const BACKLOG_BYTES: u64 = 1 << 20;
 const FED_AT_ONCE: usize = 4;
 /// After this time, missed deliveries are requested again.
 const ASK_AGAIN: Duration = Duration::from_millis(500);
+/// Reports leave out a consumer's arguments if they are larger.
+const KEPT_ARGUMENTS_BYTES: usize = 1 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Consumer {
@@ -60,6 +62,8 @@ pub(crate) struct Consumer {
     pub(crate) own_timeout_ms: Option<u64>,
     /// `None` if there is no time limit.
     pub(crate) timeout: Option<AckTimeout>,
+    /// The arguments of `basic.consume`, for reports; `None` if they are too large.
+    pub(crate) arguments: Option<FieldTable>,
 }
 
 impl Consumer {
@@ -77,7 +81,14 @@ impl Consumer {
             ends_with_leader: false,
             own_timeout_ms: None,
             timeout: None,
+            arguments: None,
         }
+    }
+
+    pub(crate) fn keep_arguments(&mut self, arguments: &FieldTable) {
+        // A copy, since the arguments are a slice of all bytes that were read with them.
+        let kept = Some(arguments.as_bytes()).filter(|bytes| bytes.len() <= KEPT_ARGUMENTS_BYTES);
+        self.arguments = kept.and_then(|bytes| FieldTable::parse(Bytes::copy_from_slice(bytes)).ok());
     }
 
     /// How many deliveries may be under way.

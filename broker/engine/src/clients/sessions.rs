@@ -10,6 +10,7 @@ use holdfast_session::{
 };
 use holdfast_wire::{ReplyCode, ShortStr};
 
+use crate::admin::SocketDetails;
 use crate::clients::consuming::{BACKLOG_BYTES, Consumer};
 use crate::clients::direct_replies::ReplyConsumer;
 use crate::clients::flow::Answers;
@@ -112,6 +113,7 @@ pub(crate) struct Client {
     /// When the client connected, in milliseconds since 1970.
     pub(crate) connected_ms: u64,
     pub(crate) traffic: Traffic,
+    pub(crate) socket: Option<Box<SocketDetails>>,
     login: Option<PasswordToken>,
     /// How many bytes were sent to the client. The kernel has accepted `written` of them.
     sent: u64,
@@ -224,6 +226,12 @@ impl Clients {
         }
     }
 
+    pub(crate) fn client_socket(&mut self, conn: ConnId, details: Box<SocketDetails>) {
+        if let Some(client) = self.connected.get_mut(&conn) {
+            client.socket = Some(details);
+        }
+    }
+
     pub(crate) fn client_written(&mut self, conn: ConnId, total: u64, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(client) = self.connected.get_mut(&conn) {
             let taken = total.saturating_sub(client.written);
@@ -235,7 +243,8 @@ impl Clients {
 
     pub(crate) fn client_closed(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_session(conn, cluster, cx);
-        self.connected.remove(&conn);
+        let closed = self.connected.remove(&conn);
+        cx.metrics.connections_closed += u64::from(closed.is_some_and(|client| client.peer != INTERNAL_PEER));
     }
 
     /// Makes the present round handle the connection's requests and output.
@@ -384,7 +393,8 @@ impl Clients {
 
     pub(crate) fn password_checked(&mut self, token: PasswordToken, ok: bool, cx: &mut Cx) {
         let Some(LogIn { conn, user, peer }) = self.logins.remove(&token) else { return };
-        // A client that has not waited for its refusal is logged, too.
+        // A client that has not waited for its refusal is counted and logged, too.
+        cx.metrics.logins_refused += u64::from(!ok);
         if !ok && let Some(line) = self.refused_log_ins.line(&user, &peer, cx.now.0 / 1000) {
             cx.event(Severity::Warning, line);
         }
@@ -398,6 +408,7 @@ impl Clients {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.login = None;
         client.session.reply_authenticated(ok, now);
+        cx.metrics.logins_accepted += u64::from(ok && client.peer != INTERNAL_PEER);
         self.touch(conn);
     }
 
@@ -635,6 +646,7 @@ impl Member {
             plain_port,
             connected_ms: self.cx.wall_ms,
             traffic: Traffic::default(),
+            socket: None,
             login: None,
             sent: 0,
             written: 0,
@@ -660,6 +672,7 @@ impl Member {
             ended: false,
             close_sent: false,
         };
+        self.cx.metrics.connections_opened += u64::from(client.peer != INTERNAL_PEER);
         self.clients.connected.insert(conn, client);
         self.clients.touch(conn);
         if self.stopping() {

@@ -215,7 +215,7 @@ pub(crate) enum PeerMessage {
         address: ReplyAddress,
         is_there: bool,
     },
-    /// Asks for a report for the management API. This message and the next two need
+    /// Asks for a report for the management API. This message and the next three need
     /// [`holdfast_queue::MachineVersion::MANAGEMENT`].
     AskReport {
         number: u64,
@@ -223,6 +223,12 @@ pub(crate) enum PeerMessage {
     },
     /// A part of the answer to `AskReport`.
     Report {
+        number: u64,
+        is_last: bool,
+        part: ReportPart,
+    },
+    /// The same with its details. Needs [`holdfast_queue::MachineVersion::DETAILED_REPORTS`].
+    DetailedReport {
         number: u64,
         is_last: bool,
         part: ReportPart,
@@ -448,6 +454,11 @@ impl Codec for PeerMessage {
                 is_last.encode(out);
                 part.encode(out);
             }),
+            Self::DetailedReport { number, is_last, part } => tagged(out, 80, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.encode_with_details(out);
+            }),
             Self::CloseClient { conn, reason } => tagged(out, 46, |out| {
                 conn.encode(out);
                 reason.encode(out);
@@ -525,6 +536,11 @@ impl Codec for PeerMessage {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
                 part: Codec::decode(input)?,
+            },
+            80 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: ReportPart::decode_with_details(input)?,
             },
             46 => Self::CloseClient { conn: Codec::decode(input)?, reason: Codec::decode(input)? },
             39 => Self::LeftAlone { nonce: Codec::decode(input)?, groups: Codec::decode(input)? },

@@ -3,8 +3,9 @@ use holdfast_queue::ids::MessageRef;
 
 use super::*;
 use crate::admin::{
-    ChannelDeliveries, ChannelPlace, ChannelReport, ClientReport, ConsumerReport, ExchangeFigures, MemberFigures,
-    MessagePaths, PathEnd, QueueFigures, Rate, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ChannelDeliveries, ChannelPlace, ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport,
+    ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage, Rate,
+    RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 use crate::clients::use_limits::Uses;
 use crate::cx::rng::Rng;
@@ -34,7 +35,27 @@ fn report_part() -> ReportPart {
             ..MessagePaths::default()
         }],
         reach: 300,
+        ..ReportPart::default()
     }
+}
+
+fn detailed_part() -> ReportPart {
+    let mut part = report_part();
+    let usage = QueueUsage { head_timestamp: Some(Some(5)), exclusive_tag: Some("t".into()), ..QueueUsage::default() };
+    part.details.usages = vec![(QueueId(7), usage)];
+    part.details.single_active = vec![(QueueId(7), ConsumerId::default())];
+    part.details.counters = Some(MemberCounters { uptime_ms: 9, ..MemberCounters::default() });
+    part.queues[0].1.growth = Some(Growth { ready: -3, unacked: 2 });
+    part.clients[0].details = Some(ClientDetails { frame_max: 4096, ..ClientDetails::default() });
+    part.clients[0].channels[0].consumers[0].details = Some(ConsumerDetails::default());
+    part
+}
+
+/// Members of machine version 8 read this message.
+#[test]
+fn a_plain_report_leaves_the_details_out() {
+    let bytes = |part| PeerMessage::Report { number: 3, is_last: true, part }.to_bytes();
+    assert_eq!(bytes(detailed_part()), bytes(report_part()));
 }
 
 fn samples() -> Vec<PeerMessage> {
@@ -117,6 +138,10 @@ fn samples() -> Vec<PeerMessage> {
         },
         PeerMessage::AskReport { number: 3, question: Question::History(Some(QueueId(7))) },
         PeerMessage::Report { number: 3, is_last: true, part: report_part() },
+        PeerMessage::DetailedReport { number: 3, is_last: true, part: detailed_part() },
+        PeerMessage::AskReport { number: 3, question: Question::SomeQueues(vec![QueueId(7)]) },
+        PeerMessage::AskReport { number: 3, question: Question::Consumers(QueueId(7)) },
+        PeerMessage::AskReport { number: 3, question: Question::Counters },
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
     samples.extend(crate::placement::backup::samples().into_iter().map(PeerMessage::Barrier));

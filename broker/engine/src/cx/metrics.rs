@@ -22,6 +22,11 @@ pub struct Metrics {
     pub dropped: u64,
     pub sizes: Sizes,
     pub channels_closed: u64,
+    pub connections_opened: u64,
+    pub connections_closed: u64,
+    /// Log-ins of AMQP clients.
+    pub logins_accepted: u64,
+    pub logins_refused: u64,
     /// Declarations of queues by clients here, even if the queue existed.
     pub queues_declared: u64,
     /// Queues that clients here created by declaring them.
@@ -71,6 +76,11 @@ pub struct Metrics {
     pub messages_unacked: u64,
     /// Queues of the whole cluster that have fewer voters than they should, on the members that this one hears.
     pub queues_lacking_replicas: u64,
+    /// The size of the bodies of these ready and unsettled messages.
+    pub ready_body_bytes: u64,
+    pub unacked_body_bytes: u64,
+    /// Consumers of the same queues, whichever member serves them.
+    pub queue_consumers: u64,
     pub groups_leading: u64,
     /// Replicas here.
     pub groups: u64,

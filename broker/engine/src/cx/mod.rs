@@ -2,6 +2,7 @@
 
 pub(crate) mod config;
 pub(crate) mod metrics;
+mod rates;
 pub(crate) mod rng;
 
 use std::collections::VecDeque;
@@ -14,6 +15,7 @@ use crate::seam::{Event, Output, Severity};
 use crate::subject::Subject;
 use config::MemberConfig;
 use metrics::Metrics;
+use rates::Rates;
 use rng::Rng;
 
 pub(crate) struct Cx {
@@ -27,6 +29,8 @@ pub(crate) struct Cx {
     pub(crate) rng: Rng,
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
+    rates: Rates,
+    started: Instant,
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
@@ -35,7 +39,18 @@ pub(crate) struct Cx {
 impl Cx {
     pub(crate) fn new(config: MemberConfig, seed: u64, now: Instant, wall_ms: u64) -> Self {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
-        Self { config, now, wall_ms, wall_read: now, rng: Rng::new(seed), outputs, metrics, still_ms: Meter::default() }
+        Self {
+            config,
+            now,
+            wall_ms,
+            wall_read: now,
+            rng: Rng::new(seed),
+            outputs,
+            metrics,
+            rates: Rates::default(),
+            started: now,
+            still_ms: Meter::default(),
+        }
     }
 
     pub(crate) fn event(&mut self, severity: Severity, text: String) {

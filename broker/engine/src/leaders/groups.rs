@@ -319,9 +319,12 @@ impl Leaders {
         metrics.transient_bytes = self.transient.held_bytes() as u64;
         metrics.dead_letters_waiting = self.dead_letters_waiting(cluster);
         let groups = cluster.led.keys().copied().chain([cluster.transient_group()]);
-        for (_, stats) in
-            groups.filter_map(|group| self.queue_machine(group, cluster)).flat_map(|machine| machine.queues())
-        {
+        let machines = groups.filter_map(|group| self.queue_machine(group, cluster));
+        for (machine, (queue, stats)) in machines.flat_map(|machine| machine.queues().map(move |it| (machine, it))) {
+            let (ready_bytes, unacked_bytes) = machine.body_bytes(queue);
+            metrics.ready_body_bytes += ready_bytes;
+            metrics.unacked_body_bytes += unacked_bytes;
+            metrics.queue_consumers += stats.consumers;
             metrics.queues += 1;
             metrics.messages_ready += stats.ready;
             metrics.messages_without_consumer += if stats.consumers == 0 { stats.ready } else { 0 };

@@ -12,6 +12,7 @@
 //! | `deadlines` | entries that let messages and queues expire while nothing else happens |
 //! | `stamps` | the time that entries get |
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
+//! | `heads` | the timestamps of the first messages of queues |
 //! | `reads`, `peeks` | read messages from the disk; show waiting messages to people |
 //! | `pushed` | limits how many bytes of messages a round sends |
 //! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
@@ -24,6 +25,7 @@ mod deadlines;
 mod effects;
 mod gateways;
 mod groups;
+pub(crate) mod heads;
 mod history;
 pub(crate) mod peeks;
 mod pushed;
@@ -42,6 +44,7 @@ use copies::Copies;
 use dead_letters::DeadLetters;
 use deadlines::Deadlines;
 use groups::Leaderships;
+use heads::Heads;
 use history::History;
 use pushed::Pushed;
 use reads::Reads;
@@ -57,6 +60,7 @@ pub(crate) struct Leaders {
     drifts: Drifts,
     reads: Reads,
     arrivals: Arrivals,
+    heads: Heads,
     history: History,
     pushed: Pushed,
     /// Groups led here whose version may have to be raised to that of the metadata.

@@ -54,7 +54,8 @@ impl Leaders {
         let Some(group) = group.filter(is_led) else { return answer(peek, Vec::new(), cluster, cx) };
         let (skip, count) = (peek.skip as usize, peek.count.min(MOST_MESSAGES) as usize);
         let machine = self.queue_machine(group, cluster);
-        let waiting = machine.map(|machine| machine.ready(peek.queue).skip(skip).take(count).collect::<Vec<Ready>>());
+        let waiting =
+            machine.map(|machine| machine.ready_skipping(peek.queue, skip).take(count).collect::<Vec<Ready>>());
         let (waiting, mut shown) = (waiting.unwrap_or_default(), Vec::new());
         for ready in &waiting {
             match self.content(group, ready.at, cluster, cx) {

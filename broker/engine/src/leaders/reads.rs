@@ -15,6 +15,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::arrivals::OldMessage;
+use crate::leaders::heads::Head;
 use crate::leaders::peeks::Peek;
 use crate::seam::{Output, Severity};
 
@@ -75,6 +76,8 @@ pub(crate) enum Asked {
     Peek { group: GroupId, peek: Peek },
     /// A request for the age of a queue's oldest message.
     Arrival(OldMessage),
+    /// A request for the timestamp of a queue's first message.
+    Head(Head),
 }
 
 /// Who waits for a reading. Each asker has at most one.
@@ -85,6 +88,7 @@ enum Asker {
     DeadLetters(GroupId),
     Peek(MemberId, u64),
     Arrival(QueueId),
+    Head(QueueId),
 }
 
 impl Asked {
@@ -95,6 +99,7 @@ impl Asked {
             Self::DeadLetters { group } => Asker::DeadLetters(*group),
             Self::Peek { peek, .. } => Asker::Peek(peek.from, peek.number),
             Self::Arrival(old) => Asker::Arrival(old.queue),
+            Self::Head(head) => Asker::Head(head.queue),
         }
     }
 
@@ -104,6 +109,7 @@ impl Asked {
             | Self::Get { group, .. }
             | Self::DeadLetters { group }
             | Self::Peek { group, .. }
+            | Self::Head(Head { group, .. })
             | Self::Arrival(OldMessage { group, .. }) => *group,
         }
     }
@@ -155,6 +161,11 @@ impl Reads {
 
     pub(crate) fn is_reading_letters_of(&self, group: GroupId) -> bool {
         self.askers.contains_key(&Asker::DeadLetters(group))
+    }
+
+    /// How many readings of first messages are under way.
+    pub(crate) fn of_heads(&self) -> usize {
+        self.askers.range(Asker::Head(QueueId(0))..=Asker::Head(QueueId(u64::MAX))).count()
     }
 
     /// Called when the group's leader or term has changed. Gateways that still need the messages ask again.
@@ -294,6 +305,7 @@ impl Leaders {
             }
             Asked::DeadLetters { group } => self.dead_letters.wait_in(group),
             Asked::Peek { peek, .. } => self.show_messages(peek, cluster, cx),
+            Asked::Head(head) => self.head_read(head, cluster, cx),
             Asked::Arrival(old) => self.look_up_arrival(old, cluster, cx),
         }
     }

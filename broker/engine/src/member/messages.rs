@@ -146,7 +146,7 @@ impl Member {
                 self.clients.reply_consumer_told(address, is_there, &mut self.cx)
             }
             PeerMessage::AskReport { number, question } => self.report_asked(from, number, question),
-            PeerMessage::Report { number, is_last, part } => {
+            PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
                 self.placement.reported((from, number), is_last, part, &self.cluster, &mut self.cx)
             }
             PeerMessage::CloseClient { conn, reason } => {

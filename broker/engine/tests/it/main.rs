@@ -28,6 +28,7 @@ mod leaving;
 mod limits;
 mod management;
 mod messages;
+mod monitoring;
 mod next_incarnation;
 mod paged_out;
 mod patterns;

@@ -10,7 +10,7 @@ use holdfast_queue::meta::NewUser;
 use holdfast_queue::time::Duration;
 use holdfast_wire::{FieldTable, FieldValue, Method};
 
-fn ask(cluster: &mut Cluster, at: usize, action: ManagementAction) -> ManagementReply {
+pub(crate) fn ask(cluster: &mut Cluster, at: usize, action: ManagementAction) -> ManagementReply {
     match cluster.admin(at, AdminAction::Manage(action)) {
         Ok(AdminReply::Management(reply)) => *reply,
         other => panic!("{other:?} instead of a report"),

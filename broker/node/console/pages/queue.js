@@ -106,16 +106,11 @@ export function page(vhost, name) {
     advise();
     drawFacts(facts, queue);
     drawCopies(copies, queue);
+    drawConsumers(consumers, queue.consumer_details ?? [], queue.deliveries ?? []);
     // If only the answer of the leader is late, the rates are not known.
     if (queue.message_stats && stateOf(queue) !== "slow") {
       chart.add(KINDS.map((kind) => queue.message_stats[`${kind}_details`].rate));
     }
-  }
-
-  async function showConsumers() {
-    const all = await get(`consumers/${path(vhost)}`);
-    const own = all.filter((/** @type {any} */ it) => it.queue.name === name);
-    drawConsumers(consumers, own, queue.deliveries ?? []);
   }
 
   async function showRules() {
@@ -137,7 +132,7 @@ export function page(vhost, name) {
   }
 
   async function refresh() {
-    await Promise.all([showQueue().then(() => Promise.all([showConsumers(), showRules()])), showBindings()]);
+    await Promise.all([showQueue().then(showRules), showBindings()]);
   }
   if (mayLook) messages.refresh();
   return { element, refresh, title: name, start: learnRules };

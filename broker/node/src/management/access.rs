@@ -18,8 +18,10 @@ use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use super::caller::{Administrator, Caller, LoggedIn};
+use super::connections::extend;
+use super::fields::whole;
 use super::lists::{Asked, list, one};
-use super::queues::stats_json;
+use super::queues::{stats_json, write_lengths};
 use super::refusal::Refusal;
 use super::tenants::{details_from, limits_json, vhost_json};
 use super::user_extras::UserExtras;
@@ -109,9 +111,7 @@ async fn vhost(State(management): Shared, user: LoggedIn, Path(name): Path<Strin
 fn with_totals(vhost: &VhostReport, totals: Option<&VhostTotals>) -> Json {
     let mut json = vhost_json(vhost);
     if let Some(figures) = totals.and_then(|totals| totals.figures.as_ref()) {
-        json["messages"] = json!(figures.ready + figures.unacked);
-        json["messages_ready"] = json!(figures.ready);
-        json["messages_unacknowledged"] = json!(figures.unacked);
+        extend(&mut json, whole(|out| write_lengths(figures, out)));
         json["message_stats"] = stats_json([figures].into_iter());
     }
     json

@@ -13,12 +13,13 @@ use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{Binding, Destination};
 use holdfast_wire::{Method, ShortStr};
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
 use super::amqp::{Amqp, short};
 use super::caller::Caller;
-use super::lists::{Asked, list, one};
+use super::fields::{Fields, whole};
+use super::lists::{Asked, long_list, one};
 use super::refusal::Refusal;
 use super::topology::exchange_name;
 use super::{Answer, Management, Shared, done, parse, tables};
@@ -123,31 +124,33 @@ fn is_named(binding: &Binding, key: &str) -> bool {
 }
 
 pub(super) fn binding_json(vhost: &str, binding: &Binding) -> Json {
+    whole(|out| write_binding(vhost, binding, out))
+}
+
+fn write_binding(vhost: &str, binding: &Binding, out: &mut Fields) {
     let (kind, destination) = match &binding.destination {
         Destination::Queue { name } => ("queue", name),
         Destination::Exchange { name } => ("exchange", name),
     };
-    json!({
-        "source": binding.source,
-        "vhost": vhost,
-        "destination": destination,
-        "destination_type": kind,
-        "routing_key": String::from_utf8_lossy(&binding.routing_key),
-        "arguments": tables::to_json(&binding.arguments),
-        "properties_key": properties_key(&binding.routing_key, &binding.arguments),
-    })
+    out.add("source", || &binding.source);
+    out.add("vhost", || vhost);
+    out.add("destination", || destination);
+    out.add("destination_type", || kind);
+    out.add("routing_key", || String::from_utf8_lossy(&binding.routing_key));
+    out.add_json("arguments", || tables::to_json(&binding.arguments));
+    out.add("properties_key", || properties_key(&binding.routing_key, &binding.arguments));
 }
 
-fn as_json(bindings: &[(String, Binding)]) -> Vec<Json> {
-    bindings.iter().map(|(vhost, binding)| binding_json(vhost, binding)).collect()
+async fn list(asked: &Asked, bindings: impl Future<Output = Result<Vec<(String, Binding)>, Refusal>>) -> Answer {
+    long_list(asked, bindings, |(vhost, binding), out| write_binding(vhost, binding, out)).await
 }
 
 async fn all(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    list(as_json(&management.bindings(caller.visible(), None).await?), &asked)
+    list(&asked, management.bindings(caller.visible(), None)).await
 }
 
 async fn all_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
-    list(as_json(&management.bindings(caller.sees(&vhost)?, None).await?), &asked)
+    list(&asked, management.bindings(caller.sees(&vhost)?, None)).await
 }
 
 async fn bindings_of(
@@ -162,7 +165,7 @@ async fn bindings_of(
     if let Side::DestinationQueue = side {
         // Every queue has a binding to the default exchange, so a queue without bindings does not exist.
         let bindings = management.bindings(vhosts, Some(Destination::Queue { name })).await?;
-        return if bindings.is_empty() { Err(Refusal::missing()) } else { list(as_json(&bindings), &asked) };
+        return if bindings.is_empty() { Err(Refusal::missing()) } else { list(&asked, async { Ok(bindings) }).await };
     }
     if management.exchanges(vhosts.clone(), false).await?.iter().all(|known| known.name != exchange) {
         return Err(Refusal::missing());
@@ -174,7 +177,7 @@ async fn bindings_of(
     let is_listed = |binding: &Binding| !matches!(side, Side::Source) || binding.source == exchange;
     let mut bindings = management.bindings(vhosts, destination).await?;
     bindings.retain(|(_, binding)| is_listed(binding));
-    list(as_json(&bindings), &asked)
+    list(&asked, async { Ok(bindings) }).await
 }
 
 type Between = Path<(String, String, String, String)>;
@@ -189,7 +192,7 @@ async fn between(
     let ends = Ends::new(&source, &kind, &destination)?;
     let mut bindings = management.bindings(caller.sees(&vhost)?, Some(ends.destination)).await?;
     bindings.retain(|(_, binding)| binding.source == ends.source);
-    list(as_json(&bindings), &asked)
+    list(&asked, async { Ok(bindings) }).await
 }
 
 async fn bind(

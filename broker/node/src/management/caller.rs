@@ -94,11 +94,16 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         let (name, password) = header.and_then(credentials).ok_or_else(refused)?;
         let visitor = parts.extensions.get::<Visitor>();
         let (hash, tags) = management.user(&name).await?.map(|user| (user.hash, user.tags)).unwrap_or_default();
+        let logins = &management.clients.metrics().http_logins;
         // The line is logged before the delay, which a stranger need not wait for.
-        let log = || management.refused.log(&name, visitor);
+        let log = || {
+            logins.count(false);
+            management.refused.log(&name, visitor);
+        };
         if !management.passwords.check(Door::Http, hash, password.clone().into_bytes(), log).await {
             return Err(refused());
         }
+        logins.count(true);
         let caller = Caller { name, password, tags, vhosts: Vec::new() };
         if !caller.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT]) {
             return Err(Refusal::not_authorised("Not management user"));

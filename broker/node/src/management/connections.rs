@@ -8,16 +8,18 @@ use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::get;
 use holdfast_engine::admin::{
-    ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerReport, ManagementAction, ManagementReply,
-    PathEnd,
+    ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerActivity, ConsumerReport, ManagementAction,
+    ManagementReply, PathEnd,
 };
 use serde_json::{Value as Json, json};
 
 use super::caller::Caller;
-use super::lists::{Asked, list, one};
+use super::fields::{Fields, whole};
+use super::lists::{Asked, Listing, list, long_list, one, turn};
 use super::queues::rates_json;
 use super::refusal::Refusal;
 use super::{Answer, Management, Shared, done, tables};
+use crate::runtimes::long_work;
 
 pub(super) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -35,6 +37,14 @@ pub(super) fn router() -> Router<Arc<Management>> {
 
 /// A client, with the name of the member that serves it.
 type Known = (String, ClientReport);
+type Channel<'a> = (&'a Known, &'a ChannelReport);
+type Consumer<'a> = (&'a Known, &'a ChannelReport, &'a ConsumerReport);
+
+#[derive(Clone, Copy)]
+enum Parts {
+    Channels,
+    Consumers,
+}
 
 impl Management {
     pub(super) async fn clients(&self) -> Result<ClientsReport, Refusal> {
@@ -48,6 +58,40 @@ impl Management {
         let mut clients = self.clients().await?.clients;
         clients.retain(|(_, client)| caller.is_monitor() || client.user == caller.name);
         Ok(clients)
+    }
+
+    /// Lists the connections that the caller sees and that are wanted.
+    async fn list_connections(
+        &self,
+        (caller, asked): (&Caller, &Asked),
+        is_wanted: impl Fn(&ClientReport) -> bool,
+    ) -> Answer {
+        let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
+        long_list(asked, wanted, write_connection).await
+    }
+
+    /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
+    async fn list_parts(&self, (caller, asked): (&Caller, &Asked), vhost: Option<&str>, parts: Parts) -> Answer {
+        let listing = Listing::of(&asked.0)?;
+        let _turn = turn().await;
+        let mut clients = self.seen_by(caller).await?;
+        clients.retain(|(_, client)| vhost.is_none_or(|vhost| client.vhost == vhost));
+        long_work(|| match parts {
+            Parts::Channels => listing.answer(&channels_among(&clients).collect::<Vec<_>>(), write_channel),
+            Parts::Consumers => listing.answer(&consumers_among(&clients).collect::<Vec<_>>(), write_consumer),
+        })
+        .await
+    }
+
+    /// The consumers of a queue that the caller sees.
+    pub(super) async fn consumers_of(&self, caller: &Caller, vhost: &str, queue: &str) -> Result<Vec<Json>, Refusal> {
+        let action = ManagementAction::Consumers { vhost: vhost.to_owned(), name: queue.to_owned() };
+        let ManagementReply::Clients(ClientsReport { mut clients, .. }) = self.manage(action).await? else {
+            return Err(Refusal::surprise());
+        };
+        clients.retain(|(_, client)| client.vhost == vhost && (caller.is_monitor() || client.user == caller.name));
+        let consumers = consumers_among(&clients).filter(|(_, _, consumer)| consumer.queue == queue);
+        Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, out))).collect())
     }
 
     async fn named(&self, caller: &Caller, name: &str) -> Result<Known, Refusal> {
@@ -112,36 +156,48 @@ pub(super) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
     json
 }
 
-fn connection_json(known: &Known) -> Json {
+fn write_connection(known: &Known, out: &mut Fields) {
     let (member, client) = known;
-    let (peer_host, peer_port) = host_and_port(&client.peer);
-    let properties = tables::to_json(&client.properties);
-    let mut json = json!({
-        "name": name_of(known),
-        "node": member,
-        "user": client.user,
-        "vhost": client.vhost,
-        "peer_host": peer_host,
-        "peer_port": peer_port,
-        "ssl": client.tls,
-        "protocol": "AMQP 0-9-1",
-        "type": "network",
-        "state": if client.blocked { "blocked" } else { "running" },
-        "channels": client.channels.len(),
-        "client_properties": properties,
-        "connected_at": client.connected_ms,
-        "message_stats": rates_json([
+    out.add("name", || name_of(known));
+    out.add("node", || member);
+    out.add("user", || &client.user);
+    out.add("vhost", || &client.vhost);
+    out.add("peer_host", || host_and_port(&client.peer).0);
+    out.add("peer_port", || host_and_port(&client.peer).1);
+    out.add("ssl", || client.tls);
+    out.add("protocol", || "AMQP 0-9-1");
+    out.add("type", || "network");
+    out.add("state", || if client.blocked { "blocked" } else { "running" });
+    out.add("channels", || client.channels.len());
+    out.add_json("client_properties", || tables::to_json(&client.properties));
+    out.add("connected_at", || client.connected_ms);
+    out.add_json("message_stats", || {
+        rates_json([
             ("publish", client.published),
             ("deliver_get", client.delivered),
             ("deliver", client.delivered),
             ("ack", client.acknowledged),
-        ]),
+        ])
     });
-    extend(&mut json, rates_json([("recv_oct", client.received_bytes), ("send_oct", client.sent_bytes)]));
-    if !own_name(client).is_empty() {
-        json["user_provided_name"] = json!(own_name(client));
-    }
-    json
+    out.add_rate("recv_oct", client.received_bytes);
+    out.add_rate("send_oct", client.sent_bytes);
+    out.add_some("user_provided_name", || Some(own_name(client)).filter(|name| !name.is_empty()));
+    let Some(details) = &client.details else { return };
+    out.add("auth_mechanism", || &details.mechanism);
+    out.add("timeout", || details.heartbeat_s);
+    out.add("frame_max", || details.frame_max);
+    out.add("channel_max", || details.channel_max);
+    let Some(socket) = &details.socket else { return };
+    out.add("host", || host_and_port(&socket.local).0);
+    out.add("port", || host_and_port(&socket.local).1);
+    // As in RabbitMQ, these are null without TLS, or without a certificate.
+    let tls = socket.tls.as_ref();
+    let certificate = tls.and_then(|tls| tls.certificate.as_ref());
+    out.add("ssl_protocol", || tls.map(|it| &it.protocol));
+    out.add("ssl_cipher", || tls.map(|it| &it.cipher));
+    out.add("peer_cert_subject", || certificate.map(|it| &it.subject));
+    out.add("peer_cert_issuer", || certificate.map(|it| &it.issuer));
+    out.add("peer_cert_validity", || certificate.map(|it| &it.validity));
 }
 
 /// Adds the fields of `more` to `json`.
@@ -155,33 +211,30 @@ fn channel_name(known: &Known, channel: &ChannelReport) -> String {
     format!("{} ({})", name_of(known), channel.number)
 }
 
-fn channel_json(known: &Known, channel: &ChannelReport) -> Json {
+fn write_channel(&(known, channel): &Channel, out: &mut Fields) {
     let (member, client) = known;
-    let (peer_host, peer_port) = host_and_port(&client.peer);
-    let mut json = json!({
-        "name": channel_name(known, channel),
-        "number": channel.number,
-        "node": member,
-        "user": client.user,
-        "vhost": client.vhost,
-        "state": "running",
-        "confirm": channel.confirms,
-        "transactional": channel.transactional,
-        "prefetch_count": channel.prefetch.0,
-        "global_prefetch_count": channel.prefetch.1,
-        "messages_unacknowledged": channel.unacked,
-        "messages_unconfirmed": channel.unconfirmed,
-        "consumer_count": channel.consumers.len(),
-        "connection_details": { "name": name_of(known), "peer_host": peer_host, "peer_port": peer_port },
+    out.add("name", || channel_name(known, channel));
+    out.add("number", || channel.number);
+    out.add("node", || member);
+    out.add("user", || &client.user);
+    out.add("vhost", || &client.vhost);
+    out.add("state", || "running");
+    out.add("confirm", || channel.confirms);
+    out.add("transactional", || channel.transactional);
+    out.add("prefetch_count", || channel.prefetch.0);
+    out.add("global_prefetch_count", || channel.prefetch.1);
+    out.add("messages_unacknowledged", || channel.unacked);
+    out.add("messages_unconfirmed", || channel.unconfirmed);
+    out.add("consumer_count", || channel.consumers.len());
+    out.add_json("connection_details", || {
+        let (peer_host, peer_port) = host_and_port(&client.peer);
+        let mut json = json!({ "name": name_of(known), "peer_host": peer_host, "peer_port": peer_port });
+        if !own_name(client).is_empty() {
+            json["user_provided_name"] = json!(own_name(client));
+        }
+        json
     });
-    if !own_name(client).is_empty() {
-        json["connection_details"]["user_provided_name"] = json!(own_name(client));
-    }
-    let stats = channel_stats(channel);
-    if stats != json!({}) {
-        json["message_stats"] = stats;
-    }
-    json
+    out.add_json("message_stats", || Some(channel_stats(channel)).filter(|stats| *stats != json!({})));
 }
 
 /// The messages of a channel. As in RabbitMQ, a channel that has published nothing has no counts of publishes, and one
@@ -213,62 +266,59 @@ fn channel_stats(channel: &ChannelReport) -> Json {
     stats
 }
 
-fn consumer_json(known: &Known, channel: &ChannelReport, consumer: &ConsumerReport) -> Json {
-    let (member, client) = known;
-    let place = ChannelPlace {
-        conn: client.conn,
-        channel: channel.number,
-        peer: client.peer.clone(),
-        user: client.user.clone(),
-        own_name: own_name(client).to_owned(),
-    };
-    json!({
-        "consumer_tag": consumer.tag,
-        "ack_required": !consumer.no_ack,
-        "active": true,
-        "activity_status": "up",
-        "arguments": {},
-        "exclusive": consumer.exclusive,
-        "prefetch_count": consumer.prefetch,
-        "messages_unacknowledged": consumer.unacked,
-        "consumer_timeout": consumer.timeout_ms,
-        "queue": { "name": consumer.queue, "vhost": client.vhost },
-        "channel_details": channel_details(member, &place),
-    })
+fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut Fields) {
+    out.add("consumer_tag", || &consumer.tag);
+    out.add("ack_required", || !consumer.no_ack);
+    out.add_some("active", || consumer.activity.map(|activity| activity != ConsumerActivity::Waiting));
+    out.add_some("activity_status", || {
+        consumer.activity.map(|activity| match activity {
+            ConsumerActivity::Up => "up",
+            ConsumerActivity::SingleActive => "single_active",
+            ConsumerActivity::Waiting => "waiting",
+        })
+    });
+    out.add_json("arguments", || consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(tables::to_json));
+    out.add("exclusive", || consumer.exclusive);
+    out.add("prefetch_count", || consumer.prefetch);
+    out.add("messages_unacknowledged", || consumer.unacked);
+    out.add("consumer_timeout", || consumer.timeout_ms);
+    out.add_json("queue", || json!({ "name": consumer.queue, "vhost": client.vhost }));
+    out.add_json("channel_details", || {
+        let place = ChannelPlace {
+            conn: client.conn,
+            channel: channel.number,
+            peer: client.peer.clone(),
+            user: client.user.clone(),
+            own_name: own_name(client).to_owned(),
+        };
+        channel_details(member, &place)
+    });
 }
 
-fn all_channels(clients: &[Known]) -> Vec<Json> {
-    let of = |known: &Known| known.1.channels.iter().map(|channel| channel_json(known, channel)).collect::<Vec<_>>();
-    clients.iter().flat_map(of).collect()
+fn channels_among(clients: &[Known]) -> impl Iterator<Item = Channel<'_>> {
+    clients.iter().flat_map(|known| known.1.channels.iter().map(move |channel| (known, channel)))
 }
 
-fn all_consumers(clients: &[Known]) -> Vec<Json> {
-    let mut all = Vec::new();
-    for known in clients {
-        for channel in &known.1.channels {
-            all.extend(channel.consumers.iter().map(|consumer| consumer_json(known, channel, consumer)));
-        }
-    }
-    all
+fn consumers_among(clients: &[Known]) -> impl Iterator<Item = Consumer<'_>> {
+    channels_among(clients).flat_map(|(known, channel)| channel.consumers.iter().map(move |it| (known, channel, it)))
 }
 
 async fn connections(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    list(management.seen_by(&caller).await?.iter().map(connection_json).collect(), &asked)
+    management.list_connections((&caller, &asked), |_| true).await
 }
 
 async fn connections_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    let clients = management.seen_by(&caller).await?;
-    list(clients.iter().filter(|(_, client)| client.vhost == vhost).map(connection_json).collect(), &asked)
+    management.list_connections((&caller, &asked), |client| client.vhost == vhost).await
 }
 
 async fn connection(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
-    one(connection_json(&management.named(&caller, &name).await?), &asked)
+    let known = management.named(&caller, &name).await?;
+    one(whole(|out| write_connection(&known, out)), &asked)
 }
 
 async fn connections_of(State(management): Shared, caller: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
-    let clients = management.seen_by(&caller).await?;
-    list(clients.iter().filter(|(_, client)| client.user == user).map(connection_json).collect(), &asked)
+    management.list_connections((&caller, &asked), |client| client.user == user).await
 }
 
 /// Refuses users who want to close other users' connections, unless they are administrators.
@@ -310,19 +360,18 @@ async fn close_all_of(
 }
 
 async fn channels(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    list(all_channels(&management.seen_by(&caller).await?), &asked)
+    management.list_parts((&caller, &asked), None, Parts::Channels).await
 }
 
 async fn channels_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    let mut clients = management.seen_by(&caller).await?;
-    clients.retain(|(_, client)| client.vhost == vhost);
-    list(all_channels(&clients), &asked)
+    management.list_parts((&caller, &asked), Some(&vhost), Parts::Channels).await
 }
 
 async fn channels_of(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
     let known = management.named(&caller, &name).await?;
-    let mut channels = all_channels(std::slice::from_ref(&known));
+    let channels = channels_among(std::slice::from_ref(&known));
+    let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
     management.add_paths((&caller, &asked), &known, &mut channels).await?;
     list(channels, &asked)
 }
@@ -332,20 +381,18 @@ async fn channel(State(management): Shared, caller: Caller, Path(name): Path<Str
     let known = management.named(&caller, connection).await?;
     let found = known.1.channels.iter().find(|channel| channel_name(&known, channel) == name);
     let found = found.ok_or_else(Refusal::missing)?;
-    let mut json = channel_json(&known, found);
-    let consumers = found.consumers.iter().map(|consumer| consumer_json(&known, found, consumer));
+    let mut json = whole(|out| write_channel(&(&known, found), out));
+    let consumers = found.consumers.iter().map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), out)));
     json["consumer_details"] = consumers.collect();
     management.add_paths((&caller, &asked), &known, std::slice::from_mut(&mut json)).await?;
     one(json, &asked)
 }
 
 async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    list(all_consumers(&management.seen_by(&caller).await?), &asked)
+    management.list_parts((&caller, &asked), None, Parts::Consumers).await
 }
 
 async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
     caller.sees(&vhost)?;
-    let mut clients = management.seen_by(&caller).await?;
-    clients.retain(|(_, client)| client.vhost == vhost);
-    list(all_consumers(&clients), &asked)
+    management.list_parts((&caller, &asked), Some(&vhost), Parts::Consumers).await
 }

@@ -26,6 +26,7 @@ pub(super) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/aliveness-test/{vhost}", get(aliveness))
         .route("/healthchecks/node", get(is_in_service))
+        .route("/healthchecks/node/{name}", get(member_is_in_service))
         .route("/health/checks/alarms", get(alarms))
         .route("/health/checks/local-alarms", get(local_alarms))
         .route("/health/checks/is-in-service", get(is_in_service))
@@ -72,6 +73,20 @@ async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
     match health.ready && health.quorum {
         true => ok(),
         false => failed("this member does not serve clients now", ("node", json!(management.member))),
+    }
+}
+
+/// The same for any member, as far as this one knows it from heartbeats.
+async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
+    if name == management.member {
+        return is_in_service(State(management), caller).await;
+    }
+    let mut named = management.members().await?;
+    named.retain(|member| member.name == name);
+    match named.iter().any(|member| member.live && member.ready) {
+        true => ok(),
+        false if named.is_empty() => Err(Refusal::missing()),
+        false => failed("that member does not answer, or does not serve clients now", ("node", json!(name))),
     }
 }
 

@@ -1,28 +1,67 @@
 //! The query parameters that every list accepts, as in RabbitMQ: `sort`, `sort_reverse`, `columns`, and with `page`
 //! also `page_size`, `name` and `use_regex`. RabbitMQ does not have `search`, which finds more than names.
+//!
+//! A list is filtered and sorted by the few fields that this needs. Only the objects of the page are then written, one
+//! after the other, and only with the columns that are asked for.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
 use axum::extract::Query;
 use axum::http::StatusCode;
-use regex_lite::RegexBuilder;
+use axum::response::IntoResponse;
+use holdfast_queue::meta::Pattern;
 use serde_json::{Map, Value as Json, json};
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::caller::Caller;
+use super::fields::{Fields, part};
 use super::refusal::Refusal;
 use super::{Answer, json as answer};
+use crate::runtimes::long_work;
 
 const PAGE_SIZE: usize = 100;
 const MOST_PAGE_SIZE: usize = 500;
 /// Objects that are equal in the field that `sort` names are sorted by these fields.
 const BY_NAME: [&str; 2] = ["vhost", "name"];
+/// The fields in which `search` looks.
+const SEARCHED: [&str; 8] = [
+    "name",
+    "vhost",
+    "policy",
+    "operator_policy",
+    "user",
+    "user_provided_name",
+    "connection_details",
+    "client_properties",
+];
+/// How many long lists are in memory at the same time. Further requests wait.
+const LONG_LISTS: usize = 4;
 
 pub(super) type Asked = Query<BTreeMap<String, String>>;
 
 /// Answers with the part of `items` that the query asks for.
 pub(super) fn list(items: Vec<Json>, asked: &Asked) -> Answer {
-    answer(select(items, &asked.0)?)
+    Listing::of(&asked.0)?.answer(&items, |item, out| out.add_all(item))
+}
+
+/// The same for a list that may be long. `items` gets the objects when it is this request's turn, and `write` writes
+/// one of them.
+pub(super) async fn long_list<T>(
+    asked: &Asked,
+    items: impl Future<Output = Result<Vec<T>, Refusal>>,
+    write: impl Fn(&T, &mut Fields),
+) -> Answer {
+    let listing = Listing::of(&asked.0)?;
+    let _turn = turn().await;
+    let items = items.await?;
+    long_work(move || listing.answer(&items, write)).await
+}
+
+/// Waits until there is room for another long list.
+pub(super) async fn turn() -> Option<SemaphorePermit<'static>> {
+    static ROOM: Semaphore = Semaphore::const_new(LONG_LISTS);
+    ROOM.acquire().await.ok()
 }
 
 /// Answers with an empty list. For objects that RabbitMQ has and Holdfast does not, such as extensions.
@@ -42,47 +81,130 @@ pub(super) fn flag(asked: &Asked, name: &str) -> bool {
     asked.0.get(name).is_some_and(|value| value == "true")
 }
 
-fn select(mut items: Vec<Json>, asked: &BTreeMap<String, String>) -> Result<Json, Refusal> {
-    let by: Vec<&str> = match asked.get("sort").map(String::as_str) {
-        Some(first) if !first.is_empty() => [first].into_iter().chain(BY_NAME).collect(),
-        _ => BY_NAME.to_vec(),
-    };
-    items.sort_by(|a, b| {
-        let orders = by.iter().map(|path| compare(at(a, path), at(b, path)));
-        orders.fold(Ordering::Equal, Ordering::then)
-    });
-    if asked.get("sort_reverse").is_some_and(|value| value == "true") {
-        items.reverse();
+/// Whether the answer needs one of these fields, or a part of one.
+pub(super) fn needs(asked: &Asked, fields: &[&str]) -> bool {
+    asked.0.get("columns").is_none_or(|columns| paths(columns).iter().any(|path| fields.contains(&path[0])))
+}
+
+/// What a query asks of a list.
+pub(super) struct Listing<'a> {
+    /// The paths by which the list is sorted, the most important first.
+    order: Vec<&'a str>,
+    is_reversed: bool,
+    columns: Option<Vec<Vec<&'a str>>>,
+    /// The number and size of the page. Without a page, the filters below are not set.
+    page: Option<(usize, usize)>,
+    name: Option<NameFilter>,
+    /// In small letters.
+    words: Option<String>,
+}
+
+/// The objects of an answer, in their order.
+pub(super) struct Chosen<'a, T> {
+    pub(super) items: Vec<&'a T>,
+    pub(super) counts: Counts,
+}
+
+/// How many objects a list has, and how many of them pass the filters.
+#[derive(Clone, Copy)]
+pub(super) struct Counts {
+    total: usize,
+    filtered: usize,
+}
+
+impl<'a> Listing<'a> {
+    pub(super) fn of(asked: &'a BTreeMap<String, String>) -> Result<Self, Refusal> {
+        let given = |name: &str| asked.get(name).map(String::as_str).filter(|value| !value.is_empty());
+        let page = page(asked)?;
+        let name = given("name").filter(|_| page.is_some());
+        Ok(Self {
+            order: given("sort").into_iter().chain(BY_NAME).collect(),
+            is_reversed: given("sort_reverse") == Some("true"),
+            columns: asked.get("columns").map(|columns| paths(columns)),
+            page,
+            name: name.map(|name| NameFilter::new(name, given("use_regex") == Some("true"))).transpose()?,
+            words: given("search").filter(|_| page.is_some()).map(str::to_lowercase),
+        })
     }
-    let columns = asked.get("columns").map(|columns| paths(columns));
-    let shown = |item: Json| match &columns {
-        Some(columns) => only(&item, columns),
-        None => item,
-    };
-    let Some((page, size)) = page(asked)? else { return Ok(Json::Array(items.into_iter().map(shown).collect())) };
-    let total = items.len();
-    if let Some(name) = asked.get("name").filter(|name| !name.is_empty()) {
-        filter(&mut items, name, asked.get("use_regex").is_some_and(|value| value == "true"))?;
+
+    /// Whether a page is asked for, and sorted by none but these fields.
+    pub(super) fn is_page_by(&self, fields: &[&str]) -> bool {
+        self.page.is_some() && self.order.iter().all(|path| fields.contains(path))
     }
-    if let Some(words) = asked.get("search").map(|text| text.to_lowercase()) {
-        items.retain(|item| has_words(item, &words));
+
+    pub(super) fn answer<T>(&self, items: &[T], write: impl Fn(&T, &mut Fields)) -> Answer {
+        let Chosen { items, counts } = self.choose(items, &write)?;
+        self.answer_with(counts, items, write)
     }
-    let first = (page - 1).saturating_mul(size);
-    if first > items.len() {
-        let reason = format!("Page out of range, page: {page} page size: {size}, len: {}", items.len());
-        return Err(Refusal::new(StatusCode::BAD_REQUEST, "page_out_of_range", reason));
+
+    /// Filters and sorts the list, and finds the page.
+    pub(super) fn choose<'b, T>(
+        &self,
+        items: &'b [T],
+        write: impl Fn(&T, &mut Fields),
+    ) -> Result<Chosen<'b, T>, Refusal> {
+        let fields = |item: &T, wanted: &[&str]| part(Some(wanted), |out| write(item, out));
+        let passes = |item: &&T| {
+            let has_name =
+                |filter: &NameFilter| filter.passes(fields(item, &["name"])["name"].as_str().unwrap_or_default());
+            self.name.as_ref().is_none_or(has_name)
+                && self.words.as_ref().is_none_or(|words| has_words(&fields(item, &SEARCHED), words))
+        };
+        let needed: Vec<&str> = self.order.iter().filter_map(|path| path.split('.').next()).collect();
+        let with_key = |item: &'b T| {
+            let fields = fields(item, &needed);
+            (self.order.iter().map(|path| at(&fields, path).clone()).collect::<Vec<Json>>(), item)
+        };
+        let mut sorted: Vec<(Vec<Json>, &T)> = items.iter().filter(passes).map(with_key).collect();
+        sorted.sort_by(|(a, _), (b, _)| {
+            a.iter().zip(b).map(|(a, b)| compare(a, b)).find(|order| order.is_ne()).unwrap_or(Ordering::Equal)
+        });
+        if self.is_reversed {
+            sorted.reverse();
+        }
+        let counts = Counts { total: items.len(), filtered: sorted.len() };
+        let (page, size) = self.page.unwrap_or((1, usize::MAX));
+        let first = (page - 1).saturating_mul(size);
+        if first > sorted.len() {
+            let reason = format!("Page out of range, page: {page} page size: {size}, len: {}", sorted.len());
+            return Err(Refusal::new(StatusCode::BAD_REQUEST, "page_out_of_range", reason));
+        }
+        Ok(Chosen { items: sorted.iter().skip(first).take(size).map(|(_, item)| *item).collect(), counts })
     }
-    let filtered = items.len();
-    let chosen: Vec<Json> = items.into_iter().skip(first).take(size).map(shown).collect();
-    Ok(json!({
-        "total_count": total,
-        "filtered_count": filtered,
-        "item_count": chosen.len(),
-        "page": page,
-        "page_size": size,
-        "page_count": filtered.div_ceil(size),
-        "items": chosen,
-    }))
+
+    /// Answers with objects that are chosen already.
+    pub(super) fn answer_with<T>(&self, counts: Counts, items: Vec<&T>, write: impl Fn(&T, &mut Fields)) -> Answer {
+        let headers = [("cache-control", "no-cache"), ("content-type", "application/json")];
+        Ok((headers, self.text(counts, items, write)).into_response())
+    }
+
+    fn text<T>(&self, counts: Counts, items: Vec<&T>, write: impl Fn(&T, &mut Fields)) -> Vec<u8> {
+        let mut text = Vec::new();
+        if let Some((page, size)) = self.page {
+            let head = json!({
+                "total_count": counts.total,
+                "filtered_count": counts.filtered,
+                "item_count": items.len(),
+                "page": page,
+                "page_size": size,
+                "page_count": counts.filtered.div_ceil(size),
+            });
+            text.extend(head.to_string().trim_end_matches('}').bytes().chain(*br#","items":"#));
+        }
+        let wanted: Option<Vec<&str>> = self.columns.as_ref().map(|paths| paths.iter().map(|path| path[0]).collect());
+        text.push(b'[');
+        for (place, item) in items.into_iter().enumerate() {
+            let mut object = part(wanted.as_deref(), |out| write(item, out));
+            if let Some(columns) = &self.columns {
+                object = only(&object, columns);
+            }
+            text.extend((place > 0).then_some(b','));
+            serde_json::to_writer(&mut text, &object).expect("JSON can be written to memory");
+        }
+        text.push(b']');
+        text.extend(self.page.map(|_| b'}'));
+        text
+    }
 }
 
 /// The number and size of the page, if one is asked for.
@@ -97,20 +219,28 @@ fn page(asked: &BTreeMap<String, String>) -> Result<Option<(usize, usize)>, Refu
     Ok(Some((page, size)))
 }
 
-/// Maximum size of a compiled regular expression. A larger one would occupy a thread that clients need.
-const MOST_REGEX_BYTES: usize = 256 << 10;
+/// Which names a query asks for. Letter case makes no difference.
+enum NameFilter {
+    /// In small letters.
+    Part(String),
+    Pattern(Pattern),
+}
 
-fn filter(items: &mut Vec<Json>, wanted: &str, is_regex: bool) -> Result<(), Refusal> {
-    let name = |item: &Json| item["name"].as_str().unwrap_or_default().to_owned();
-    if is_regex {
-        let regex = RegexBuilder::new(wanted).case_insensitive(true).size_limit(MOST_REGEX_BYTES).build();
-        let regex = regex.map_err(|error| Refusal::bad(format!("`name` is not a regular expression: {error}")))?;
-        items.retain(|item| regex.is_match(&name(item)));
-    } else {
-        let wanted = wanted.to_lowercase();
-        items.retain(|item| name(item).to_lowercase().contains(&wanted));
+impl NameFilter {
+    fn new(wanted: &str, is_regex: bool) -> Result<Self, Refusal> {
+        if !is_regex {
+            return Ok(Self::Part(wanted.to_lowercase()));
+        }
+        let pattern = Pattern::bounded(&format!("(?i){wanted}"));
+        pattern.map(Self::Pattern).map_err(|why| Refusal::bad(format!("`name` cannot be used: {why}")))
     }
-    Ok(())
+
+    fn passes(&self, name: &str) -> bool {
+        match self {
+            Self::Part(part) => name.to_lowercase().contains(part),
+            Self::Pattern(pattern) => pattern.matches(name),
+        }
+    }
 }
 
 /// Whether each of these words is in the name of an object, of its virtual host or of its policies, in its user or in what
@@ -184,7 +314,42 @@ mod tests {
         let item = |name: &str, messages: u64| json!({"name": name, "vhost": "/", "messages": messages, "a": nested});
         let items = vec![item("Orders", 3), item("bills", 20), item("orders.eu", 1)];
         let pairs = query.split('&').filter_map(|pair| pair.split_once('='));
-        select(items, &pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+        select(&items, pairs, |item, out| out.add_all(item))
+    }
+
+    fn select<'a, T>(
+        items: &[T],
+        query: impl IntoIterator<Item = (&'a str, &'a str)>,
+        write: impl Fn(&T, &mut Fields),
+    ) -> Result<Json, Refusal> {
+        let asked = query.into_iter().map(|(key, value)| (key.to_owned(), value.to_owned())).collect();
+        let listing = Listing::of(&asked)?;
+        let chosen = listing.choose(items, &write)?;
+        Ok(serde_json::from_slice(&listing.text(chosen.counts, chosen.items, write)).expect("JSON"))
+    }
+
+    /// Regression: each page of 100 queues cost as much as all 10,000.
+    #[test]
+    fn only_the_page_is_written_and_only_its_columns() {
+        let numbers: Vec<u64> = (0..1000).collect();
+        // The query, the first name, and for how many objects the field `costly` is computed.
+        let cases = [
+            ("page=2&page_size=10", "q010", 10),
+            ("page=1&page_size=10&sort=messages", "q999", 10),
+            ("page=1&page_size=10&search=q5&sort_reverse=true", "q599", 10),
+            ("page=1&page_size=10&columns=name", "q000", 0),
+            ("page=1&page_size=10&name=q12&sort=costly.size&columns=name", "q120", 10),
+        ];
+        for (query, first, expected) in cases {
+            let computed = std::cell::Cell::new(0);
+            let write = |number: &u64, out: &mut Fields| {
+                out.add("name", || format!("q{number:03}"));
+                out.add("messages", || 1000 - number);
+                out.add("costly", || json!({ "size": computed.replace(computed.get() + 1) }));
+            };
+            let page = select(&numbers, query.split('&').filter_map(|pair| pair.split_once('=')), write).unwrap();
+            assert_eq!((page["items"][0]["name"].as_str(), computed.get()), (Some(first), expected), "{query}");
+        }
     }
 
     #[test]
@@ -197,6 +362,8 @@ mod tests {
             ("name=orders", "Orders bills orders.eu"), // Without `page`, `name` filters nothing.
             ("page=1&name=ORDERS", "Orders orders.eu"),
             ("page=1&name=^b|eu$&use_regex=true", "bills orders.eu"),
+            ("page=1&name=^(?!ORDERS)&use_regex=true", "bills"),
+            ("page=1&name=^orders$&use_regex=true", "Orders"),
             ("page=2&page_size=2", "orders.eu"),
         ];
         for (query, expected) in cases {

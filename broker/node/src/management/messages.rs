@@ -107,7 +107,8 @@ fn properties_of(json: &Json) -> Result<Properties, Refusal> {
             "user_id" => properties.user_id = text()?,
             "app_id" => properties.app_id = text()?,
             "cluster_id" => properties.cluster_id = text()?,
-            _ => return Err(Refusal::bad(format!("there is no property '{name}'"))),
+            // RabbitMQ ignores other names, and tools send some.
+            _ => {}
         }
     }
     Ok(properties.encode())

@@ -5,7 +5,7 @@
 //! | `caller`, `refusal` | who sent a request and what that user may see; errors in RabbitMQ's form |
 //! | `admission`, `origins` | the permission and the limit of each route, which come before its body; requests of other web sites |
 //! | `bodies`, `json_size` | the memory that bodies take |
-//! | `lists`, `tables` | sorting, filters, pages and columns; AMQP tables as JSON |
+//! | `lists`, `fields`, `tables` | sorting, filters, pages and columns; the fields of an object; AMQP tables as JSON |
 //! | `access`, `tenants`, `policies` | virtual hosts, users, permissions; their limits and topic permissions; policies |
 //! | `parameters`, `global_parameters` | limits and operator policies as parameters; parameters of the whole cluster, and its name |
 //! | `feature_flags` | what tools ask before they use a feature |
@@ -41,6 +41,7 @@ mod definition_lists;
 mod definitions;
 mod expiration;
 mod feature_flags;
+mod fields;
 mod global_parameters;
 mod health;
 mod history;

@@ -1,16 +1,21 @@
 //! The cluster as a whole, and its members, which RabbitMQ calls nodes.
 
+use std::ops::Add;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{AdminAction, AdminReply, Health, MembersReport, QueueFigures};
+use holdfast_engine::admin::{
+    AdminAction, AdminReply, Health, ManagementAction, ManagementReply, MemberCounters, QueueFigures, Rate,
+};
 use serde_json::{Map, Value as Json, json};
 
 use super::caller::Caller;
+use super::connections::extend;
+use super::fields::whole;
 use super::lists::{Asked, list, no_objects, one};
-use super::queues::stats_json;
+use super::queues::{rates_json, stats_json, write_lengths};
 use super::refusal::Refusal;
 use super::{Answer, Management, RABBITMQ_VERSION, Shared};
 
@@ -31,6 +36,14 @@ impl Management {
         }
     }
 
+    /// The names and counters of the members that answer.
+    async fn counters(&self) -> Result<Vec<(String, MemberCounters)>, Refusal> {
+        match self.manage(ManagementAction::Counters).await? {
+            ManagementReply::Counters(counters) => Ok(counters),
+            _ => Err(Refusal::surprise()),
+        }
+    }
+
     pub(super) fn listeners(&self) -> Vec<Json> {
         let listener = |(protocol, address): &(&str, std::net::SocketAddr)| {
             let (ip_address, port) = (address.ip(), address.port());
@@ -41,17 +54,27 @@ impl Management {
 }
 
 async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    let totals = management.vhost_totals(caller.visible(), &asked).await?;
+    let (totals, counters) =
+        tokio::try_join!(management.vhost_totals(caller.visible(), &asked), management.counters())?;
+    let counters: Vec<&MemberCounters> = counters.iter().map(|(_, counters)| counters).collect();
     let exchanges = management.exchanges(caller.visible(), false).await?.len();
     let mut clients = management.clients().await?.clients;
     clients.retain(|(_, client)| caller.is_monitor() || client.user == caller.name);
     let channels = || clients.iter().flat_map(|(_, client)| &client.channels);
     let mut sum = QueueFigures::default();
     totals.iter().filter_map(|totals| totals.figures.as_ref()).for_each(|figures| sum += figures);
-    let mut queue_totals = json!({
-        "messages": sum.ready + sum.unacked, "messages_ready": sum.ready, "messages_unacknowledged": sum.unacked,
-    });
+    let mut queue_totals = whole(|out| write_lengths(&sum, out));
     let mut stats = stats_json([&sum].into_iter());
+    // The counters cover all virtual hosts, too.
+    if caller.is_monitor() && !counters.is_empty() {
+        let outcomes = rates_json([
+            ("confirm", total(&counters, |it| it.confirmed)),
+            ("return_unroutable", total(&counters, |it| it.returned)),
+            ("drop_unroutable", total(&counters, |it| it.dropped)),
+            ("get_empty", total(&counters, |it| it.got_empty)),
+        ]);
+        extend(&mut stats, outcomes);
+    }
     if caller.is_monitor() {
         // The samples cover all virtual hosts, also those that other callers may not see.
         management.add_history(&asked, None, &sum, (&mut queue_totals, &mut stats)).await?;
@@ -67,7 +90,7 @@ async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> An
         "x-random",
     ];
     let kinds = kinds.map(|name| json!({ "name": name, "description": "", "enabled": true }));
-    let overview = json!({
+    let mut overview = json!({
         "management_version": RABBITMQ_VERSION,
         "rabbitmq_version": RABBITMQ_VERSION,
         "product_name": "Holdfast",
@@ -88,10 +111,32 @@ async fn overview(State(management): Shared, caller: Caller, asked: Asked) -> An
         "listeners": management.listeners(),
         "contexts": [],
     });
+    if !counters.is_empty() {
+        overview["churn_rates"] = churn_json(&counters);
+    }
     one(overview, &asked)
 }
 
-fn node_list(health: &Health, report: &MembersReport) -> Vec<Json> {
+fn total(members: &[&MemberCounters], of: fn(&MemberCounters) -> Rate) -> Rate {
+    members.iter().map(|counters| of(counters)).fold(Rate::default(), Rate::add)
+}
+
+/// How many connections, channels and queues have come and gone at these members.
+fn churn_json(members: &[&MemberCounters]) -> Json {
+    rates_json([
+        ("connection_created", total(members, |it| it.connections_opened)),
+        ("connection_closed", total(members, |it| it.connections_closed)),
+        ("channel_created", total(members, |it| it.channels_opened)),
+        ("channel_closed", total(members, |it| it.channels_closed)),
+        ("queue_declared", total(members, |it| it.queues_declared)),
+        ("queue_created", total(members, |it| it.queues_created)),
+        ("queue_deleted", total(members, |it| it.queues_deleted)),
+    ])
+}
+
+async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
+    let (health, report, counters) =
+        tokio::try_join!(management.health(), management.members_report(), management.counters())?;
     let members = health.members.iter().map(|member| {
         let status = report.members.iter().find(|it| it.name == member.name).cloned().unwrap_or_default();
         let figures = status.figures;
@@ -115,19 +160,23 @@ fn node_list(health: &Health, report: &MembersReport) -> Vec<Json> {
         if let Some(since_ms) = status.stale_since_ms {
             node["stale_since_ms"] = json!(since_ms);
         }
+        if let Some((_, counters)) = counters.iter().find(|(name, _)| *name == member.name) {
+            node["uptime"] = json!(counters.uptime_ms);
+            extend(&mut node, churn_json(&[counters]));
+        }
         node
     });
-    members.collect()
+    Ok(members.collect())
 }
 
 async fn nodes(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
     caller.need_monitor()?;
-    list(node_list(&management.health().await?, &management.members_report().await?), &asked)
+    list(node_list(&management).await?, &asked)
 }
 
 async fn node(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
     caller.need_monitor()?;
-    let nodes = node_list(&management.health().await?, &management.members_report().await?);
+    let nodes = node_list(&management).await?;
     one(nodes.into_iter().find(|node| node["name"] == name.as_str()).ok_or_else(Refusal::missing)?, &asked)
 }
 

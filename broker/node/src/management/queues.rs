@@ -9,17 +9,19 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_engine::admin::{
-    AdminAction, AdminReply, ManagementAction, ManagementReply, MemberHealth, PathEnd, QueueAction, QueueDetail,
-    QueueFigures, Rate, VhostTotals, Vhosts,
+    AdminAction, AdminReply, Growth, ManagementAction, ManagementReply, MemberHealth, PathEnd, QueueAction,
+    QueueDetail, QueueFigures, QueueName, QueueUsage, Rate, VhostTotals, Vhosts,
 };
 use holdfast_wire::Method;
-use serde_json::{Map, Value as Json, json};
+use serde_json::{Value as Json, json};
 
 use super::amqp::{Amqp, short};
 use super::caller::Caller;
-use super::lists::{Asked, flag, list, one};
+use super::fields::{Fields, rate_json, whole};
+use super::lists::{Asked, Listing, flag, long_list, needs, one, turn};
 use super::refusal::Refusal;
 use super::{Answer, Management, Shared, done, parse, put, tables};
+use crate::runtimes::long_work;
 
 pub(super) fn router() -> Router<Arc<Management>> {
     Router::new()
@@ -66,10 +68,26 @@ impl Management {
     }
 
     async fn list_queues(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
-        let with_totals = with_totals(asked);
-        let queues = self.queues(vhosts, None, with_totals).await?;
-        let live = self.live().await?;
-        list(queues.iter().map(|queue| queue_json(queue, &live, with_totals)).collect(), asked)
+        let (counted, listing, live) = (with_totals(asked), Listing::of(&asked.0)?, self.live().await?);
+        let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, counted, out);
+        if !listing.is_page_by(&NAMING) {
+            return long_list(asked, self.queues(vhosts, None, counted), write).await;
+        }
+        // The names decide which queues are on the page, so nobody needs to describe or count the others.
+        let (queues, counts) = {
+            let _turn = turn().await;
+            let ManagementReply::QueueNames(names) = self.manage(ManagementAction::QueueNames { vhosts }).await? else {
+                return Err(Refusal::surprise());
+            };
+            let chosen = long_work(|| listing.choose(&names, write_name)).await?;
+            (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
+        };
+        match self.manage(ManagementAction::SomeQueues { queues, counted }).await? {
+            ManagementReply::Queues(page) => {
+                long_work(|| listing.answer_with(counts, page.iter().collect(), write)).await
+            }
+            _ => Err(Refusal::surprise()),
+        }
     }
 
     async fn has_queue(&self, caller: &Caller, vhost: &str, name: &str) -> Result<bool, Refusal> {
@@ -81,68 +99,95 @@ fn with_totals(asked: &Asked) -> bool {
     !flag(asked, "disable_stats") || flag(asked, "enable_queue_totals")
 }
 
+/// The fields that [`write_name`] writes.
+const NAMING: [&str; 4] = ["vhost", "name", "policy", "operator_policy"];
+
+fn write_name(queue: &QueueName, out: &mut Fields) {
+    out.add("vhost", || &queue.vhost);
+    out.add("name", || &queue.name);
+    out.add_some("policy", || queue.policy.as_ref());
+    out.add_some("operator_policy", || queue.operator_policy.as_ref());
+}
+
 /// A queue without a leader that answers is `down`. If the leader is only slow, the queue is `running`, and its last
-/// known counts are shown with `stale_since_ms`.
-fn queue_json(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool) -> Json {
-    let QueueDetail { info, report, figures, stale_since_ms, is_late } = queue;
-    let kind = info.arguments.get("x-queue-type").and_then(|value| value.as_text()).unwrap_or("classic");
-    let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
-    if members.is_empty() {
-        members.extend(&report.leader);
-    }
-    members.sort();
-    let online: Vec<&String> = members.iter().copied().filter(|name| live.contains(*name)).collect();
-    let leads = report.leader.as_ref().is_some_and(|leader| live.contains(leader));
-    let answers = !counted || *is_late || figures.is_some() && stale_since_ms.is_none();
-    let policy = report.policy.as_ref();
-    let mut json = json!({
-        "name": info.name,
-        "vhost": info.vhost,
-        "durable": info.durable,
-        "auto_delete": info.auto_delete,
-        "exclusive": info.exclusive.is_some(),
-        "arguments": tables::to_json(&info.arguments),
-        "type": kind,
-        "node": report.leader,
-        "leader": report.leader,
-        "members": members,
-        "online": online,
-        "state": if leads && answers { "running" } else { "down" },
-        "stale_since_ms": stale_since_ms,
-        "policy": policy.and_then(|policy| policy.user.as_ref()),
-        "operator_policy": policy.and_then(|policy| policy.operator.as_ref()),
-        "effective_policy_definition": policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition)),
-    });
-    let Json::Object(fields) = &mut json else { return json };
-    // Fields that are null are left out, since some tools cannot read them.
-    fields.retain(|_, value| !value.is_null());
-    if let Some(figures) = figures {
-        let counts = [
-            ("messages", figures.ready + figures.unacked),
-            ("messages_ready", figures.ready),
-            ("messages_unacknowledged", figures.unacked),
-            ("message_bytes", figures.ready_bytes + figures.unacked_bytes),
-            ("message_bytes_ready", figures.ready_bytes),
-            ("message_bytes_unacknowledged", figures.unacked_bytes),
-            ("consumers", figures.consumers),
-        ];
-        fields.extend(counts.map(|(name, count)| (name.to_owned(), json!(count))));
-        fields.insert("message_stats".into(), stats_json([figures].into_iter()));
-        if let Some(age_ms) = figures.oldest_age_ms.filter(|_| figures.ready > 0) {
-            fields.insert("oldest_message_age_ms".into(), json!(age_ms));
+/// known counts are shown with `stale_since_ms`. Fields that are null are left out, since some tools cannot read them.
+fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
+    let QueueDetail { info, report, figures, usage, stale_since_ms, is_late } = queue;
+    let members = || {
+        let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
+        if members.is_empty() {
+            members.extend(&report.leader);
         }
+        members.sort();
+        members
+    };
+    let policy = report.policy.as_ref();
+    out.add("name", || &info.name);
+    out.add("vhost", || &info.vhost);
+    out.add("durable", || info.durable);
+    out.add("auto_delete", || info.auto_delete);
+    out.add("exclusive", || info.exclusive.is_some());
+    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add("type", || info.arguments.get("x-queue-type").and_then(|value| value.as_text()).unwrap_or("classic"));
+    out.add_some("node", || report.leader.as_ref());
+    out.add_some("leader", || report.leader.as_ref());
+    out.add("members", members);
+    out.add("online", || members().into_iter().filter(|name| live.contains(*name)).collect::<Vec<_>>());
+    out.add("state", || {
+        let leads = report.leader.as_ref().is_some_and(|leader| live.contains(leader));
+        let answers = !counted || *is_late || figures.is_some() && stale_since_ms.is_none();
+        if leads && answers { "running" } else { "down" }
+    });
+    out.add_some("stale_since_ms", || *stale_since_ms);
+    out.add_some("policy", || policy?.user.as_ref());
+    out.add_some("operator_policy", || policy?.operator.as_ref());
+    out.add_json("effective_policy_definition", || {
+        policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition))
+    });
+    if let Some(figures) = figures {
+        write_lengths(figures, out);
+        out.add("message_bytes", || figures.ready_bytes + figures.unacked_bytes);
+        out.add("message_bytes_ready", || figures.ready_bytes);
+        out.add("message_bytes_unacknowledged", || figures.unacked_bytes);
+        out.add("consumers", || figures.consumers);
+        out.add_json("message_stats", || stats_json([figures].into_iter()));
+        out.add_some("oldest_message_age_ms", || figures.oldest_age_ms.filter(|_| figures.ready > 0));
     }
-    if let Some(group) = report.group {
-        fields.insert("group".into(), json!(group.0));
+    if let Some(usage) = usage {
+        out.add("consumer_capacity", || usage.capacity());
+        out.add("consumer_utilisation", || usage.capacity());
+        out.add_some("head_message_timestamp", || usage.head_timestamp.flatten());
+        out.add_some("single_active_consumer_tag", || usage.single_active_tag.as_ref());
+        out.add_some("exclusive_consumer_tag", || usage.exclusive_tag.as_ref());
     }
-    let copies = report
-        .replicas
-        .iter()
-        .map(|replica| json!({ "name": replica.name, "voter": replica.voter, "synchronised": replica.synchronised }));
-    fields.insert("copies".into(), copies.collect());
-    fields.insert("copies_wanted".into(), json!(report.replicas_wanted));
-    fields.insert("moving_to".into(), json!(report.moving_to));
-    json
+    out.add_some("group", || report.group.map(|group| group.0));
+    out.add_json("copies", || {
+        let copies = report.replicas.iter();
+        copies
+            .map(|it| json!({ "name": it.name, "voter": it.voter, "synchronised": it.synchronised }))
+            .collect::<Json>()
+    });
+    out.add("copies_wanted", || report.replicas_wanted);
+    out.add("moving_to", || &report.moving_to);
+}
+
+/// For one queue, RabbitMQ has these fields even if they are null.
+fn write_nulls(usage: &QueueUsage, out: &mut Fields) {
+    out.add_some("head_message_timestamp", || usage.head_timestamp);
+    out.add("single_active_consumer_tag", || &usage.single_active_tag);
+    out.add("exclusive_consumer_tag", || &usage.exclusive_tag);
+}
+
+/// The numbers of messages in one queue or several, and by how many they grow each second.
+pub(super) fn write_lengths(figures: &QueueFigures, out: &mut Fields) {
+    out.add("messages", || figures.ready + figures.unacked);
+    out.add("messages_ready", || figures.ready);
+    out.add("messages_unacknowledged", || figures.unacked);
+    if let Some(Growth { ready, unacked }) = figures.growth {
+        out.add_json("messages_details", || rate_json((ready + unacked) as f64));
+        out.add_json("messages_ready_details", || rate_json(ready as f64));
+        out.add_json("messages_unacknowledged_details", || rate_json(unacked as f64));
+    }
 }
 
 /// RabbitMQ's rates and totals of these queues together.
@@ -160,12 +205,7 @@ pub(super) fn stats_json<'a>(queues: impl Iterator<Item = &'a QueueFigures> + Cl
 
 /// Each total under its name, and its rate under `NAME_details`.
 pub(super) fn rates_json<const N: usize>(stats: [(&str, Rate); N]) -> Json {
-    let mut json = Map::new();
-    for (name, rate) in stats {
-        json.insert(name.into(), json!(rate.total));
-        json.insert(format!("{name}_details"), json!({ "rate": rate.per_1000_s as f64 / 1000.0 }));
-    }
-    Json::Object(json)
+    whole(|out| stats.into_iter().for_each(|(name, rate)| out.add_rate(name, rate)))
 }
 
 async fn queues(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
@@ -185,14 +225,27 @@ async fn queue(
     let found = management.queues(caller.sees(&vhost)?, Some(name.clone()), true).await?;
     let live = management.live().await?;
     let found = found.first().ok_or_else(Refusal::missing)?;
-    let mut json = queue_json(found, &live, true);
+    let mut json = whole(|out| {
+        write_queue(found, &live, true, out);
+        found.usage.iter().for_each(|usage| write_nulls(usage, out));
+    });
     if let Some(figures) = &found.figures {
         let mut stats = json["message_stats"].take();
         management.add_history(&asked, Some((vhost.clone(), name.clone())), figures, (&mut json, &mut stats)).await?;
         json["message_stats"] = stats;
     }
-    let end = PathEnd::Queue { vhost, name };
-    if let Some(paths) = management.paths((&caller, &asked), &["incoming", "publishers", "deliveries"], end).await? {
+    let consumers = async {
+        match found.figures.filter(|_| found.stale_since_ms.is_none()) {
+            _ if !needs(&asked, &["consumer_details"]) => Ok(Vec::new()),
+            Some(figures) if figures.consumers == 0 => Ok(Vec::new()),
+            _ => management.consumers_of(&caller, &vhost, &name).await,
+        }
+    };
+    let end = PathEnd::Queue { vhost: vhost.clone(), name: name.clone() };
+    let paths = management.paths((&caller, &asked), &["incoming", "publishers", "deliveries"], end);
+    let (consumers, paths) = tokio::try_join!(consumers, paths)?;
+    json["consumer_details"] = Json::Array(consumers);
+    if let Some(paths) = paths {
         paths.add_to_queue(&mut json);
     }
     one(json, &asked)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
-use axum::routing::{get, put};
+use axum::routing::{delete, get, put};
 use holdfast_engine::admin::{ManagementAction, VhostReport, Which};
 use holdfast_queue::meta::{Limits, TopicPermission, VhostDetails};
 use serde::Deserialize;
@@ -24,6 +24,7 @@ pub(super) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/topic-permissions", get(topic_permissions))
         .route("/topic-permissions/{vhost}/{user}", get(topics_of).put(put_topic).delete(delete_topics))
+        .route("/topic-permissions/{vhost}/{user}/{exchange}", delete(delete_topic))
         .route("/vhosts/{vhost}/topic-permissions", get(topics_in_vhost))
         .route("/users/{user}/topic-permissions", get(topics_of_user))
         .route("/vhost-limits", get(vhost_limits))
@@ -110,7 +111,22 @@ async fn delete_topics(
     struct Named {
         exchange: String,
     }
-    let exchange = parse::<Named>(&body)?.exchange;
+    clear_topics(&management, vhost, user, parse::<Named>(&body)?.exchange).await
+}
+
+async fn delete_topic(
+    State(management): Shared,
+    _: Administrator,
+    Path((vhost, user, exchange)): Path<(String, String, String)>,
+) -> Answer {
+    // An empty name would remove the permissions for all exchanges.
+    if exchange.is_empty() {
+        return Err(Refusal::missing());
+    }
+    clear_topics(&management, vhost, user, exchange).await
+}
+
+async fn clear_topics(management: &Management, vhost: String, user: String, exchange: String) -> Answer {
     management.topics(&vhost, &user).await?;
     management.change(ManagementAction::ClearTopicPermissions { vhost, user, exchange }).await?;
     done()

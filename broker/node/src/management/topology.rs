@@ -8,11 +8,12 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{ExchangeDetail, ManagementAction, ManagementReply, PathEnd, Vhosts};
 use holdfast_wire::Method;
-use serde_json::{Value as Json, json};
+use serde_json::Value as Json;
 
 use super::amqp::{Amqp, short};
 use super::caller::Caller;
-use super::lists::{Asked, flag, list, one};
+use super::fields::{Fields, whole};
+use super::lists::{Asked, flag, long_list, one};
 use super::queues::rates_json;
 use super::refusal::Refusal;
 use super::{Answer, Management, Shared, done, parse, put, tables};
@@ -50,33 +51,30 @@ impl Management {
 }
 
 pub(super) fn exchange_json(exchange: &ExchangeDetail) -> Json {
+    whole(|out| write_exchange(exchange, out))
+}
+
+fn write_exchange(exchange: &ExchangeDetail, out: &mut Fields) {
     let info = &exchange.info;
-    let mut json = json!({
-        "name": exchange.name,
-        "vhost": exchange.vhost,
-        "type": info.kind.name(),
-        "durable": info.durable,
-        "auto_delete": info.auto_delete,
-        "internal": info.internal,
-        "arguments": tables::to_json(&info.arguments),
+    out.add("name", || &exchange.name);
+    out.add("vhost", || &exchange.vhost);
+    out.add("type", || info.kind.name());
+    out.add("durable", || info.durable);
+    out.add("auto_delete", || info.auto_delete);
+    out.add("internal", || info.internal);
+    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add_some("policy", || exchange.policy.as_ref());
+    out.add_json("message_stats", || {
+        exchange.figures.map(|it| rates_json([("publish_in", it.published), ("publish_out", it.routed)]))
     });
-    if let Some(policy) = &exchange.policy {
-        json["policy"] = json!(policy);
-    }
-    if let Some(figures) = exchange.figures {
-        json["message_stats"] = rates_json([("publish_in", figures.published), ("publish_out", figures.routed)]);
-    }
-    json
 }
 
 async fn exchanges(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    let exchanges = management.exchanges(caller.visible(), !flag(&asked, "disable_stats")).await?;
-    list(exchanges.iter().map(exchange_json).collect(), &asked)
+    long_list(&asked, management.exchanges(caller.visible(), !flag(&asked, "disable_stats")), write_exchange).await
 }
 
 async fn exchanges_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
-    let exchanges = management.exchanges(caller.sees(&vhost)?, !flag(&asked, "disable_stats")).await?;
-    list(exchanges.iter().map(exchange_json).collect(), &asked)
+    long_list(&asked, management.exchanges(caller.sees(&vhost)?, !flag(&asked, "disable_stats")), write_exchange).await
 }
 
 async fn exchange(

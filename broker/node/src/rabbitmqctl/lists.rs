@@ -36,10 +36,10 @@ const LISTS: &[List] = &[
                  mirror_pids synchronised_mirror_pids messages_ready messages_unacknowledged messages_dlx \
                  message_bytes message_bytes_ready message_bytes_unacknowledged consumers message_stats \
                  oldest_message_age_ms stale_since_ms group copies copies_wanted moving_to head_message_timestamp \
-                 single_active_consumer_tag",
-        lacking: "owner_pid exclusive_consumer_pid exclusive_consumer_tag messages_ready_ram \
+                 single_active_consumer_tag exclusive_consumer_tag consumer_utilisation consumer_capacity",
+        lacking: "owner_pid exclusive_consumer_pid messages_ready_ram \
                  messages_unacknowledged_ram messages_ram messages_persistent message_bytes_ram \
-                 message_bytes_persistent disk_reads disk_writes consumer_utilisation consumer_capacity memory",
+                 message_bytes_persistent disk_reads disk_writes memory",
         renamed: &[("pid", "/leader")],
     },
     List {
@@ -72,9 +72,8 @@ const LISTS: &[List] = &[
         shown: &["user", "peer_host", "peer_port", "state"],
         others: "pid name node vhost ssl protocol type channels client_properties user_provided_name connected_at \
                  message_stats recv_oct recv_oct_details send_oct send_oct_details auth_mechanism timeout frame_max \
-                 ssl_protocol peer_cert_subject",
-        lacking: "host port ssl_key_exchange ssl_cipher ssl_hash peer_cert_issuer peer_cert_validity channel_max \
-                 recv_cnt send_cnt send_pend",
+                 ssl_protocol peer_cert_subject host port ssl_cipher peer_cert_issuer peer_cert_validity channel_max",
+        lacking: "ssl_key_exchange ssl_hash recv_cnt send_cnt send_pend",
         renamed: &[("pid", "/name")],
     },
     List {

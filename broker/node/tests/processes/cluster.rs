@@ -41,6 +41,7 @@ pub struct DevMember {
     pub amqp: SocketAddr,
     pub admin: SocketAddr,
     pub management: SocketAddr,
+    pub http: SocketAddr,
     pub config: PathBuf,
     pub data_dir: PathBuf,
 }
@@ -145,6 +146,7 @@ impl Cluster {
             amqp: text(member, "amqp").parse().unwrap(),
             admin: text(member, "admin").parse().unwrap(),
             management: text(member, "management").parse().unwrap(),
+            http: text(member, "http").parse().unwrap(),
             config: text(member, "config").into(),
             data_dir: text(member, "dataDir").into(),
         };

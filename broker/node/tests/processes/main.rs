@@ -15,6 +15,7 @@ mod journal;
 mod management;
 mod management_guards;
 mod members;
+mod monitoring;
 mod newcomers;
 mod other_addresses;
 mod rabbitmqctl;

@@ -25,7 +25,7 @@ struct Answer {
     body: Value,
 }
 
-struct User<'a> {
+pub struct User<'a> {
     at: SocketAddr,
     name: &'a str,
     password: &'a str,
@@ -56,14 +56,14 @@ impl User<'_> {
         Answer { status, location, body }
     }
 
-    async fn get(&self, path: &str) -> Value {
+    pub async fn get(&self, path: &str) -> Value {
         let answer = self.call("GET", path, Value::Null).await;
         assert_eq!(answer.status, 200, "GET {path}: {}", answer.body);
         answer.body
     }
 
     /// Makes calls in order, each of which must have this status.
-    async fn steps(&self, steps: &[(&str, &str, Value, u16)]) {
+    pub async fn steps(&self, steps: &[(&str, &str, Value, u16)]) {
         for (method, path, body, status) in steps {
             let answer = self.call(method, path, body.clone()).await;
             assert_eq!(answer.status, *status, "{method} {path} {body}: {}", answer.body);
@@ -75,7 +75,7 @@ impl User<'_> {
     }
 }
 
-fn guest(at: SocketAddr) -> User<'static> {
+pub fn guest(at: SocketAddr) -> User<'static> {
     User { at, name: "guest", password: "guest" }
 }
 

@@ -124,7 +124,12 @@ pub struct Ready {
 impl QueueMachine {
     /// The messages that wait in a queue, in the order in which they are delivered.
     pub fn ready(&self, queue: QueueId) -> impl Iterator<Item = Ready> {
-        let held = self.queues.get(&queue).into_iter().flat_map(|queue| queue.ready.in_order());
+        self.ready_skipping(queue, 0)
+    }
+
+    /// The same without the first `skip` messages, which are not looked at.
+    pub fn ready_skipping(&self, queue: QueueId, skip: usize) -> impl Iterator<Item = Ready> {
+        let held = self.queues.get(&queue).into_iter().flat_map(move |queue| queue.ready.in_order(skip));
         held.map(|held| Ready {
             at: held.at,
             delivery_count: held.times_delivered(),

@@ -41,6 +41,10 @@ impl Tag {
     pub(super) fn copied(tag: &[u8]) -> Self {
         Self(Bytes::copy_from_slice(tag))
     }
+
+    pub(super) fn text(&self) -> String {
+        String::from_utf8_lossy(&self.0).into_owned()
+    }
 }
 
 impl Codec for Tag {

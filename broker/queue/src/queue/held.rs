@@ -12,6 +12,9 @@ pub(super) struct Held {
     pub(super) size: u32,
     /// The part of `size` that `x-max-length-bytes` does not count: the properties. 0 in queues without this limit.
     pub(super) uncounted: u32,
+    /// The part of `size` that the properties take, for reports. 0 in messages that were stored before
+    /// [`crate::MachineVersion::DETAILED_REPORTS`].
+    pub(super) properties_bytes: u32,
     /// How often the message was delivered and returned, as the delivery limit counts it.
     pub(super) returns: u32,
     /// The message was delivered before. `returns` may still be 0, since it does not count every return.
@@ -34,6 +37,8 @@ const HAS_UNCOUNTED: u64 = 1 << 34;
 const EXTENDED: u64 = 1 << 35;
 const PRIORITY_SHIFT: u32 = 36;
 const HAS_READY: u64 = 1 << 44;
+/// Without this flag, the properties are as large as those of the record before.
+const HAS_OTHER_PROPERTIES: u64 = 1 << 45;
 
 impl Held {
     /// How often the message was delivered before, according to `returns`, but at least once if it was redelivered.
@@ -44,6 +49,11 @@ impl Held {
     /// Size of the message as `x-max-length-bytes` counts it: only the body.
     pub(super) fn counted_bytes(&self) -> u64 {
         u64::from(self.size.saturating_sub(self.uncounted))
+    }
+
+    /// Size of the body. It includes the properties if their size was not recorded.
+    pub(super) fn body_bytes(&self) -> u64 {
+        u64::from(self.size.saturating_sub(self.properties_bytes.max(self.uncounted)))
     }
 
     /// Whether the message must not be delivered any more.
@@ -62,8 +72,9 @@ impl Held {
         }
     }
 
-    fn is_extended(&self) -> bool {
-        self.due_ms > 0 || self.uncounted > 0 || self.priority > 0 || self.ready_ms > 0
+    fn is_extended(&self, before: &Self) -> bool {
+        let has_other_properties = self.properties_bytes != before.properties_bytes;
+        self.due_ms > 0 || self.uncounted > 0 || self.priority > 0 || self.ready_ms > 0 || has_other_properties
     }
 
     fn pack_extended(&self, before: &Self, out: &mut Vec<u8>) {
@@ -73,6 +84,7 @@ impl Held {
             (self.due_ms > 0, HAS_DUE),
             (self.uncounted > 0, HAS_UNCOUNTED),
             (self.ready_ms > 0, HAS_READY),
+            (self.properties_bytes != before.properties_bytes, HAS_OTHER_PROPERTIES),
         ] {
             flags |= if is_set { flag } else { 0 };
         }
@@ -86,6 +98,9 @@ impl Held {
         if self.ready_ms > 0 {
             put_varint(difference(before.ready_ms, self.ready_ms), out);
         }
+        if flags & HAS_OTHER_PROPERTIES > 0 {
+            put_varint(u64::from(self.properties_bytes), out);
+        }
     }
 }
 
@@ -98,13 +113,13 @@ impl Record for Held {
     }
 
     fn pack(&self, before: &Self, out: &mut Vec<u8>) {
-        let has_more = self.redelivered || self.is_extended();
+        let has_more = self.redelivered || self.is_extended(before);
         // An index has at most 62 bits, so the shift loses none: a million entries a second need more than 100,000
         // years to exceed that.
         put_varint(difference(before.at.index, self.at.index) << 1 | u64::from(has_more), out);
         put_varint(difference(u64::from(before.at.sub), u64::from(self.at.sub)), out);
         put_varint(difference(u64::from(before.size), u64::from(self.size)), out);
-        if self.is_extended() {
+        if self.is_extended(before) {
             self.pack_extended(before, out);
         } else if self.redelivered {
             put_varint(u64::from(self.returns), out);
@@ -115,7 +130,8 @@ impl Record for Held {
         let head = input.varint()?;
         let index = follow(before.at.index, head >> 1);
         let at = MessageRef { index, sub: input.follow32(before.at.sub)? };
-        let held = Held { at, size: input.follow32(before.size)?, ..Held::default() };
+        let size = input.follow32(before.size)?;
+        let mut held = Held { at, size, properties_bytes: before.properties_bytes, ..Held::default() };
         if head & 1 == 0 {
             return Some(held);
         }
@@ -127,7 +143,10 @@ impl Record for Held {
         let due_ms = if flags & HAS_DUE > 0 { follow(before.due_ms, input.varint()?) } else { 0 };
         let uncounted = if flags & HAS_UNCOUNTED > 0 { input.varint32()? } else { 0 };
         let ready_ms = if flags & HAS_READY > 0 { follow(before.ready_ms, input.varint()?) } else { 0 };
-        let priority = u8::try_from((flags & !HAS_READY) >> PRIORITY_SHIFT).ok()?;
+        if flags & HAS_OTHER_PROPERTIES > 0 {
+            held.properties_bytes = input.varint32()?;
+        }
+        let priority = u8::try_from((flags & !(HAS_READY | HAS_OTHER_PROPERTIES)) >> PRIORITY_SHIFT).ok()?;
         Some(Held { returns, redelivered: flags & REDELIVERED > 0, due_ms, ready_ms, uncounted, priority, ..held })
     }
 }
@@ -151,6 +170,16 @@ mod tests {
         )
     }
 
+    #[test]
+    fn properties_of_the_same_size_take_no_room() {
+        let bytes = |properties_bytes| {
+            let at = |index| MessageRef { index, sub: 0 };
+            let line = (1..=1000).map(|index| Held { at: at(index), size: 103, properties_bytes, ..Held::default() });
+            line.collect::<PackedMap<Held>>().to_bytes().len()
+        };
+        assert!(bytes(3) < bytes(0) + 10, "{} instead of {}", bytes(3), bytes(0));
+    }
+
     proptest! {
         #[test]
         fn packed_messages_decode_to_themselves(messages in prop::collection::vec(message(), 0..400)) {
@@ -160,7 +189,8 @@ mod tests {
                 let (at, uncounted) = (MessageRef { index, sub }, size / 3 * u32::from(priority % 2));
                 let returns = if redelivered { returns } else { 0 };
                 let ready_ms = if redelivered { due_ms / 2 } else { 0 };
-                line.insert(Held { at, size, uncounted, returns, redelivered, priority, due_ms, ready_ms });
+                let properties_bytes = size / 400;
+                line.insert(Held { at, size, uncounted, properties_bytes, returns, redelivered, priority, due_ms, ready_ms });
             }
             let mut out = Writer::default();
             line.encode(&mut out);

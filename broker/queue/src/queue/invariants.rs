@@ -90,6 +90,10 @@ impl Queue {
         if self.id != id || counted != found {
             return Err(format!("its counters are {counted:?}, but it has {found:?}"));
         }
+        let out = self.consumers.values().flat_map(|consumer| consumer.unacked.iter());
+        if out.map(|one| one.message.body_bytes()).sum::<u64>() != self.unacked_body_bytes {
+            return Err(format!("its unsettled bodies do not have {} bytes", self.unacked_body_bytes));
+        }
         let rotation: Vec<ConsumerId> = self.rotation.places().map(|(consumer, _)| consumer).collect();
         let known = |(consumer, place)| self.consumers.get(&consumer).is_some_and(|known| known.place == place);
         if rotation.len() != in_line.len() || !self.rotation.places().all(known) {

@@ -9,6 +9,7 @@ use super::restoring::Restore;
 use super::state::Queue;
 use crate::codec::Message;
 use crate::ids::{MessageRef, QueueId};
+use crate::machine::Machine;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 
@@ -78,15 +79,16 @@ impl QueueMachine {
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
         let left = self.turns_away.get_mut(&id).filter(|left| **left > 0);
         let is_turned_away = left.map(|left| *left -= 1).is_some();
+        let version = self.version();
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         if queue.is_duplicate(message) {
             #[cfg(feature = "mutants")]
-            if is_planted(Mutant::DuplicateRefused) && !queue.has_room_for(&queue.held(at, message, now_ms)) {
+            if is_planted(Mutant::DuplicateRefused) && !queue.has_room_for(&queue.held(at, message, now_ms, version)) {
                 return QueueReply::Full;
             }
             return QueueReply::Taken;
         }
-        let held = queue.held(at, message, now_ms);
+        let held = queue.held(at, message, now_ms, version);
         if !has_gap && !queue.has_room_for(&held) {
             queue.dispatch(now_ms, effects);
         }

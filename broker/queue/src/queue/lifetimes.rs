@@ -20,6 +20,7 @@ use super::restoring::Restore;
 use super::state::Queue;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
+use crate::version::MachineVersion;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -44,7 +45,7 @@ pub(super) type Extensions = BTreeMap<QueueId, Extension>;
 
 impl Queue {
     /// The record that this queue keeps of a new message.
-    pub(super) fn held(&self, at: MessageRef, message: &Message, now_ms: u64) -> Held {
+    pub(super) fn held(&self, at: MessageRef, message: &Message, now_ms: u64, version: MachineVersion) -> Held {
         let wishes = Wishes::of(&message.properties);
         let ttl_ms = match self.limits.delays {
             // In the queue of an exchange with delays, a message is due when its delay is over. Its own time to live
@@ -53,10 +54,12 @@ impl Queue {
             false => self.limits.message_ttl_ms.into_iter().chain(wishes.ttl_ms).min(),
         };
         let uncounted = if self.limits.max_bytes.is_some() { message.properties.len() as u32 } else { 0 };
+        let is_measured = version >= MachineVersion::DETAILED_REPORTS;
         Held {
             at,
             size: size_of(message),
             uncounted,
+            properties_bytes: if is_measured { message.properties.len() as u32 } else { 0 },
             priority: wishes.priority.min(self.limits.max_priority),
             due_ms: ttl_ms.map_or(0, |ttl_ms| now_ms.saturating_add(ttl_ms).max(1)),
             ..Held::default()
@@ -103,9 +106,11 @@ impl QueueMachine {
         self.queues.get(&queue).map(|queue| queue.limits)
     }
 
-    /// Updates the index of deadlines after a change of this queue.
+    /// Updates the index of deadlines after a change of this queue, and the figures of its usage.
     pub(super) fn note_deadline(&mut self, id: QueueId) {
+        let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id) else { return };
+        queue.note_usage(now_ms);
         let deadline_ms = queue.deadline_ms().unwrap_or_default();
         let before_ms = std::mem::replace(&mut queue.noted_deadline_ms, deadline_ms);
         if deadline_ms != before_ms {

@@ -376,10 +376,10 @@ impl QueueMachine {
     }
 
     pub(super) fn publish(&mut self, at: MessageRef, id: QueueId, message: &Message, effects: &mut Vec<QueueEffect>) {
-        let (now_ms, has_limits) = (self.time_ms, self.version >= MachineVersion::QUEUE_LIMITS);
+        let (now_ms, version) = (self.time_ms, self.version);
         let Some(queue) = self.touch(id).filter(|queue| !queue.is_duplicate(message)) else { return };
-        let held = match has_limits {
-            true => queue.held(at, message, now_ms),
+        let held = match version >= MachineVersion::QUEUE_LIMITS {
+            true => queue.held(at, message, now_ms, version),
             false => Held { at, size: size_of(message), ..Held::default() },
         };
         queue.store(held, message, now_ms);

@@ -24,6 +24,7 @@ mod restoring;
 mod rotation;
 mod single_active;
 mod state;
+mod usage;
 mod users;
 
 pub use activity::{Activity, Meter, Ready};

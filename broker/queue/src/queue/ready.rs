@@ -81,6 +81,8 @@ pub(super) struct ReadyLine {
     bytes: u64,
     /// Size of the messages in the lines, as `x-max-length-bytes` counts it.
     counted_bytes: u64,
+    /// Size of the bodies of all messages.
+    body_bytes: u64,
 }
 
 impl ReadyLine {
@@ -89,6 +91,7 @@ impl ReadyLine {
         #[cfg(feature = "mutants")]
         let message = message.with_planted_bugs();
         self.bytes += u64::from(message.size);
+        self.body_bytes += message.body_bytes();
         if message.ready_ms > 0 {
             return self.resting.insert(Resting(message));
         }
@@ -111,6 +114,7 @@ impl ReadyLine {
         {
             self.resting.remove(&next.key());
             self.bytes -= u64::from(next.0.size);
+            self.body_bytes -= next.0.body_bytes();
             self.put_back(Held { ready_ms: 0, ..next.0 });
             woken += 1;
         }
@@ -126,6 +130,7 @@ impl ReadyLine {
         }
         let resting = std::mem::take(&mut self.resting);
         self.bytes -= resting.iter().map(|resting| u64::from(resting.0.size)).sum::<u64>();
+        self.body_bytes -= resting.iter().map(|resting| resting.0.body_bytes()).sum::<u64>();
         for message in expiring.into_iter().chain(resting.iter().map(|resting| resting.0)) {
             self.put_back(jump.applied_to(message));
         }
@@ -180,10 +185,15 @@ impl ReadyLine {
         !self.due.is_empty() && self.first_due_ms().is_some_and(|due_ms| due_ms < now_ms)
     }
 
-    /// All messages in the order in which they are delivered, the delayed ones last.
-    pub(super) fn in_order(&self) -> impl Iterator<Item = Held> {
-        let lines = self.higher.values().rev().chain([&self.line]).flat_map(PackedMap::iter);
-        lines.chain(self.resting.iter().map(|resting| resting.0))
+    /// The messages in the order in which they are delivered, the delayed ones last, without the first `skip` ones.
+    pub(super) fn in_order(&self, mut skip: usize) -> impl Iterator<Item = Held> {
+        let resting = self.resting.skipping(skip.saturating_sub(self.in_line()));
+        let lines = self.higher.values().rev().chain([&self.line]).flat_map(move |line| {
+            let skipped_here = skip.min(line.len());
+            skip -= skipped_here;
+            line.skipping(skipped_here)
+        });
+        lines.chain(resting.map(|resting| resting.0))
     }
 
     /// The index of the log entry that holds the oldest message which can be delivered.
@@ -235,6 +245,7 @@ impl ReadyLine {
         }
         self.bytes -= u64::from(message.size);
         self.counted_bytes -= message.counted_bytes();
+        self.body_bytes -= message.body_bytes();
     }
 
     /// Number of messages, delayed ones included.
@@ -262,6 +273,10 @@ impl ReadyLine {
         self.counted_bytes
     }
 
+    pub(super) fn body_bytes(&self) -> u64 {
+        self.body_bytes
+    }
+
     /// All messages: those of priority 0 first, each priority in order, and then the delayed ones.
     pub(super) fn iter(&self) -> impl Iterator<Item = Held> {
         self.lines().chain(self.resting.iter().map(|resting| resting.0))
@@ -286,7 +301,8 @@ impl ReadyLine {
         let counted = self.lines().map(|message| message.counted_bytes()).sum::<u64>();
         let mut all_known = true;
         let count = due.inspect(|message| all_known &= known(*message)).count();
-        lines && all_known && count == self.due.len() && counted == self.counted_bytes
+        let bodies = self.iter().map(|message| message.body_bytes()).sum::<u64>() == self.body_bytes;
+        lines && bodies && all_known && count == self.due.len() && counted == self.counted_bytes
     }
 }
 
@@ -306,11 +322,12 @@ impl Codec for ReadyLine {
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let line: PackedMap<Held> = Codec::decode(input)?;
-        let (mut bytes, mut counted_bytes, mut has_lines) = (0, 0, false);
+        let (mut bytes, mut counted_bytes, mut body_bytes, mut has_lines) = (0, 0, 0, false);
         let mut due: Vec<Due> = Vec::new();
         for message in line.iter() {
             bytes += u64::from(message.size);
             counted_bytes += message.counted_bytes();
+            body_bytes += message.body_bytes();
             has_lines |= message.priority > 0 || message.ready_ms > 0;
             due.extend((message.due_ms > 0).then(|| Due::of(&message)));
         }
@@ -320,7 +337,7 @@ impl Codec for ReadyLine {
             return Ok(ready);
         }
         due.sort_unstable_by_key(Due::key);
-        let mut ready = ReadyLine { line, bytes, counted_bytes, ..ReadyLine::default() };
+        let mut ready = ReadyLine { line, bytes, counted_bytes, body_bytes, ..ReadyLine::default() };
         due.into_iter().for_each(|due| ready.due.insert(due));
         Ok(ready)
     }

@@ -62,13 +62,13 @@ impl QueueMachine {
         (position, returns): (u64, u32),
         message: &Message,
     ) {
-        let (now_ms, has_limits) = (self.time_ms(), self.version() >= MachineVersion::QUEUE_LIMITS);
+        let (now_ms, version) = (self.time_ms(), self.version());
         let is_next = |queue: &&mut Box<Queue>| queue.restore != Restore::Ended && position == queue.ready.len() as u64;
         let Some(queue) = self.queues.get_mut(&id).filter(is_next) else { return };
-        let held = match has_limits {
+        let held = match version >= MachineVersion::QUEUE_LIMITS {
             true => {
                 queue.restore = Restore::UnderWay;
-                queue.held(at, message, now_ms)
+                queue.held(at, message, now_ms, version)
             }
             false => Held { at, size: size_of(message), ..Held::default() },
         };

@@ -23,6 +23,21 @@ impl Queue {
         }
     }
 
+    /// The active consumer, for reports. It is chosen only when a message waits, so this finds the one that would be
+    /// chosen now. If none has room for a message yet, that is the first one with the highest priority.
+    pub(super) fn single_active(&self) -> Option<ConsumerId> {
+        let present = self.active_consumer.and_then(|id| self.consumers.get_key_value(&id));
+        match (present.filter(|(_, consumer)| !consumer.cancelled), self.rotation.first()) {
+            (Some((_, it)), Some((priority, id))) if priority > it.priority && it.unacked.is_empty() => Some(id),
+            (Some((id, _)), _) => Some(*id),
+            (None, Some((_, id))) => Some(id),
+            (None, None) => {
+                let subscribed = self.consumers.iter().filter(|(_, consumer)| !consumer.cancelled);
+                subscribed.rev().max_by_key(|(_, consumer)| consumer.priority).map(|(id, _)| *id)
+            }
+        }
+    }
+
     /// The active consumer stays the same until it ends, or until a consumer with a higher priority has room. Before
     /// such a change, the active consumer must settle all its deliveries. Nobody gets a message in the meantime.
     fn choose_active(&mut self) -> Option<ConsumerId> {

@@ -11,6 +11,7 @@ use super::limits::QueueLimits;
 use super::ready::ReadyLine;
 use super::restoring::Restore;
 use super::rotation::{Place, Rotation};
+use super::usage::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, GroupId, MessageRef, QueueId};
 #[cfg(feature = "mutants")]
@@ -41,6 +42,8 @@ pub(super) struct Queue {
     pub(super) known_values: KnownValues,
     /// Not in snapshots.
     pub(super) activity: Activity,
+    /// Not in snapshots.
+    pub(super) usage: Usage,
     /// Derived: the deadline under which `QueueMachine::deadlines` lists this queue; 0 = it is not listed.
     pub(super) noted_deadline_ms: u64,
     /// Derived from `consumers`: number of consumers that were not cancelled, and how many of these are exclusive.
@@ -49,6 +52,8 @@ pub(super) struct Queue {
     /// Derived from `consumers`: number of unsettled deliveries, and their size in bytes.
     pub(super) unacked: u64,
     pub(super) unacked_bytes: u64,
+    /// Derived from `consumers`: size of the bodies of unsettled deliveries.
+    pub(super) unacked_body_bytes: u64,
 }
 
 /// The side that ended a session.
@@ -83,11 +88,13 @@ impl Queue {
             active_consumer: None,
             known_values: KnownValues::default(),
             activity: Activity::default(),
+            usage: Usage::default(),
             noted_deadline_ms: 0,
             active: 0,
             exclusive: 0,
             unacked: 0,
             unacked_bytes: 0,
+            unacked_body_bytes: 0,
         }
     }
 
@@ -183,6 +190,7 @@ impl Queue {
         let message = consumer.unacked.remove(&number)?.message;
         self.unacked -= 1;
         self.unacked_bytes -= u64::from(message.size);
+        self.unacked_body_bytes -= message.body_bytes();
         Some(message)
     }
 
@@ -313,6 +321,7 @@ impl Queue {
         }
         self.rotation = Rotation::default();
         (self.active, self.exclusive, self.unacked, self.unacked_bytes) = (0, 0, 0, 0);
+        self.unacked_body_bytes = 0;
     }
 
     pub(super) fn begin_incarnation(&mut self, counter: u32) {
@@ -472,6 +481,7 @@ impl Queue {
         self.delivered(message.redelivered, now_ms);
         self.unacked += 1;
         self.unacked_bytes += u64::from(message.size);
+        self.unacked_body_bytes += message.body_bytes();
     }
 
     fn ids(&self, range: RangeInclusive<ConsumerId>) -> Vec<ConsumerId> {
@@ -526,7 +536,9 @@ impl Codec for Queue {
             queue.exclusive += usize::from(!consumer.cancelled && consumer.exclusive);
             queue.unacked += consumer.unacked.len() as u64;
             queue.unacked_bytes += consumer.unacked.iter().map(|one| u64::from(one.message.size)).sum::<u64>();
+            queue.unacked_body_bytes += consumer.unacked.iter().map(|one| one.message.body_bytes()).sum::<u64>();
         }
+        queue.usage = Usage::beginning_with(&queue);
         Ok(queue)
     }
 }

@@ -1,0 +1,160 @@
+//! The parts of reports that members of machine version 8 do not know. A member sends them only once the cluster has
+//! [`holdfast_queue::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the member that is asked.
+
+use holdfast_queue::arguments::Arguments;
+use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_queue::ids::{ConsumerId, QueueId};
+
+use crate::admin::Rate;
+use crate::admin::member_report::{ReportPart, fields};
+
+/// How a queue is used, by its leader.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct QueueUsage {
+    /// The share of the recent time in which a consumer had room for a message, in millionths.
+    pub capacity_millionths: u32,
+    /// The property `timestamp` of the first message, if there is a message that has one. The outer value is `None`
+    /// while that message must be read from the disk.
+    pub head_timestamp: Option<Option<u64>>,
+    pub single_active_tag: Option<String>,
+    pub exclusive_tag: Option<String>,
+}
+
+impl QueueUsage {
+    /// [`Self::capacity_millionths`] from 0 to 1.
+    pub fn capacity(&self) -> f64 {
+        f64::from(self.capacity_millionths) / 1e6
+    }
+}
+
+/// How fast the numbers of ready and of unsettled messages grow, in messages per 1,000 seconds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Growth {
+    pub ready: i64,
+    pub unacked: i64,
+}
+
+/// What only the driver knows of a client's connection.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct SocketDetails {
+    /// The address and port to which the client has connected.
+    pub local: String,
+    pub tls: Option<TlsDetails>,
+}
+
+/// Protocol and cipher have RabbitMQ's names.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TlsDetails {
+    pub protocol: String,
+    pub cipher: String,
+    /// The certificate that the client has presented.
+    pub certificate: Option<CertificateDetails>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct CertificateDetails {
+    pub subject: String,
+    pub issuer: String,
+    pub validity: String,
+}
+
+/// How a client has connected and logged in.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ClientDetails {
+    pub mechanism: String,
+    /// 0 = no heartbeats.
+    pub heartbeat_s: u16,
+    pub frame_max: u32,
+    pub channel_max: u16,
+    pub socket: Option<SocketDetails>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ConsumerDetails {
+    pub id: ConsumerId,
+    /// The arguments of `basic.consume`; `None` if they were too large to be kept.
+    pub arguments: Option<Arguments>,
+}
+
+/// Whether a consumer gets messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsumerActivity {
+    /// Its queue serves all its consumers.
+    Up,
+    /// It is the only one that gets the messages of its queue.
+    SingleActive,
+    /// Another consumer is the only one that gets the messages.
+    Waiting,
+}
+
+/// What has happened at a member since its start.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberCounters {
+    pub uptime_ms: u64,
+    pub connections_opened: Rate,
+    pub connections_closed: Rate,
+    pub channels_opened: Rate,
+    pub channels_closed: Rate,
+    pub queues_declared: Rate,
+    pub queues_created: Rate,
+    pub queues_deleted: Rate,
+    pub confirmed: Rate,
+    /// Messages without a queue that went back to their clients, and those that were dropped.
+    pub returned: Rate,
+    pub dropped: Rate,
+    /// Requests for a message that found the queue empty.
+    pub got_empty: Rate,
+}
+
+/// The details in a part of a report, besides those in the figures of its queues, clients and consumers.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PartDetails {
+    pub(crate) usages: Vec<(QueueId, QueueUsage)>,
+    /// The active consumers of queues that have only one.
+    pub(crate) single_active: Vec<(QueueId, ConsumerId)>,
+    pub(crate) counters: Option<MemberCounters>,
+}
+
+fields! {
+    PartDetails { usages, single_active, counters }
+    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag }
+    Growth { ready, unacked }
+    SocketDetails { local, tls }
+    TlsDetails { protocol, cipher, certificate }
+    CertificateDetails { subject, issuer, validity }
+    ClientDetails { mechanism, heartbeat_s, frame_max, channel_max, socket }
+    ConsumerDetails { id, arguments }
+    MemberCounters {
+        uptime_ms, connections_opened, connections_closed, channels_opened, channels_closed, queues_declared,
+        queues_created, queues_deleted, confirmed, returned, dropped, got_empty
+    }
+}
+
+impl ReportPart {
+    /// Encodes the part, and then the details that its plain encoding leaves out.
+    pub(crate) fn encode_with_details(&self, out: &mut Writer) {
+        self.encode(out);
+        self.details.encode(out);
+        self.queues.iter().for_each(|(_, figures)| figures.growth.encode(out));
+        for client in &self.clients {
+            client.details.encode(out);
+            let consumers = client.channels.iter().flat_map(|channel| &channel.consumers);
+            consumers.for_each(|consumer| consumer.details.encode(out));
+        }
+    }
+
+    pub(crate) fn decode_with_details(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut part = Self::decode(input)?;
+        part.details = Codec::decode(input)?;
+        for (_, figures) in &mut part.queues {
+            figures.growth = Codec::decode(input)?;
+        }
+        for client in &mut part.clients {
+            client.details = Codec::decode(input)?;
+            for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
+                consumer.details = Codec::decode(input)?;
+            }
+        }
+        Ok(part)
+    }
+}

@@ -1,0 +1,56 @@
+//! How much work a request is for the member, which can do nothing else in that time. The driver must not hand over many
+//! long requests in one round: the member would send no heartbeats until it has done them all.
+
+use crate::admin::{AdminAction, ManagementAction, Which};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Effort {
+    /// The work does not grow with the number of queues or clients.
+    Short,
+    /// The request visits every group, but has a small answer that the operator and load balancers wait for.
+    Check,
+    /// The request visits every queue, client, binding or user, or many messages of a queue, on this member or on all.
+    Long,
+}
+
+impl AdminAction {
+    pub fn effort(&self) -> Effort {
+        match self {
+            Self::Health => Effort::Check,
+            Self::Groups { limit } | Self::Queues { limit } if *limit <= 1 => Effort::Short,
+            Self::Groups { .. }
+            | Self::Queues { .. }
+            | Self::Users
+            | Self::Policies { .. }
+            | Self::PutPolicy { .. }
+            | Self::DeletePolicy { .. }
+            | Self::Rebalance => Effort::Long,
+            Self::Manage(action) => action.effort(),
+            _ => Effort::Short,
+        }
+    }
+}
+
+impl ManagementAction {
+    fn effort(&self) -> Effort {
+        match self {
+            Self::Access
+            | Self::AccessOf { users: Which::All, .. }
+            | Self::AccessOf { vhosts: Which::All, .. }
+            | Self::Exchanges { .. }
+            | Self::Bindings { .. }
+            | Self::OwnQueues
+            | Self::Queues { name: None, .. }
+            | Self::QueueNames { .. }
+            | Self::SomeQueues { .. }
+            | Self::Totals { .. }
+            | Self::Members
+            | Self::Messages { .. }
+            | Self::Reach { .. }
+            | Self::Clients
+            | Self::Consumers { .. }
+            | Self::Paths(_) => Effort::Long,
+            _ => Effort::Short,
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The property `timestamp` of the first message of each queue, for reports. Queues do not keep properties, so the
+//! message is read from the log, and its timestamp is remembered.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_wire::Properties;
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::leaders::Leaders;
+use crate::leaders::contents::Unread;
+use crate::leaders::reads::Asked;
+
+/// The most messages that one request looks up. Later requests look up the others.
+const MOST_AT_ONCE: usize = 500;
+/// A request also looks up no more messages once it has read this much of the log.
+const MOST_BYTES: u64 = 4 << 20;
+/// The most readings from the disk that are under way for reports. Deliveries may wait behind them.
+const MOST_READINGS: usize = 32;
+/// The first message is gone before it is read from the disk if consumers are quick. The timestamp of an earlier first
+/// message stands in if it was read no longer ago than this.
+const STANDS_IN_FOR: Duration = Duration::from_secs(10);
+
+/// The first message of a queue.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Head {
+    pub(crate) group: GroupId,
+    pub(crate) queue: QueueId,
+    pub(crate) at: MessageRef,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Known {
+    at: MessageRef,
+    timestamp: Option<u64>,
+    read: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct Heads {
+    known: BTreeMap<QueueId, Known>,
+    /// Deleted queues are forgotten when more queues than this are known.
+    sweep_at: usize,
+}
+
+impl Leaders {
+    /// For each message its timestamp, if it has one. The outer value is `None` if the message must first be read from
+    /// the disk, so that only later requests get its timestamp.
+    pub(crate) fn head_timestamps(
+        &mut self,
+        heads: &[Head],
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Vec<Option<Option<u64>>> {
+        let is_new = |head: &&Head| self.heads.known.get(&head.queue).is_none_or(|known| known.at != head.at);
+        let mut new: Vec<Head> = heads.iter().filter(is_new).copied().collect();
+        // Queues whose first message changes all the time must not keep the others waiting.
+        new.sort_by_cached_key(|head| self.heads.known.get(&head.queue).map(|known| known.read));
+        let mut bytes = 0;
+        for head in new.into_iter().take(MOST_AT_ONCE) {
+            if bytes >= MOST_BYTES {
+                break;
+            }
+            let place = cluster.host.as_ref().and_then(|host| host.place_on_disk(head.group, head.at.index));
+            bytes += place.map_or(0, |place| u64::from(place.len));
+            if self.look_up_head(head, cluster, cx) == Err(Unread::OnDisk) && self.reads.of_heads() < MOST_READINGS {
+                self.read_for(Asked::Head(head), std::iter::once(head.at), cluster, cx);
+            }
+        }
+        if let Some(meta) = cluster.metadata().filter(|_| self.heads.known.len() > self.heads.sweep_at) {
+            self.heads.known.retain(|queue, _| meta.queue(*queue).is_some());
+            self.heads.sweep_at = 2 * self.heads.known.len();
+        }
+        let of = |head: &Head| {
+            let known = self.heads.known.get(&head.queue)?;
+            (known.at == head.at || cx.now.since(known.read) <= STANDS_IN_FOR).then_some(known.timestamp)
+        };
+        heads.iter().map(of).collect()
+    }
+
+    /// Called when a message was read from the disk. It may have left its queue in the meantime.
+    pub(crate) fn head_read(&mut self, head: Head, cluster: &mut Cluster, cx: &mut Cx) {
+        let machine = self.queue_machine(head.group, cluster);
+        let is_first = machine.and_then(|machine| machine.head(head.queue)) == Some(head.at);
+        if is_first || cluster.host.as_ref().is_some_and(|host| host.place_on_disk(head.group, head.at.index).is_some())
+        {
+            // If this fails, the next request tries again.
+            let _ = self.look_up_head(head, cluster, cx);
+        }
+    }
+
+    fn look_up_head(&mut self, head: Head, cluster: &mut Cluster, cx: &mut Cx) -> Result<(), Unread> {
+        let message = self.content(head.group, head.at, cluster, cx)?;
+        let timestamp = Properties::parse(message.properties).ok().and_then(|it| it.view().ok()?.timestamp);
+        self.heads.known.insert(head.queue, Known { at: head.at, timestamp, read: cx.now });
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! The threads that serve sockets. Each kind of traffic has threads of its own, so that work for one kind holds up no
+//! other. Above all, a member whose heartbeats wait behind an HTTP request is soon taken for dead.
+
+use std::io;
+use std::time::Duration;
+
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
+use tokio::sync::Semaphore;
+
+/// Threads of each runtime.
+const THREADS: usize = 2;
+
+pub struct Runtimes {
+    /// AMQP clients, probes and metrics, signals.
+    pub sockets: Runtime,
+    /// The links between members, and nothing else.
+    pub links: Runtime,
+    /// The management API and the admin API.
+    pub http: Runtime,
+}
+
+impl Runtimes {
+    pub fn start() -> io::Result<Self> {
+        let start = |name: &str| {
+            Builder::new_multi_thread()
+                .worker_threads(THREADS)
+                .max_blocking_threads(4)
+                .thread_stack_size(512 << 10)
+                .thread_name(name)
+                .enable_all()
+                .build()
+        };
+        Ok(Self { sockets: start("sockets")?, links: start("links")?, http: start("http")? })
+    }
+
+    /// Waits at most `patience` for the work of each runtime.
+    pub fn end(self, patience: Duration) {
+        for runtime in [self.sockets, self.http, self.links] {
+            runtime.shutdown_timeout(patience);
+        }
+    }
+}
+
+/// Does work that may keep a thread busy for long, such as writing a long list. Other tasks go on meanwhile. Only one
+/// such work runs at a time, so that all of it together takes at most one processor.
+pub async fn long_work<T>(work: impl FnOnce() -> T) -> T {
+    static TURN: Semaphore = Semaphore::const_new(1);
+    let _turn = TURN.acquire().await;
+    match Handle::current().runtime_flavor() {
+        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
+        _ => work(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use super::*;
+
+    #[test]
+    fn long_work_holds_up_no_other_task() {
+        let runtimes = Runtimes::start().unwrap();
+        let ((begun, has_begun), (ended, has_ended)) = (mpsc::channel(), mpsc::channel());
+        let mut ends = Vec::new();
+        for _ in 0..2 * THREADS {
+            let ((end, may_end), begun) = (mpsc::channel::<()>(), begun.clone());
+            ends.push(end);
+            runtimes.http.spawn(long_work(move || begun.send(()).is_ok() && may_end.recv().is_ok()));
+        }
+        has_begun.recv().unwrap();
+        runtimes.http.spawn(async move {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+            ended.send(())
+        });
+        has_ended.recv_timeout(Duration::from_secs(60)).expect("timers and tasks go on");
+        assert!(has_begun.try_recv().is_err(), "the others wait for their turn");
+        drop(ends);
+    }
+}
