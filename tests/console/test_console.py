@@ -265,8 +265,9 @@ class Pages(ConsoleTest):
             answer = route.fetch()
             report = answer.json()
             # The offsets are added to those that the members measure.
-            for member, offset_ms in zip(report["members"], (1_500, 90_000_000, -150_000), strict=True):
-                member["clock_offset_ms"] = (member["clock_offset_ms"] or 0) + offset_ms
+            offsets_ms = {"dev-0": 1_500, "dev-1": 90_000_000, "dev-2": -150_000}
+            for member in report["members"]:
+                member["clock_offset_ms"] = (member["clock_offset_ms"] or 0) + offsets_ms[member["name"]]
             route.fulfill(response=answer, json=report)
 
         self.page.route("**/api/holdfast/cluster", off)
