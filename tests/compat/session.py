@@ -9,7 +9,7 @@ from pika import spec
 from pika.amqp_object import Method
 
 from management import ask
-from steps import Connect, Drop, Manage, Octets, On, Publish, Quiet, Reply, Step, Until, Wait
+from steps import Connect, Drop, Manage, Octets, On, Publish, Quiet, Reply, Step, Until, Wait, WithReplyName
 from wire import PATIENCE, Event, Field, Login, Wire
 
 # Fields that are left out of transcripts: clients do not use them, or they differ in each run.
@@ -241,9 +241,9 @@ class Session:
         match step:
             case Publish():
                 self.publish(channel, step)
-            case Reply():
+            case Reply() | WithReplyName():
                 to = next((each.last_reply_to for each in self.connections.values() if each.last_reply_to), "")
-                self.publish(channel, Publish("", to, step.body, False, False, {}))
+                self.step(channel, Publish("", to, step.body, False, False, {}) if isinstance(step, Reply) else step.make(to))
             case Wait():
                 self.wait(channel, step.count)
             case Quiet():

@@ -1,6 +1,7 @@
 """The steps of which cases consist. Each step is a method to send, or one of the classes here."""
 
 import dataclasses
+from collections.abc import Callable
 from typing import Any, TypeAlias
 
 from pika import spec
@@ -26,6 +27,13 @@ class Reply:
     """Publishes to the `reply_to` of the last message that arrived on any channel."""
 
     body: bytes
+
+
+@dataclasses.dataclass(frozen=True)
+class WithReplyName:
+    """A step that is made from the `reply_to` of the last message that arrived on any channel."""
+
+    make: Callable[[str], "Step"]
 
 
 @dataclasses.dataclass(frozen=True)
@@ -93,7 +101,7 @@ class Manage:
     body: dict[str, Any] | None = None
 
 
-Step: TypeAlias = Method | Publish | Reply | Wait | Quiet | Until | On | Connect | Octets | Drop | Manage
+Step: TypeAlias = Method | Publish | Reply | WithReplyName | Wait | Quiet | Until | On | Connect | Octets | Drop | Manage
 Cases: TypeAlias = dict[str, list[Step]]
 
 

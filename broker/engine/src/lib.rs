@@ -40,6 +40,7 @@ mod subject;
 pub use clients::INTERNAL_PEER;
 pub use clients::certificates::{CertificateUsers, CertifiedUser};
 pub use clients::flow::Budgets;
+pub use clients::moves::MOVES_MESSAGES;
 pub use clients::places::take_place;
 pub use clients::queue_limits::QueueLimit;
 pub use clients::refused_log_ins::RefusedLogIns;

@@ -62,7 +62,9 @@ export function rule(queue, name) {
  */
 export function refusesPublishers(queue) {
   if (!String(rule(queue, "overflow") ?? "").startsWith("reject")) return undefined;
-  const held = { "max-length": queue.messages_ready, "max-length-bytes": queue.message_bytes_ready };
+  // With `reject-publish-dlx`, most dead letters are refused messages, which do not count.
+  const letters = rule(queue, "overflow") === "reject-publish" ? (queue.messages_dlx ?? 0) : 0;
+  const held = { "max-length": (queue.messages_ready ?? 0) + letters, "max-length-bytes": queue.message_bytes_ready };
   return Object.entries(held).find(([limit, number]) => (number ?? 0) >= (rule(queue, limit) ?? Infinity))?.[0];
 }
 
@@ -194,6 +196,12 @@ function backlogOf(queue, holdsDeadLetters) {
   const published = queue.message_stats?.publish_details?.rate ?? 0;
   const delivered = queue.message_stats?.deliver_get_details?.rate ?? 0;
   const limit = refusesPublishers(queue);
+  // Dead letters on their way are no concern, so the queue must be full, or get no new ones.
+  if (queue.messages_dlx > ready && (limit || published + delivered === 0)) {
+    const what = `${counted(queue.messages_dlx, "dead letter")} waiting${limit ? ": publishers are refused" : ""}`;
+    const todo = "Make room in the queues that they go to, or bind a queue for them.";
+    return { queue, level: limit ? "bad" : "warn", weight: limit ? 900 : 450, what, todo };
+  }
   if (limit) {
     const what = `full with ${counted(ready, "message")}: publishers are refused`;
     return { queue, level: "bad", weight: 900, what, todo: makeRoom(queue, limit) };

@@ -290,12 +290,14 @@ impl Snapshot {
 
     /// Sums over the queues whose leader is this member. [`Endpoint::PerObject`] leaves them out: its series of single
     /// queues have the same names, so the messages would count twice.
-    fn queue_sums(&self) -> [Series; 7] {
+    fn queue_sums(&self) -> [Series; 8] {
         let e = &self.engine;
+        let messages = e.messages_ready + e.messages_unacked + e.dead_letters_waiting;
         [
             ("rabbitmq_queue_messages_ready", "Messages in them that wait for a consumer", e.messages_ready),
             ("rabbitmq_queue_messages_unacked", "Messages of them that consumers have", e.messages_unacked),
-            ("rabbitmq_queue_messages", "Ready and unacknowledged messages", e.messages_ready + e.messages_unacked),
+            ("rabbitmq_queue_messages_dlx", "Dead letters of them that wait", e.dead_letters_waiting),
+            ("rabbitmq_queue_messages", "Ready and unacknowledged messages, and waiting dead letters", messages),
             ("rabbitmq_queue_messages_ready_bytes", "Size of the bodies of the ready ones", e.ready_body_bytes),
             ("rabbitmq_queue_messages_unacked_bytes", "Size of the bodies of the others", e.unacked_body_bytes),
             ("rabbitmq_queue_messages_bytes", "Size of all their bodies", e.ready_body_bytes + e.unacked_body_bytes),

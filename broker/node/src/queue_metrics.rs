@@ -70,7 +70,8 @@ fn oldest_age_s(queue: &OwnQueue) -> Option<f64> {
 const KINDS: &[Kind] = &[
     gauge(COARSE, "queue_messages_ready", |it| count(it.figures.ready)),
     gauge(COARSE, "queue_messages_unacked", |it| count(it.figures.unacked)),
-    gauge(COARSE, "queue_messages", |it| count(it.figures.ready + it.figures.unacked)),
+    gauge(COARSE, "queue_messages", |it| count(it.figures.messages())),
+    gauge(COARSE, "queue_messages_dlx", |it| count(it.figures.dead_letters?)),
     gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers)),
     gauge(METRICS, "queue_consumer_capacity", |it| Some(it.usage.capacity())),
     gauge(METRICS, "queue_consumer_utilisation", |it| Some(it.usage.capacity())),

@@ -47,6 +47,12 @@ impl MachineVersion {
     /// Queues record how large the properties of each message are, so that they can report the size of the bodies.
     /// Members report details of queues, connections and consumers, and their own counters.
     pub const DETAILED_REPORTS: MachineVersion = MachineVersion(9);
+    /// Dead letters and delayed messages wait while their target queue refuses messages
+    /// ([`crate::queue::QueueCommand::OfferDeadLetter`]). Dead letters that wait make their queue not empty, and count
+    /// when it decides whether to refuse a client's message. Members ask each other for room, and report these letters.
+    pub const WAITING_DEAD_LETTERS: MachineVersion = MachineVersion(9);
+    /// A member tells the sender of a direct reply whether it has kept the reply.
+    pub const CONFIRMED_REPLIES: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -394,6 +394,12 @@ impl Connection {
         of_it.map(|run| run.handle.number).min()
     }
 
+    /// The numbers of a channel's consumers and `basic.get`s that have unacknowledged deliveries.
+    pub fn holders(&self, channel: ChannelId) -> std::collections::BTreeSet<u32> {
+        let known = self.channels.get(&channel.number).filter(|known| known.id == channel);
+        known.into_iter().flat_map(|known| known.unacked.runs()).map(|run| run.handle.consumer).collect()
+    }
+
     /// Closes the connection from the broker's side, for example with 320 CONNECTION_FORCED at shutdown.
     pub fn close(&mut self, refusal: Refusal, now_us: u64) {
         self.fail(0, AmqpError::new(refusal.code, refusal.text, MethodId::NONE), now_us);

@@ -24,6 +24,7 @@ CASES: Cases = {
     ],
     **declares("X-Max-Length", {"in-capitals": "no number"}),
     **declares("x-queue-type", {"unknown": "nonsense", "number": 1, "empty": "", "stream": "stream", "void": None}),
+    "type-undefined": [queue(x_queue_type="undefined"), queue(x_queue_type="undefined")],
     "stream-not-durable": [queue(durable=False, x_queue_type="stream")],
     "quorum-not-durable": [queue(durable=False, x_queue_type="quorum")],
     "quorum-exclusive": [queue(exclusive=True, x_queue_type="quorum")],

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from steps import Cases, Step, Until, bind, consume, declares, exchange, get, nack, on, publish, put, queue, reject, typed, wait
+from steps import Cases, Quiet, Step, Until, bind, consume, declares, exchange, get, nack, on, publish, purge, put, queue, reject, typed, wait
 
 LETTERS: dict[str, Any] = {"x_dead_letter_exchange": "", "x_dead_letter_routing_key": "d"}
 
@@ -101,6 +101,19 @@ CASES: Cases = {
         get(no_ack=False),
         nack(),
         on(2, wait()),
+    ],
+    "full-target-at-most-once": [
+        queue("d", x_max_length=1, x_overflow="reject-publish"),
+        queue(x_queue_type="quorum", x_dead_letter_strategy="at-most-once", **LETTERS),
+        put("q", "a", "b"),
+        *[get(no_ack=False)] * 2,
+        nack(2, multiple=True, requeue=False),
+        Until("d", 1),
+        Quiet(1),
+        queue("d", passive=True),
+        purge("d"),
+        Quiet(1),
+        get("d"),
     ],
     "multiple-in-order": [
         queue("d"),

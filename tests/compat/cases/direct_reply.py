@@ -2,7 +2,7 @@
 
 from pika import spec
 
-from steps import Cases, Reply, bind, cancel, confirm, consume, delete, get, on, other, publish, purge, queue, wait
+from steps import Cases, Reply, WithReplyName, bind, cancel, confirm, consume, delete, get, on, other, publish, purge, queue, wait
 
 HERE = "amq.rabbitmq.reply-to"
 ASK = [queue(), consume(HERE, no_ack=True), publish(reply_to=HERE, correlation_id="1")]
@@ -32,6 +32,11 @@ CASES: Cases = {
     "declare": [queue(HERE)],
     "declare-passive": [queue(HERE, passive=True)],
     "declare-passive-gone": [queue(HERE + ".nobody", passive=True)],
+    "declare-gone": [queue(HERE + ".nobody")],
+    "declare-address": [*ASK, on(2, get(), WithReplyName(queue))],
+    "declare-address-after-cancel": [*ASK, on(2, get()), cancel(), on(2, WithReplyName(queue))],
+    "answer-by-cc": [*ASK, on(2, get(), WithReplyName(lambda to: publish("nobody", headers={"CC": [to]}))), wait()],
+    "answer-by-bcc": [*ASK, on(2, get(), WithReplyName(lambda to: publish("nobody", headers={"BCC": [to]}))), wait()],
     "get": [get(HERE)],
     "delete": [delete(HERE)],
     "purge": [purge(HERE)],

@@ -320,6 +320,7 @@ impl Cluster {
                 Ok(MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments })
             }
             Declared::Queue { name, durable, auto_delete, mut arguments } => {
+                crate::clients::arguments::drop_undefined_type(&mut arguments);
                 let known = self.metadata().and_then(|meta| meta.vhost(&vhost)?.queues.get(&name));
                 if durable && known.is_none() {
                     self.add_default_type(&vhost, &mut arguments);

@@ -135,7 +135,10 @@ impl ReportPart {
     pub(crate) fn encode_with_details(&self, out: &mut Writer) {
         self.encode(out);
         self.details.encode(out);
-        self.queues.iter().for_each(|(_, figures)| figures.growth.encode(out));
+        for (_, figures) in &self.queues {
+            figures.growth.encode(out);
+            figures.dead_letters.encode(out);
+        }
         for client in &self.clients {
             client.details.encode(out);
             let consumers = client.channels.iter().flat_map(|channel| &channel.consumers);
@@ -148,6 +151,7 @@ impl ReportPart {
         part.details = Codec::decode(input)?;
         for (_, figures) in &mut part.queues {
             figures.growth = Codec::decode(input)?;
+            figures.dead_letters = Codec::decode(input)?;
         }
         for client in &mut part.clients {
             client.details = Codec::decode(input)?;

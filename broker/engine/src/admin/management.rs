@@ -456,6 +456,9 @@ pub struct QueueFigures {
     pub unacked: u64,
     pub unacked_bytes: u64,
     pub consumers: u64,
+    /// Messages that have left the queue and are not stored in all their target queues yet. Other members do not report
+    /// this while members of an earlier release belong to the cluster.
+    pub dead_letters: Option<u64>,
     /// How long the oldest ready message has waited, in milliseconds, if that is known.
     pub oldest_age_ms: Option<u64>,
     pub published: Rate,
@@ -467,6 +470,11 @@ pub struct QueueFigures {
 }
 
 impl QueueFigures {
+    /// All messages that the queue holds.
+    pub fn messages(&self) -> u64 {
+        self.ready + self.unacked + self.dead_letters.unwrap_or_default()
+    }
+
     /// Returns the same counts with all rates 0.
     pub(super) fn without_rates(self) -> Self {
         let still = |rate: Rate| Rate { per_1000_s: 0, ..rate };
@@ -488,6 +496,7 @@ impl AddAssign<&QueueFigures> for QueueFigures {
         self.unacked += other.unacked;
         self.unacked_bytes += other.unacked_bytes;
         self.consumers += other.consumers;
+        self.dead_letters = self.dead_letters.into_iter().chain(other.dead_letters).reduce(u64::add);
         self.oldest_age_ms = self.oldest_age_ms.max(other.oldest_age_ms);
         self.published = self.published + other.published;
         self.delivered = self.delivered + other.delivered;

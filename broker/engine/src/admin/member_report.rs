@@ -216,7 +216,7 @@ fields! {
     Uses { vhost, user, connections, channels }
     QueueFigures {
         ready, ready_bytes, unacked, unacked_bytes, consumers, oldest_age_ms, published, delivered, redelivered, acknowledged;
-        growth
+        growth, dead_letters
     }
     ClientReport {
         conn, peer, user, vhost, tls, blocked, connected_ms, received_bytes, sent_bytes, published, delivered,
@@ -378,6 +378,7 @@ fn figures_of(
         unacked: stats.unacked,
         unacked_bytes,
         consumers: stats.consumers,
+        dead_letters: Some(machine.dead_letters_of(queue)),
         oldest_age_ms: arrived_ms.map(|at_ms| now_ms.saturating_sub(at_ms)),
         published: rate(activity.published),
         delivered: rate(activity.delivered),

@@ -1,30 +1,49 @@
 //! Closes the channels of consumers that do not acknowledge in time (`x-consumer-timeout`, `consumer-timeout`). Their
 //! messages return to the queues.
+//!
+//! Every message that a client holds counts from its delivery, even if its consumer has ended or the limit came later.
+//! The times of deliveries are therefore recorded with and without a limit.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::ids::{ConsumerId, QueueId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::queue::Delivery;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::Refusal;
 use holdfast_wire::ReplyCode;
 
 use crate::clients::Clients;
-use crate::clients::consuming::place_of;
+use crate::clients::consuming::{Consumer, place_of};
+use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 
 /// Deliveries within this fraction of the time limit share one record. A channel may therefore be closed up to 1/16 of
 /// the limit too late.
 const TOGETHER: u32 = 16;
+/// The longest time that deliveries share a record when they are made. A short limit may come at any time.
+const TOGETHER_AT_MOST: Duration = Duration::from_millis(100);
+/// Records are tidied up only if there are at least this many.
+const MANY: usize = 16;
 
-/// A message from `basic.get` that must be acknowledged in time.
+/// A `basic.get` or an ended consumer whose client may still hold messages.
 #[derive(Debug)]
-pub(super) struct GotInTime {
-    consumer: ConsumerId,
-    at: Instant,
-    limit_ms: u64,
+struct Holder {
+    id: ConsumerId,
+    queue: QueueId,
+    own_timeout_ms: Option<u64>,
+    timeout: AckTimeout,
+}
+
+#[derive(Default)]
+pub(super) struct Holders {
+    timed: Vec<Holder>,
+    /// Those without a limit. They cost no time at a tick.
+    others: Vec<Holder>,
+    /// How many were left when they were last tidied up.
+    kept: usize,
 }
 
 /// Deliveries `..=last`, sent between `first_at` and `last_at`.
@@ -36,8 +55,9 @@ struct Sent {
 }
 
 /// The deliveries that a consumer must acknowledge in time, with the times when they were sent.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct AckTimeout {
+    /// 0 = no limit.
     limit_ms: u64,
     sent: VecDeque<Sent>,
 }
@@ -51,12 +71,33 @@ impl AckTimeout {
         Duration::from_millis(self.limit_ms)
     }
 
-    pub(super) fn sent(&mut self, number: u64, now: Instant) {
-        let together = self.limit() / TOGETHER;
+    fn sent(&mut self, number: u64, now: Instant) {
+        let together =
+            if self.limit_ms == 0 { TOGETHER_AT_MOST } else { TOGETHER_AT_MOST.min(self.limit() / TOGETHER) };
         match self.sent.back_mut().filter(|sent| now.since(sent.first_at) < together) {
             Some(sent) => (sent.last, sent.last_at) = (number, now),
             None => self.sent.push_back(Sent { last: number, first_at: now, last_at: now }),
         }
+    }
+
+    /// Before the records need more memory, drops those of acknowledged deliveries, and joins those that are close
+    /// together for their age. Any limit is then still kept as exactly as [`TOGETHER`] says.
+    fn tidy(&mut self, now: Instant, oldest: impl Fn() -> Option<u64>) {
+        if self.sent.len() < MANY.max(self.sent.capacity()) {
+            return;
+        }
+        // The last record stays, because its deliveries may still wait for the channel's prefetch.
+        let oldest = oldest().or(self.sent.back().map(|sent| sent.last)).unwrap_or_default();
+        let mut kept: VecDeque<Sent> = VecDeque::new();
+        for next in self.sent.drain(..).filter(|sent| sent.last >= oldest) {
+            let is_close = |sent: &&mut Sent| next.last_at.since(sent.first_at) <= now.since(next.last_at) / TOGETHER;
+            match kept.back_mut().filter(is_close) {
+                Some(sent) => (sent.last, sent.last_at) = (next.last, next.last_at),
+                None => kept.push_back(next),
+            }
+        }
+        kept.reserve(kept.len());
+        self.sent = kept;
     }
 
     /// Tells whether the oldest unacknowledged delivery is overdue. `oldest` returns its number.
@@ -75,23 +116,35 @@ impl AckTimeout {
     }
 }
 
+impl Cluster {
+    /// The time limit for messages of a queue: the consumer's own argument, or else that of the queue. 0 = no limit.
+    fn timeout_ms(&self, queue: QueueId, own_timeout_ms: Option<u64>) -> u64 {
+        own_timeout_ms.or_else(|| self.metadata()?.consumer_timeout_ms(queue)).unwrap_or_default()
+    }
+}
+
+impl Client {
+    /// Records the time of a delivery to a consumer.
+    pub(super) fn time_delivery(&mut self, Delivery { consumer: id, number, .. }: &Delivery, now: Instant) {
+        let (_, channel) = place_of(id);
+        let consumer = self.channels.get_mut(&channel).and_then(|open| open.consumers.get_mut(&id.number));
+        if let Some(timeout) = consumer.and_then(|consumer| consumer.timeout.as_mut()) {
+            timeout.tidy(now, || self.session.oldest_unacked(channel, id.number));
+            timeout.sent(*number, now);
+        }
+    }
+}
+
 impl Clients {
-    /// Sets the time limit of a consumer: its own argument, or else that of its queue.
+    /// Sets the time limit of a consumer.
     pub(super) fn set_timeout(&mut self, id: &ConsumerId, cluster: &Cluster) {
-        let Some(consumer) = self.consumer_mut(id, cluster) else { return };
-        let of_queue = || cluster.metadata().and_then(|meta| meta.consumer_timeout_ms(consumer.queue));
-        let limit_ms = consumer.own_timeout_ms.or_else(of_queue).filter(|limit_ms| *limit_ms > 0 && !consumer.no_ack);
+        let Some(consumer) = self.consumer_mut(id, cluster).filter(|consumer| !consumer.no_ack) else { return };
+        let limit_ms = cluster.timeout_ms(consumer.queue, consumer.own_timeout_ms);
+        consumer.timeout.get_or_insert_default().limit_ms = limit_ms;
         match limit_ms {
-            None => consumer.timeout = None,
-            Some(limit_ms) => {
-                let sent = consumer.timeout.take().map(|timeout| timeout.sent).unwrap_or_default();
-                consumer.timeout = Some(AckTimeout { limit_ms, sent });
-            }
-        }
-        match limit_ms {
-            None => drop(self.consumers.timed.remove(id)),
-            Some(_) => drop(self.consumers.timed.insert(*id)),
-        }
+            0 => self.consumers.timed.remove(id),
+            _ => self.consumers.timed.insert(*id),
+        };
     }
 
     /// Sets all time limits again after a change of the policies.
@@ -104,13 +157,52 @@ impl Clients {
         };
         let all: Vec<ConsumerId> = self.connected.values().flat_map(of).collect();
         all.iter().for_each(|id| self.set_timeout(id, cluster));
+        let (timed, others) = (std::mem::take(&mut self.holders.timed), std::mem::take(&mut self.holders.others));
+        for mut holder in timed.into_iter().chain(others) {
+            holder.timeout.limit_ms = cluster.timeout_ms(holder.queue, holder.own_timeout_ms);
+            self.add_holder(holder);
+        }
     }
 
-    /// Records a message from `basic.get`, if its queue has a time limit.
-    pub(super) fn got_in_time(&mut self, consumer: ConsumerId, queue: QueueId, cluster: &Cluster, cx: &Cx) {
-        if let Some(limit_ms) = cluster.metadata().and_then(|meta| meta.consumer_timeout_ms(queue)) {
-            self.got_in_time.push(GotInTime { consumer, at: cx.now, limit_ms });
+    /// Records the time of a message from `basic.get`.
+    pub(super) fn time_got(&mut self, delivery: &Delivery, cluster: &Cluster, cx: &Cx) {
+        let sent = VecDeque::from([Sent { last: delivery.number, first_at: cx.now, last_at: cx.now }]);
+        let timeout = AckTimeout { limit_ms: cluster.timeout_ms(delivery.queue, None), sent };
+        self.add_holder(Holder { id: delivery.consumer, queue: delivery.queue, own_timeout_ms: None, timeout });
+    }
+
+    /// Keeps the times of the deliveries of a consumer that has ended, since its client still has to acknowledge them.
+    pub(super) fn time_ended(&mut self, id: ConsumerId, Consumer { queue, own_timeout_ms, timeout, .. }: Consumer) {
+        if let Some(timeout) = timeout.filter(|timeout| !timeout.sent.is_empty()) {
+            self.add_holder(Holder { id, queue, own_timeout_ms, timeout });
         }
+    }
+
+    fn add_holder(&mut self, holder: Holder) {
+        match holder.timeout.limit_ms {
+            0 => self.holders.others.push(holder),
+            _ => self.holders.timed.push(holder),
+        }
+    }
+
+    /// Forgets the holders without messages, each time that there are twice as many holders as after the last time.
+    fn tidy_holders(&mut self) {
+        let Holders { timed, others, kept } = &mut self.holders;
+        if timed.len() + others.len() < MANY + 2 * *kept {
+            return;
+        }
+        let mut holding = BTreeMap::new();
+        let mut holds = |holder: &Holder| {
+            let (conn, channel) = place_of(&holder.id);
+            let Some(client) = self.connected.get(&conn) else { return false };
+            let numbers = holding.entry((conn, channel)).or_insert_with(|| client.session.holders(channel));
+            // The answer to the latest `basic.get` may not have reached the session yet.
+            let getting = client.channels.get(&channel).and_then(|open| open.getting);
+            numbers.contains(&holder.id.number) || getting.is_some_and(|(.., number)| number == holder.id.number)
+        };
+        timed.retain(&mut holds);
+        others.retain(&mut holds);
+        *kept = timed.len() + others.len();
     }
 
     fn acknowledged_too_late(&mut self, id: &ConsumerId, limit_ms: u64, cx: &Cx) {
@@ -126,15 +218,20 @@ impl Clients {
     }
 
     pub(crate) fn tick_timeouts(&mut self, cluster: &Cluster, cx: &Cx) {
-        let is_due = |got: &mut GotInTime| cx.now.since(got.at) >= Duration::from_millis(got.limit_ms);
-        let due: Vec<GotInTime> = self.got_in_time.extract_if(.., is_due).collect();
-        for GotInTime { consumer, limit_ms, .. } in due {
-            let (conn, channel) = place_of(&consumer);
-            let client = self.connected.get(&conn).filter(|_| consumer.boot() == cluster.boot);
-            if client.is_some_and(|client| client.session.oldest_unacked(channel, consumer.number).is_some()) {
-                self.acknowledged_too_late(&consumer, limit_ms, cx);
-            }
-        }
+        self.tidy_holders();
+        let mut late = Vec::new();
+        self.holders.timed.retain_mut(|Holder { id, queue, timeout, .. }| {
+            let (conn, channel) = place_of(id);
+            // The messages of a deleted queue cannot go back.
+            let oldest = || {
+                cluster.metadata()?.queue(*queue).filter(|_| id.boot() == cluster.boot)?;
+                self.connected.get(&conn)?.session.oldest_unacked(channel, id.number)
+            };
+            let is_over = timeout.is_over(cx.now, oldest);
+            late.extend(is_over.then_some((*id, timeout.limit_ms)));
+            !is_over && !timeout.sent.is_empty()
+        });
+        late.iter().for_each(|(id, limit_ms)| self.acknowledged_too_late(id, *limit_ms, cx));
         for id in self.consumers.timed.iter().copied().collect::<Vec<_>>() {
             let (conn, channel) = place_of(&id);
             let Some(client) = self.connected.get_mut(&conn).filter(|_| id.boot() == cluster.boot) else { continue };
@@ -163,5 +260,20 @@ mod tests {
         assert!(timeout.is_over(at(1_701), || Some(1)));
         assert!(!timeout.is_over(at(1_701), || Some(250)) && !timeout.is_over(at(9_000), || None));
         assert!(timeout.sent.is_empty());
+    }
+
+    #[test]
+    fn a_day_of_deliveries_takes_few_records_and_keeps_a_later_limit() {
+        let at = |s: u64| Instant(s * 1_000_000);
+        let (mut holds_all, mut holds_none) = (AckTimeout::default(), AckTimeout::default());
+        for number in 1..=86_400 {
+            holds_all.tidy(at(number), || Some(1));
+            holds_none.tidy(at(number), || None);
+            [&mut holds_all, &mut holds_none].into_iter().for_each(|timeout| timeout.sent(number, at(number)));
+        }
+        assert!(holds_all.sent.len() < 1_000 && holds_none.sent.len() <= MANY, "{}", holds_all.sent.len());
+        holds_all.limit_ms = 3_200_000;
+        assert!(holds_all.is_over(at(86_400), || Some(86_400 - 3_400)));
+        assert!(!holds_all.is_over(at(86_400), || Some(86_400 - 3_199)));
     }
 }

@@ -10,7 +10,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
 use crate::clients::Clients;
-use crate::clients::arguments::{arguments_of, refusal_of};
+use crate::clients::arguments::{arguments_of, drop_undefined_type, refusal_of};
 use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
 use crate::clients::deletions::PendingDelete;
 use crate::clients::direct_replies::REPLY_QUEUE;
@@ -242,7 +242,7 @@ impl Clients {
         let Call::DeclareQueue { name, passive, durable, exclusive, auto_delete, arguments } = call else {
             return Err(Refusal::new(ReplyCode::InternalError, "not a declare"));
         };
-        if self.declare_replies((conn, channel), name.as_str(), passive, cluster, cx) {
+        if self.declare_replies((conn, channel), name.as_str(), cluster, cx) {
             return Ok(());
         }
         let is_there =
@@ -267,6 +267,7 @@ impl Clients {
         }
         cluster.check_room_for_queue(&caller.vhost, &name, durable && !exclusive && !auto_delete, cx)?;
         let (vhost, mut arguments, session) = (caller.vhost.clone(), arguments_of(&arguments), caller.session);
+        drop_undefined_type(&mut arguments);
         if !durable || exclusive || auto_delete {
             let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
             self.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
@@ -525,7 +526,7 @@ impl Clients {
                 Some(content) => {
                     self.count_got(conn, channel, Some(&delivery), cx);
                     self.trace_delivery((conn, channel), &delivery, &content, cluster, cx);
-                    self.got_in_time(delivery.consumer, delivery.queue, cluster, cx);
+                    self.time_got(&delivery, cluster, cx);
                     let content = match self.connected.get(&conn) {
                         Some(client) => client.with_place(content, delivery.message),
                         None => content,

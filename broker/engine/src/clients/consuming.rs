@@ -60,7 +60,7 @@ pub(crate) struct Consumer {
     pub(crate) ends_with_leader: bool,
     /// The consumer's `x-consumer-timeout`. Without it, the queue's time limit applies.
     pub(crate) own_timeout_ms: Option<u64>,
-    /// `None` if there is no time limit.
+    /// `None` if the client does not acknowledge.
     pub(crate) timeout: Option<AckTimeout>,
     /// The arguments of `basic.consume`, for reports; `None` if they are too large.
     pub(crate) arguments: Option<FieldTable>,
@@ -172,6 +172,7 @@ impl Clients {
         let removed = client.channels.get_mut(&channel).and_then(|open| open.consumers.remove(&number));
         if let Some(consumer) = removed {
             self.forget_consumer(id, &consumer, cx);
+            self.time_ended(id, consumer);
         }
     }
 
@@ -317,9 +318,6 @@ impl Clients {
     fn hand_over(&mut self, delivery: Delivery, content: Message, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(consumer) = self.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
-        if let Some(timeout) = &mut consumer.timeout {
-            timeout.sent(delivery.number, cx.now);
-        }
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
         let wants_credit = consumer.next_credit(None).is_some();
         let counts = &mut cx.metrics.deliveries;
@@ -330,6 +328,7 @@ impl Clients {
         self.flow.delivered(u64::from(delivery.size), &cx.config.budgets);
         self.trace_delivery((conn, channel), &delivery, &content, cluster, cx);
         let Some(client) = self.connected.get_mut(&conn) else { return };
+        client.time_delivery(&delivery, cx.now);
         let content = client.to_keep(channel, delivery.size, client.with_place(content, delivery.message));
         client.session.deliver(channel, delivery.consumer.number, session_delivery(&delivery, content));
         client.traffic.delivered.add(1, cx.wall_ms);

@@ -7,7 +7,7 @@
 //!
 //! Dead letters that other queues have not stored yet would be lost with the queue. A delete therefore waits for them,
 //! but not for ever: later, the queue is deleted without them, and this is logged. If the client disconnects meanwhile,
-//! the queue is kept, because other clients may use it again.
+//! the queue is kept, because other clients may use it again. A delete with the condition "empty" is refused instead.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -16,6 +16,7 @@ use holdfast_queue::ids::{GroupId, QueueId, SessionId};
 use holdfast_queue::meta::{MetaCommand, Placement};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::ReplyCode;
 
@@ -23,7 +24,7 @@ use crate::clients::Clients;
 use crate::clients::requests::{Then, Waiter};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::leaders::dead_letters::count_of;
+use crate::leaders::dead_letters::{count_of, wait_for_room};
 use crate::seam::{ConnId, Severity};
 
 /// How long a queue's group has for a delete. Groups elect a leader much faster, and clients wait longer.
@@ -121,7 +122,11 @@ impl Clients {
             return self.ask_to_delete(conn, channel, &pending, cluster);
         }
         self.deletions.counting.insert((conn, channel));
-        let (group, command) = (pending.group, QueueCommand::Stat { queue: pending.queue });
+        let (group, queue) = (pending.group, pending.queue);
+        let command = match meta.version() >= MachineVersion::WAITING_DEAD_LETTERS {
+            true => QueueCommand::CountDeadLetters { queue },
+            false => QueueCommand::Stat { queue },
+        };
         self.ask(group, command, Waiter::Call { conn, channel, then: Then::DeleteOnceStored(pending) }, cluster);
     }
 
@@ -158,15 +163,25 @@ impl Clients {
         if !self.deletions.counting.remove(&(conn, channel)) {
             return; // The client is gone.
         }
-        let QueueReply::Stats { stats } = reply else {
-            return self.already_deleted(conn, channel, *pending, cluster, cx);
+        // `told` counts the letters of the whole group, which all transient queues of a member share.
+        let is_alone = cluster.transient_owner(pending.group).is_none();
+        let (stats, own) = match reply {
+            QueueReply::Counted { stats, dead_letters } => (stats, Some(dead_letters)),
+            QueueReply::Stats { stats } => (stats, is_alone.then(|| count_of(told.as_ref(), u64::MAX))),
+            _ => return self.already_deleted(conn, channel, *pending, cluster, cx),
         };
         let is_refused = (pending.if_unused && stats.consumers > 0) || (pending.if_empty && stats.ready > 0);
-        let letters = count_of(told.as_ref(), pending.metadata);
-        if letters > 0 && !is_refused {
-            if cx.now < pending.until {
-                return self.deletions.pending.push((conn, channel, pending));
-            }
+        let letters = count_of(told.as_ref(), pending.metadata).min(own.unwrap_or(u64::MAX));
+        let is_hopeless = pending.if_empty && wait_for_room(told.as_ref());
+        if letters > 0 && !is_refused && !is_hopeless && cx.now < pending.until {
+            return self.deletions.pending.push((conn, channel, pending));
+        }
+        if pending.if_empty && !is_refused && own.is_some_and(|own| own > 0) {
+            // A group of an earlier version would delete the queue.
+            let then = Then::Delete { name: pending.name, queue: pending.queue };
+            return self.call_answered((conn, channel), then, QueueReply::NotEmpty, None, cluster, cx);
+        }
+        if letters > 0 && !is_refused && !pending.if_empty {
             let text = format!(
                 "queue '{}' is deleted, and {letters} of the messages that it gave up may be lost: the queues of its dead-letter \
                  exchange have not taken them within {} s",

@@ -1,30 +1,40 @@
 //! Answers without a queue (RabbitMQ's direct reply-to). A client consumes from `amq.rabbitmq.reply-to` and gives this
 //! name as `reply_to` of its requests. The broker replaces the name by an address. Messages to this address reach the
-//! client through its gateway. As in RabbitMQ, nothing is stored, and answers may be lost.
+//! client through its gateway. As in RabbitMQ, nothing is stored, and answers may be lost. An answer is
+//! confirmed once the client's gateway has it, and nacked if that gateway cannot keep it or does not say so.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
+use bytes::Bytes;
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
 use holdfast_queue::ids::{BootId, MemberId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 use holdfast_wire::{BasicProperties, Properties, ReplyCode, ShortStr};
 
 use crate::clients::Clients;
+use crate::clients::publishing::Copies;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::seam::{ConnId, Severity};
 
 pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
-/// While more bytes wait for a slow client, further answers to it are dropped.
+/// This many bytes may always wait for a slow client. Further answers to it are refused while the member's budget for
+/// deliveries is used up.
 const MOST_WAITING_BYTES: u64 = 64 << 20;
+/// The most clients that get one message as their answer. Each gets a copy of its own.
+pub(crate) const MOST_REPLY_NAMES: usize = 16;
+/// An answer is nacked if its client's gateway has not said within this time that it has the answer.
+const TAKEN_WITHIN: Duration = Duration::from_secs(10);
 
 /// Where the answers to a request go: the gateway's boot, the client's connection and its channel. The key is random,
 /// so that nobody can guess the address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReplyAddress {
     boot: BootId,
     conn: u64,
@@ -49,6 +59,17 @@ impl ReplyAddress {
         let (channel, generation) = (u16::try_from(next()?).ok()?, u32::try_from(next()?).ok()?);
         let address = Self { boot, conn, channel, generation, key: next()? };
         parts.next().is_none().then_some(address)
+    }
+
+    /// The addresses among a message's routing key and the keys of its `CC` and `BCC` headers, each once. Like the names
+    /// of queues, they count only for the default exchange.
+    pub(crate) fn among(exchange: &[u8], key: &[u8], copies: &[Bytes]) -> Vec<Self> {
+        let keys = std::iter::once(key).chain(copies.iter().map(|key| &key[..]));
+        let keys = keys.filter(|key| exchange.is_empty() && key.starts_with(REPLY_QUEUE.as_bytes()));
+        let mut addresses: Vec<Self> = keys.filter_map(|key| Self::parse(std::str::from_utf8(key).ok()?)).collect();
+        addresses.sort_unstable();
+        addresses.dedup();
+        addresses
     }
 
     fn place(&self) -> (ConnId, ChannelId) {
@@ -83,11 +104,47 @@ pub(crate) struct ReplyConsumer {
     key: u64,
     /// The number of answers so far.
     answers: u64,
-    /// Whether this member has already logged the warning that it drops answers to the client.
+    /// Whether this member has already logged the warning that it refuses answers to the client.
     is_told: bool,
 }
 
-/// A passive declare of an address whose gateway is another member.
+/// What a gateway has done with an answer for one of its clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Replied {
+    Kept,
+    /// The client no longer consumes answers.
+    Gone,
+    /// Too much waits for the client.
+    Refused,
+}
+
+/// A published answer whose confirm waits for the gateway of the client that gets it.
+#[derive(Debug)]
+struct OfferedReply {
+    to: BootId,
+    since: Instant,
+    conn: ConnId,
+    channel: ChannelId,
+    seq: u64,
+    size: u32,
+}
+
+#[derive(Default)]
+pub(super) struct OfferedReplies {
+    open: BTreeMap<u64, OfferedReply>,
+    last: u64,
+}
+
+/// What has become of a publish as a direct reply.
+#[derive(Default)]
+pub(super) struct Answered {
+    /// Whether it goes to a client that is not known to be gone.
+    pub(super) is_answer: bool,
+    /// For how many clients' gateways its confirm waits.
+    pub(super) offers: usize,
+}
+
+/// A declare of an address whose gateway is another member.
 #[derive(Debug)]
 pub(crate) struct AskedReply {
     member: MemberId,
@@ -98,6 +155,16 @@ pub(crate) struct AskedReply {
 
 fn precondition(text: &str) -> Refusal {
     Refusal::new(ReplyCode::PreconditionFailed, text)
+}
+
+/// Refuses a message for more than [`MOST_REPLY_NAMES`] clients.
+pub(super) fn check_reply_names(publish: &Publish, copies: &Copies) -> Result<(), Refusal> {
+    let names = || ReplyAddress::among(publish.exchange.as_bytes(), publish.routing_key.as_bytes(), &copies.keys).len();
+    if copies.keys.len() >= MOST_REPLY_NAMES && names() > MOST_REPLY_NAMES {
+        let text = format!("a message has at most {MOST_REPLY_NAMES} reply names in its routing key, CC and BCC");
+        return Err(precondition(&text));
+    }
+    Ok(())
 }
 
 impl Clients {
@@ -150,51 +217,109 @@ impl Clients {
         Ok(Some(BasicProperties { reply_to, ..view }.encode()))
     }
 
-    /// Sends an answer to the client at this address. Returns false if the client is known to be gone.
-    pub(super) fn send_reply(
+    /// Sends a message to the clients that await it as a direct reply. [`Clients::publish_ended`] is called with `size`
+    /// for each offer.
+    pub(super) fn answer_directly(
+        &mut self,
+        conn: ConnId,
+        (publish, properties): (&Publish, &Properties),
+        size: usize,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Answered {
+        let mut answered = Answered::default();
+        if !publish.exchange.is_empty() {
+            return answered;
+        }
+        let headers = publish.properties.headers().ok().flatten();
+        let headers = headers.filter(|_| self.connected.get(&conn).is_none_or(|client| !client.moves_messages()));
+        let copies = headers.and_then(|headers| Copies::of(&headers).ok()).unwrap_or_default();
+        for address in ReplyAddress::among(b"", publish.routing_key.as_bytes(), &copies.keys) {
+            let message = Message {
+                routing_key: publish.routing_key.clone().into_bytes(),
+                properties: properties.clone().into_bytes(),
+                body: publish.body.clone(),
+                ..Message::default()
+            };
+            let answers = |member: &MemberId| match *member == cluster.me() {
+                true => self.awaits_reply(&address, cluster),
+                false => cluster.confirms_replies(),
+            };
+            let Some(member) = cluster.gateway_of(address.boot).filter(answers) else {
+                answered.is_answer |= self.send_reply(address, message, cluster, cx);
+                continue;
+            };
+            self.offered_replies.last += 1;
+            let (number, channel, seq) = (self.offered_replies.last, publish.channel, publish.seq);
+            let offered = OfferedReply { to: address.boot, since: cx.now, conn, channel, seq, size: size as u32 };
+            self.offered_replies.open.insert(number, offered);
+            (answered.is_answer, answered.offers) = (true, answered.offers + 1);
+            #[cfg(feature = "mutants")]
+            if is_planted(Mutant::ReplyLost) && member != cluster.me() {
+                cluster.send_or_take(cluster.me(), PeerMessage::ReplyTaken { number, is_refused: false }, cx);
+                continue;
+            }
+            cluster.send_or_take(member, PeerMessage::OfferReply { number, address, message }, cx);
+        }
+        answered
+    }
+
+    /// Called when the gateway to which an answer was offered has said what became of it.
+    pub(crate) fn reply_taken(&mut self, number: u64, is_refused: bool, cx: &mut Cx) {
+        let Some(OfferedReply { conn, channel, seq, size, .. }) = self.offered_replies.open.remove(&number) else {
+            return;
+        };
+        let open = self.connected.get_mut(&conn).and_then(|client| client.channels.get_mut(&channel));
+        if let Some(open) = open.filter(|_| is_refused) {
+            open.refused.insert(seq);
+        }
+        self.publish_ended(conn, channel, seq, size, cx);
+    }
+
+    /// Sends an answer to the client at this address, without learning whether it is kept. Returns false if the client
+    /// is known to be gone.
+    pub(crate) fn send_reply(
         &mut self,
         address: ReplyAddress,
         message: Message,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
-        let Some(member) = cluster.member_of_boot(address.boot) else { return false };
+        let Some(member) = cluster.gateway_of(address.boot) else { return false };
         if member == cluster.me() {
-            return self.take_reply(address, message, cluster, cx);
-        }
-        #[cfg(feature = "mutants")]
-        if is_planted(Mutant::ReplyLost) {
-            return true;
+            return self.take_reply(address, message, cluster, cx) != Replied::Gone;
         }
         cluster.send(member, PeerMessage::DirectReply { address, message }, cx);
         true
     }
 
-    /// Delivers an answer to a client of this member. Returns false if the client no longer consumes answers.
+    /// Delivers an answer to a client of this member.
     pub(crate) fn take_reply(
         &mut self,
         address: ReplyAddress,
         message: Message,
         cluster: &Cluster,
         cx: &mut Cx,
-    ) -> bool {
+    ) -> Replied {
         #[cfg(feature = "mutants")]
         let address = if is_planted(Mutant::RepliedByNumber) { self.by_number(address) } else { address };
         let (conn, channel) = address.place();
         if !self.awaits_reply(&address, cluster) {
-            return false;
+            return Replied::Gone;
         }
-        let Some(client) = self.connected.get_mut(&conn) else { return false };
-        let is_slow = client.backlog() >= MOST_WAITING_BYTES;
-        let Some(open) = client.channels.get_mut(&channel) else { return false };
-        let Some(replies) = &mut open.replies else { return false };
+        let Some(client) = self.connected.get_mut(&conn) else { return Replied::Gone };
+        let budgets = &cx.config.budgets;
+        let is_slow = client.backlog() >= MOST_WAITING_BYTES && self.flow.backlog_bytes >= budgets.backlog_bytes;
+        let Some(open) = client.channels.get_mut(&channel) else { return Replied::Gone };
+        let Some(replies) = &mut open.replies else { return Replied::Gone };
         if is_slow {
             if !std::mem::replace(&mut replies.is_told, true) {
-                let text = "a client does not read its direct replies: further ones are dropped".to_owned();
+                let text = "a client does not read its direct replies: further ones are refused".to_owned();
                 cx.event(Severity::Warning, text);
             }
-            return true;
+            return Replied::Refused;
         }
+        self.flow.delivered((message.properties.len() + message.body.len()) as u64, budgets);
         replies.answers += 1;
         let delivery = Delivery {
             // No queue has the number 0, so settlements of these deliveries have no effect.
@@ -211,7 +336,7 @@ impl Clients {
         open.traffic.deliveries().consumed_unacked.add(1, cx.wall_ms);
         cx.metrics.delivered += 1;
         self.touch(conn);
-        true
+        Replied::Kept
     }
 
     /// For a planted bug: the client may have closed the channel of this address, and opened a later one with the same
@@ -232,24 +357,26 @@ impl Clients {
         replies.is_some_and(|replies| replies.key == address.key)
     }
 
-    /// Answers a declare of `amq.rabbitmq.reply-to`, or a passive declare of an address. Programs declare an address
-    /// passively to learn whether a client still waits for its answer. Returns false for any other name.
+    /// Answers a declare of `amq.rabbitmq.reply-to` or of an address, passive or not. Programs declare an address
+    /// to learn whether a client still waits for its answer. Returns false for any other name.
     pub(super) fn declare_replies(
         &mut self,
         (conn, channel): (ConnId, ChannelId),
         name: &str,
-        passive: bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
-        if !cluster.has_direct_replies() {
+        if !name.starts_with(REPLY_QUEUE) || !cluster.has_direct_replies() {
             return false;
         }
         if name == REPLY_QUEUE {
             self.reply(conn, channel, declared(name), cx);
             return true;
         }
-        let Some(address) = ReplyAddress::parse(name).filter(|_| passive) else { return false };
+        let Some(address) = ReplyAddress::parse(name) else {
+            self.reply(conn, channel, absent(name), cx);
+            return true;
+        };
         match cluster.member_of_boot(address.boot).filter(|member| *member != cluster.me()) {
             Some(member) => {
                 self.asked_replies.push(AskedReply { member, conn, channel, address });
@@ -263,7 +390,7 @@ impl Clients {
         true
     }
 
-    /// Answers the passive declares that wait for news about this address.
+    /// Answers the declares that wait for news about this address.
     pub(crate) fn reply_consumer_told(&mut self, address: ReplyAddress, is_there: bool, cx: &mut Cx) {
         let asked: Vec<AskedReply> = self.asked_replies.extract_if(.., |asked| asked.address == address).collect();
         for AskedReply { conn, channel, .. } in asked {
@@ -272,8 +399,17 @@ impl Clients {
         }
     }
 
-    /// Answers the passive declares of addresses whose gateway is gone, because the gateway's clients are gone too.
+    /// Answers the declares of addresses whose gateway is gone, because the gateway's clients are gone too. Nacks the
+    /// answers whose gateway is silent, because its clients may still wait.
     pub(crate) fn tick_replies(&mut self, cluster: &Cluster, cx: &mut Cx) {
+        let verdict = |(number, offered): (&u64, &OfferedReply)| {
+            let Some(member) = cluster.gateway_of(offered.to) else { return Some((*number, false)) };
+            let is_silent = member != cluster.me() && !cluster.peers.is_reachable(member);
+            (is_silent || cx.now.since(offered.since) >= TAKEN_WITHIN).then_some((*number, true))
+        };
+        for (number, is_refused) in self.offered_replies.open.iter().filter_map(verdict).collect::<Vec<_>>() {
+            self.reply_taken(number, is_refused, cx);
+        }
         let is_gone = |asked: &AskedReply| {
             cluster.member_of_boot(asked.address.boot).is_none() || !cluster.peers.is_reachable(asked.member)
         };
@@ -286,6 +422,15 @@ impl Clients {
 impl Cluster {
     pub(super) fn has_direct_replies(&self) -> bool {
         self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::DIRECT_REPLIES)
+    }
+
+    /// The member that has the clients of a boot; `None` if they are gone with it.
+    fn gateway_of(&self, boot: BootId) -> Option<MemberId> {
+        self.member_of_boot(boot).filter(|_| !self.boot_has_ended(boot))
+    }
+
+    fn confirms_replies(&self) -> bool {
+        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::CONFIRMED_REPLIES)
     }
 }
 

@@ -15,6 +15,7 @@ use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cluster::join::ENDED_AFTER;
 use crate::cluster::leases::LEASE;
+use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::member::Member;
 use crate::seam::{ConnId, Output, Severity};
@@ -153,7 +154,7 @@ impl Clients {
         if !client.closing {
             self.deletions.client_lost(conn);
         }
-        let waiter = if client.closing { Waiter::Closing(conn) } else { Waiter::Nobody };
+        let is_closing = client.closing;
         client.answer_close_by = (client.closing && exclusive).then_some(cx.now + CLOSE_WITHIN);
         client.held.clear();
         client.delayed.clear();
@@ -176,8 +177,10 @@ impl Clients {
                 self.end_channel(conn, channel, cluster, cx);
             }
         }
-        if exclusive {
-            cluster.ask_metadata(MetaCommand::SessionEnded { session }, waiter);
+        if exclusive && is_closing {
+            cluster.to_self.push_back(ToSelf::SessionClosed(session));
+        } else if exclusive {
+            cluster.ask_metadata(MetaCommand::SessionEnded { session }, Waiter::Nobody);
         }
         exclusive
     }

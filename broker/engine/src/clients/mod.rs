@@ -11,7 +11,7 @@
 //! | `copies` | refuses publishes that would have too few copies |
 //! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `consuming`, `settling` | deliveries and credit; settlements |
-//! | `places` | tells the management API which message it has got |
+//! | `places`, `moves` | tells the management API which message it has got; publishes the messages that it moves |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 //! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 //! | `use_limits` | how many connections and channels a user or a virtual host may have |
@@ -37,6 +37,7 @@ pub(crate) mod flow;
 mod held;
 mod in_flight;
 mod leftovers;
+pub(crate) mod moves;
 mod pacing;
 pub(crate) mod places;
 pub(crate) mod publishing;
@@ -58,11 +59,11 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Instant;
 
 use crate::seam::{ConnId, PasswordToken};
-use ack_timeouts::GotInTime;
+use ack_timeouts::Holders;
 use consuming::ConsumerIndex;
 use copies::Target;
 use deletions::Deletions;
-use direct_replies::AskedReply;
+use direct_replies::{AskedReply, OfferedReplies};
 use flow::Flow;
 use refused_log_ins::RefusedLogIns;
 use sessions::{Client, LogIn};
@@ -91,12 +92,13 @@ pub(crate) struct Clients {
     /// Commits that take more than one step, in the order in which they continue.
     commits: VecDeque<transactions::Committing>,
     deletions: Deletions,
-    got_in_time: Vec<GotInTime>,
+    holders: Holders,
     /// Clients whose user or virtual host has a limit for connections or channels. These clients wait until the
     /// connections or channels are counted on all members.
     to_count: Vec<ConnId>,
-    /// Passive declares that wait until another member says whether a direct reply's client still exists.
+    /// Declares that wait until another member says whether a direct reply's client still exists.
     asked_replies: Vec<AskedReply>,
+    offered_replies: OfferedReplies,
     pub(crate) exchanges: Exchanges,
     /// The bytes of copies for message tracing that are under way.
     traces_bytes: usize,

@@ -15,7 +15,7 @@ use holdfast_wire::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};
 use crate::clients::Clients;
 use crate::clients::arguments::arguments_of;
 use crate::clients::copies::Target;
-use crate::clients::direct_replies::{REPLY_QUEUE, ReplyAddress};
+use crate::clients::direct_replies::{Answered, check_reply_names};
 use crate::clients::firehose::Event;
 use crate::clients::requests::{Tracked, Waiter};
 use crate::cluster::Cluster;
@@ -98,7 +98,10 @@ impl Clients {
             return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
         }
         let headers = if publish.properties.has_headers() { publish.properties.headers().ok().flatten() } else { None };
-        let copies = headers.as_ref().map(Copies::of).transpose()?.unwrap_or_default();
+        // A moved message has one destination. Its copies were made when it was published.
+        let is_moved = client.moves_messages();
+        let copies = headers.as_ref().filter(|_| !is_moved).map(Copies::of).transpose()?.unwrap_or_default();
+        check_reply_names(publish, &copies)?;
         let mut keys: Vec<&[u8]> = Vec::with_capacity(1 + copies.keys.len());
         keys.push(publish.routing_key.as_bytes());
         keys.extend(copies.keys.iter().map(|key| key.as_ref()));
@@ -116,16 +119,21 @@ impl Clients {
         let mut found = Vec::new();
         meta.router().route(&publication, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
-        let is_delayed = copies.rest.is_some() && found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());
+        // For the same reason, a moved one loses its `CC` header.
+        let is_delayed = || found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());
+        let rest = match is_moved {
+            true => headers.as_ref().filter(|_| is_delayed()).map(|headers| headers.without("CC")),
+            false => copies.rest.clone().filter(|_| !is_delayed()),
+        };
         targets.extend(found.into_iter().filter_map(|queue| {
             let copies = u8::try_from(meta.min_in_sync_replicas(queue)).unwrap_or(u8::MAX);
             Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse: meta.refuses_publishes(queue) })
         }));
         let properties = self.with_reply_address(conn, publish, cluster)?;
         let properties = properties.unwrap_or_else(|| publish.properties.clone());
-        Ok(match copies.rest {
-            Some(rest) if !is_delayed => properties.with_headers(Some(&rest)),
-            _ => properties,
+        Ok(match rest {
+            Some(rest) => properties.with_headers(Some(&rest)),
+            None => properties,
         })
     }
 
@@ -140,7 +148,6 @@ impl Clients {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<Outgoing> {
-        let is_answer = self.answers_directly(&publish, &properties, cluster, cx);
         let channel = publish.channel;
         if let Some(text) = self.too_few_copies(targets, cluster, cx)
             && self.refuse(conn, &publish, text, cx)
@@ -163,6 +170,7 @@ impl Clients {
         cx.metrics.sizes.count(publish.body.len() as u64);
         let names = publish.exchange.as_bytes().len() + publish.routing_key.as_bytes().len();
         let size = publish.body.len() + properties.as_bytes().len() + names + OVERHEAD_BYTES;
+        let Answered { is_answer, offers } = self.answer_directly(conn, (&publish, &properties), size, cluster, cx);
         let client = self.connected.get_mut(&conn)?;
         let exchange = (client.vhost.as_str(), publish.exchange.as_text().unwrap_or_default());
         self.exchanges.count(exchange, targets, cluster, cx.wall_ms);
@@ -171,15 +179,16 @@ impl Clients {
         // A queue that may refuse the message reports twice: whether it accepts the message, and when the message is on
         // enough disks.
         let answers = targets.iter().filter(|target| target.may_refuse).count();
-        open.publishes.begin((targets.len() + answers) as u32);
-        if targets.is_empty() {
+        let parts = targets.len() + offers;
+        open.publishes.begin((parts + answers) as u32);
+        if parts == 0 {
             self.end_without_queue(conn, &publish, is_answer, cx);
             self.block_publisher(conn, cluster);
             return None;
         }
-        client.unconfirmed_bytes += size * targets.len();
-        client.unfinished += targets.len() as u64;
-        self.count_published(size * targets.len(), cx);
+        client.unconfirmed_bytes += size * parts;
+        client.unfinished += parts as u64;
+        self.count_published(size * parts, cx);
         let Publish { seq, confirm, .. } = publish;
         let mut message = Message {
             exchange: publish.exchange.into_bytes(),
@@ -219,28 +228,6 @@ impl Clients {
             self.offer_answered(conn, channel, seq, false, cx);
         }
         self.publish_ended(conn, channel, seq, size as u32, cx);
-    }
-
-    /// Sends the message to a client that awaits it as a direct reply. Returns false if the routing key is no such
-    /// address.
-    fn answers_directly(
-        &mut self,
-        publish: &Publish,
-        properties: &Properties,
-        cluster: &mut Cluster,
-        cx: &mut Cx,
-    ) -> bool {
-        if !publish.exchange.is_empty() || !publish.routing_key.as_bytes().starts_with(REPLY_QUEUE.as_bytes()) {
-            return false;
-        }
-        let Some(address) = publish.routing_key.as_text().and_then(ReplyAddress::parse) else { return false };
-        let message = Message {
-            routing_key: publish.routing_key.clone().into_bytes(),
-            properties: properties.clone().into_bytes(),
-            body: publish.body.clone(),
-            ..Message::default()
-        };
-        self.send_reply(address, message, cluster, cx)
     }
 
     /// Confirms a message that no queue gets. Returns it to the client or drops it, unless it was sent as a direct

@@ -475,8 +475,8 @@ impl Clients {
         for tracked in tracked {
             match tracked {
                 // No queue has stored the dead letter, so it is routed again.
-                Tracked::DeadLetter { group, number, .. } => {
-                    cluster.to_self.push_back(ToSelf::NotStored { group, number });
+                Tracked::DeadLetter { group, number, attempt } => {
+                    cluster.to_self.push_back(ToSelf::NotStored { group, number, attempt });
                 }
                 _ => self.tracked_ended(tracked, cluster, cx),
             }

@@ -435,7 +435,7 @@ impl Clients {
             .is_some_and(|user| user.tags.iter().any(|tag| tag == "impersonator"));
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.vhost = vhost.to_owned();
-        if is_impersonator {
+        if is_impersonator || client.moves_messages_of_others() {
             client.session.allow_impersonation();
         }
         if result.is_ok() && self.counts_before_open(conn, cluster) {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
 use holdfast_queue::ids::{BootId, ConsumerId, GroupId, Incarnation, MemberId, QueueId};
 use holdfast_queue::meta::MetaEffect;
-use holdfast_queue::queue::QueueEffect;
+use holdfast_queue::queue::{QueueEffect, Room};
 
 use crate::admin::member_report::{Question, ReportPart};
 use crate::clients::direct_replies::ReplyAddress;
@@ -16,6 +16,7 @@ use crate::cluster::alarms::Alarms;
 use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
 use crate::cluster::timekeeping::ClockQuestion;
+use crate::leaders::dead_letters::room::RoomWanted;
 use crate::placement::backup::BarrierMessage;
 use crate::placement::queue_recovery::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 
@@ -199,6 +200,27 @@ pub(crate) enum PeerMessage {
     LeftAlone {
         nonce: u64,
         groups: Vec<GroupId>,
+    },
+    /// Asks the leader of a full queue to say when the queue has room. This message and the next one need
+    /// [`holdfast_queue::MachineVersion::WAITING_DEAD_LETTERS`].
+    AskRoom(RoomWanted),
+    /// Answers `AskRoom` of the group `from`.
+    Room {
+        from: GroupId,
+        queue: QueueId,
+        room: Room,
+    },
+    /// As `DirectReply`, and the receiver answers. This message and the next one need
+    /// [`holdfast_queue::MachineVersion::CONFIRMED_REPLIES`].
+    OfferReply {
+        number: u64,
+        address: ReplyAddress,
+        message: Message,
+    },
+    /// Answers `OfferReply`.
+    ReplyTaken {
+        number: u64,
+        is_refused: bool,
     },
     /// An answer for a client of the receiver. This message and the next two need
     /// [`holdfast_queue::MachineVersion::DIRECT_REPLIES`].
@@ -436,6 +458,21 @@ impl Codec for PeerMessage {
                     }
                 });
             }
+            Self::AskRoom(wanted) => tagged(out, 60, |out| wanted.encode(out)),
+            Self::Room { from, queue, room } => tagged(out, 61, |out| {
+                from.encode(out);
+                queue.encode(out);
+                room.encode(out);
+            }),
+            Self::OfferReply { number, address, message } => tagged(out, 62, |out| {
+                number.encode(out);
+                address.encode(out);
+                message.encode(out);
+            }),
+            Self::ReplyTaken { number, is_refused } => tagged(out, 63, |out| {
+                number.encode(out);
+                is_refused.encode(out);
+            }),
             Self::DirectReply { address, message } => tagged(out, 41, |out| {
                 address.encode(out);
                 message.encode(out);
@@ -528,6 +565,14 @@ impl Codec for PeerMessage {
                 commit: Codec::decode(input)?,
                 fenced: Codec::decode(input)?,
             },
+            60 => Self::AskRoom(Codec::decode(input)?),
+            61 => Self::Room { from: Codec::decode(input)?, queue: Codec::decode(input)?, room: Codec::decode(input)? },
+            62 => Self::OfferReply {
+                number: Codec::decode(input)?,
+                address: Codec::decode(input)?,
+                message: Codec::decode(input)?,
+            },
+            63 => Self::ReplyTaken { number: Codec::decode(input)?, is_refused: Codec::decode(input)? },
             41 => Self::DirectReply { address: Codec::decode(input)?, message: Codec::decode(input)? },
             42 => Self::AskReplyConsumer { address: Codec::decode(input)? },
             43 => Self::ReplyConsumer { address: Codec::decode(input)?, is_there: Codec::decode(input)? },

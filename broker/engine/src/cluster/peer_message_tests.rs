@@ -62,6 +62,14 @@ fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
     let question = ClockQuestion { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
     let mut samples = vec![
+        PeerMessage::AskRoom(RoomWanted { group: GroupId(3), queue: QueueId(4), from: GroupId(5), bytes: 600 }),
+        PeerMessage::Room { from: GroupId(5), queue: QueueId(4), room: Room::UNLIMITED },
+        PeerMessage::OfferReply {
+            number: 7,
+            address: ReplyAddress::parse("amq.rabbitmq.reply-to.1-2-3-4-5").expect("an address"),
+            message: Message::default(),
+        },
+        PeerMessage::ReplyTaken { number: 7, is_refused: true },
         PeerMessage::Hello(Hello {
             protocol: 1,
             cluster_id: Some("c".into()),

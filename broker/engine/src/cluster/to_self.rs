@@ -2,7 +2,7 @@
 //! two members would, but unencoded.
 
 use holdfast_queue::codec::Batch;
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::ids::{BootId, GroupId, MemberId, SessionId};
 use holdfast_queue::meta::{MetaCommand, MetaReply};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 
@@ -27,10 +27,13 @@ pub(crate) enum ToSelf {
     Answer(Waiter, MetaReply),
     /// To the leader of a dead letter's source queue: a target queue has stored the dead letter.
     Stored(Tracked),
+    /// A client with exclusive queues has closed its connection, and waits for the answer.
+    SessionClosed(SessionId),
     /// The target queue of the dead letter is gone.
     NotStored {
         group: GroupId,
         number: u64,
+        attempt: u64,
     },
     /// A group's answer to a request of this member itself, not of a client.
     Reply(Waiter, QueueReply),

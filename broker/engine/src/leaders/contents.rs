@@ -80,7 +80,7 @@ impl Leaders {
                 let effect = QueueEffect::Reply { boot, seq, reply };
                 Some(GatewayEffect { effect, content: content.and_then(Result::ok), copies: 0 })
             }
-            QueueEffect::Reply { reply: QueueReply::Stats { .. }, .. } => {
+            QueueEffect::Reply { reply: QueueReply::Stats { .. } | QueueReply::Counted { .. }, .. } => {
                 Some(GatewayEffect { effect, content: self.letters_on_their_way(group, cluster, cx), copies: 0 })
             }
             _ => Some(GatewayEffect { effect, content: None, copies: 0 }),

@@ -4,36 +4,50 @@
 //! ([`holdfast_queue::queue::DeadLetter`]). The leader publishes the letter as a gateway would, and then tells the
 //! machine to drop it. Only the letters that are under way are recorded here, in memory. A new leader publishes all
 //! letters again, and target queues accept a letter only once.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `sending`, `under_way` | sends one letter; which target queues have it |
+//! | `backlogs`, `room`, `numbers` | letters that wait for a full queue; its leader says when it has room |
+//! | `parked` | sets waiting letters aside, so that they hold up no others, and checks them again |
+//! | `handing_over`, `closing` | letters of transient queues; those of a connection that is closed |
+//! | `death`, `due` | the headers of a dead letter, and of a delayed message |
 
+mod backlogs;
+mod closing;
 mod death;
 mod due;
 mod handing_over;
+mod numbers;
 mod parked;
+pub(crate) mod room;
+mod sending;
+mod under_way;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use backlogs::Backlog;
 use bytes::Bytes;
 use death::Death;
-use holdfast_queue::Publication;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::{DeadLetterTarget, MetaMachine};
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCommand, Span};
+use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCommand, QueueMachine, QueueReply, Room, Span};
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_wire::{FieldTable, Properties};
+use under_way::{Stored, UnderWay};
 
 use crate::clients::arguments::arguments_of;
-use crate::clients::publishing::{Copies, OVERHEAD_BYTES, group_of, property_of};
-use crate::clients::requests::{Tracked, Waiter};
+use crate::clients::direct_replies::{MOST_REPLY_NAMES, ReplyAddress};
+use crate::clients::publishing::{Copies, group_of, property_of};
+use crate::clients::requests::Tracked;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
 use crate::member::Member;
-use crate::seam::Severity;
 
 /// All waiting dead letters are checked again at this interval, including unreadable ones.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -45,37 +59,60 @@ const SAY_AGAIN: Duration = Duration::from_secs(2);
 const UNDER_WAY_BYTES: usize = 8 << 20;
 const OWN_BYTES: usize = UNDER_WAY_BYTES / 2;
 
-/// A published dead letter.
-struct Sent {
-    /// The number of this attempt to publish the letter. Late confirms of earlier attempts do not count.
-    attempt: u64,
-    /// How many answers are missing. Each target queue answers twice: when it has accepted the letter, and when the
-    /// letter is durable.
-    open: usize,
-    size: usize,
-    /// The metadata index at which the target queues were computed.
-    metadata: u64,
-    /// When the machine was last told that the letter is stored.
-    told: Option<Instant>,
-}
-
 #[derive(Default)]
 struct OfGroup {
-    sent: BTreeMap<u64, Sent>,
-    bytes: usize,
-    /// Unroutable letters, each with the metadata index at which this was found. They are tried again at a later index.
+    under_way: UnderWay,
+    backlogs: BTreeMap<QueueId, Backlog>,
+    /// Letters that are unroutable or wait for a full queue, each with the metadata index at which this was found. They
+    /// are tried again at a later index.
     stuck: BTreeMap<u64, u64>,
     /// Letters that a deleted queue has refused, each with the metadata index at which the queue was still listed. They
     /// are routed again at a later index.
     refused: BTreeMap<u64, u64>,
     /// Whether this member has already logged a warning that letters are unroutable.
     told_stuck: bool,
-    /// Unroutable letters that the machine was told to park, so that they do not hold up others. They are not published
-    /// until it has done so.
+    /// Letters that the machine was told to park, so that they do not hold up others.
     moving: BTreeSet<u64>,
     /// When the machine was last told to park letters.
     told_to_park: Option<Instant>,
     round: parked::Round,
+    /// How often the letters were checked.
+    passes: u64,
+}
+
+/// Tells whether a letter is among those in line, which are sorted by number.
+fn is_in(line: &[DeadLetter], number: u64) -> bool {
+    line.binary_search_by_key(&number, |letter| letter.number).is_ok()
+}
+
+impl OfGroup {
+    /// Forgets the letters that the machine has dropped, and what only concerns letters that have left the line.
+    fn catch_up(&mut self, dropped: &[u64], line: &[DeadLetter], metadata: u64) {
+        self.under_way.release(dropped);
+        for backlog in self.backlogs.values_mut() {
+            dropped.iter().for_each(|number| backlog.forget(*number));
+        }
+        let parked = self.moving.extract_if(.., |number| !is_in(line, *number));
+        if parked.filter(|number| self.stuck.get(number) != Some(&metadata)).count() > 0 {
+            // Check all parked letters again. A queue may have been bound for the new ones shortly before they were
+            // parked.
+            self.round.begin_again();
+        }
+        self.stuck.retain(|number, _| is_in(line, *number));
+        self.refused.retain(|number, _| is_in(line, *number));
+        self.told_stuck &= !self.stuck.is_empty();
+        self.passes += 1;
+    }
+
+    /// A range of stored letters, which target queues need not remember. While letters are parked, two ranges grow: the
+    /// one behind them, and the one in front of those that leave. They are named in turn.
+    fn stored_range(&self, machine: &QueueMachine) -> Span {
+        let oldest = self.backlogs.values().filter_map(Backlog::first).chain(self.under_way.first()).min();
+        match oldest.filter(|_| self.passes.is_multiple_of(2) && machine.parked_dead_letters(0).next().is_some()) {
+            Some(oldest) => machine.stored_dead_letters_below(oldest),
+            None => machine.stored_dead_letters(),
+        }
+    }
 }
 
 /// The dead letters of the groups led here and of the transient queues. `handed` counts the letters of transient queues
@@ -85,8 +122,12 @@ pub(crate) struct DeadLetters {
     groups: BTreeMap<GroupId, OfGroup>,
     /// Groups whose dead letters must be checked.
     due: BTreeSet<GroupId>,
+    /// Groups that are due at the next tick. They have more to do than one round may take.
+    soon: BTreeSet<GroupId>,
+    pub(crate) questions: room::RoomQuestions,
     bytes: usize,
     handed: handing_over::HandedOver,
+    closing: Vec<closing::Closing>,
     next_look: Instant,
     attempts: u64,
 }
@@ -102,48 +143,83 @@ impl DeadLetters {
     fn forget(&mut self, group: GroupId) -> bool {
         self.due.remove(&group);
         let Some(letters) = self.groups.remove(&group) else { return false };
-        self.bytes -= letters.bytes;
-        !letters.sent.is_empty()
+        self.bytes -= letters.under_way.bytes();
+        letters.under_way.first().is_some()
     }
 
     /// Makes all letters due again. Called when the cluster has declared this member's boot ended, although the process
     /// still runs: letters that the old boot sent may be lost.
     pub(crate) fn begin_again(&mut self) {
         (self.bytes, self.handed) = (0, Default::default());
+        self.closing.clear();
         self.groups.values_mut().for_each(|letters| *letters = OfGroup::default());
         self.due.extend(self.groups.keys());
     }
 
+    /// Changes the record of a group, and keeps the sum of the bytes under way right.
+    fn change<R>(&mut self, group: GroupId, change: impl FnOnce(&mut OfGroup) -> R) -> Option<R> {
+        let letters = self.groups.get_mut(&group)?;
+        let before = letters.under_way.bytes();
+        let result = change(letters);
+        self.bytes = self.bytes - before + letters.under_way.bytes();
+        Some(result)
+    }
+
     /// Called when a target queue has accepted the letter, and again when the letter is durable there.
-    pub(crate) fn stored(&mut self, group: GroupId, number: u64, attempt: u64) {
-        let sent = self.groups.get_mut(&group).and_then(|letters| letters.sent.get_mut(&number));
-        if let Some(sent) = sent.filter(|sent| sent.attempt == attempt) {
-            sent.open = sent.open.saturating_sub(1);
-            #[cfg(feature = "mutants")]
-            let _ = is_planted(Mutant::StoredInOne).then(|| sent.open = 0);
-            if sent.open == 0 {
-                self.due.insert(group);
-            }
-        }
-    }
-
-    /// Called when a deleted target queue has refused a letter. The queue may still be in this member's metadata.
-    pub(crate) fn refused(&mut self, group: GroupId, number: u64, attempt: u64) {
+    fn stored(&mut self, group: GroupId, number: u64, attempt: u64) {
         let Some(letters) = self.groups.get_mut(&group) else { return };
-        if let Some(sent) = letters.sent.get(&number).filter(|sent| sent.attempt == attempt) {
-            letters.refused.insert(number, sent.metadata);
-            self.send_again(group, number);
-        }
-    }
-
-    /// Called when a target queue of the letter is gone.
-    pub(crate) fn send_again(&mut self, group: GroupId, number: u64) {
-        let Some(letters) = self.groups.get_mut(&group) else { return };
-        if let Some(sent) = letters.sent.remove(&number) {
-            letters.bytes -= sent.size;
-            self.bytes -= sent.size;
+        let Some((queue, is_answered)) = letters.under_way.answered(number, attempt) else { return };
+        if letters.backlogs.get_mut(&queue).is_some_and(|backlog| backlog.answered(number)) || is_answered {
             self.due.insert(group);
         }
+    }
+
+    /// Called with a target queue's reply to a letter.
+    pub(crate) fn replied(&mut self, group: GroupId, number: u64, attempt: u64, reply: &QueueReply) {
+        if !matches!(reply, QueueReply::Full | QueueReply::NoSuchQueue) {
+            return self.stored(group, number, attempt);
+        }
+        let Some(failed) = self.take_back(group, number, attempt) else { return };
+        let Some(letters) = self.groups.get_mut(&group) else { return };
+        if *reply == QueueReply::Full {
+            letters.backlogs.entry(failed.queue).or_insert_with(|| Backlog::new(failed.group)).refused(number);
+            letters.stuck.insert(number, failed.metadata);
+        } else {
+            // The deleted queue may still be in this member's metadata.
+            letters.refused.insert(number, failed.metadata);
+            self.check_again(group, number);
+        }
+    }
+
+    /// Called when the group of a target queue is gone.
+    pub(crate) fn send_again(&mut self, group: GroupId, number: u64, attempt: u64) {
+        if self.take_back(group, number, attempt).is_some() {
+            self.check_again(group, number);
+        }
+    }
+
+    fn take_back(&mut self, group: GroupId, number: u64, attempt: u64) -> Option<under_way::Attempt> {
+        let failed = self.change(group, |letters| {
+            let failed = letters.under_way.failed(number, attempt)?;
+            if let Some(backlog) = letters.backlogs.get_mut(&failed.queue) {
+                backlog.answered(number);
+            }
+            Some(failed)
+        })??;
+        self.due.insert(group);
+        Some(failed)
+    }
+
+    /// Makes sure that a letter is routed again even if the metadata do not change, whether or not it is parked.
+    fn check_again(&mut self, group: GroupId, number: u64) {
+        if let Some(letters) = self.groups.get_mut(&group) {
+            letters.stuck.remove(&number);
+            letters.round.begin_again();
+        }
+    }
+
+    fn is_complete(&self, group: GroupId, number: u64) -> bool {
+        self.groups.get(&group).is_some_and(|letters| letters.under_way.is_complete(number))
     }
 
     pub(crate) fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
@@ -151,7 +227,7 @@ impl DeadLetters {
     }
 
     fn is_full(&self, group: GroupId) -> bool {
-        let own = self.groups.get(&group).map_or(0, |letters| letters.bytes);
+        let own = self.groups.get(&group).map_or(0, |letters| letters.under_way.bytes());
         own >= OWN_BYTES || (own > 0 && self.bytes >= UNDER_WAY_BYTES)
     }
 
@@ -160,7 +236,7 @@ impl DeadLetters {
     fn is_open(&self, group: GroupId, number: u64, metadata: u64) -> bool {
         let Some(letters) = self.groups.get(&group) else { return true };
         let waits = |by: &BTreeMap<u64, u64>| by.get(&number) == Some(&metadata);
-        !letters.sent.contains_key(&number)
+        !letters.under_way.is_complete(number)
             && !waits(&letters.stuck)
             && !waits(&letters.refused)
             && !letters.moving.contains(&number)
@@ -169,7 +245,8 @@ impl DeadLetters {
     /// Returns the latest metadata index at which all waiting letters of a group were unroutable, or 0 if there is
     /// none. `in_line` are the letters that are not parked.
     fn unroutable_at(&self, group: GroupId, in_line: impl Iterator<Item = DeadLetter>, any_parked: bool) -> u64 {
-        let Some(letters) = self.groups.get(&group).filter(|letters| letters.moving.is_empty()) else { return 0 };
+        let rests = |it: &&OfGroup| it.moving.is_empty() && it.backlogs.is_empty() && it.under_way.first().is_none();
+        let Some(letters) = self.groups.get(&group).filter(rests) else { return 0 };
         let parked = any_parked.then(|| letters.round.unroutable_at());
         let in_line = in_line.map(|letter| letters.stuck.get(&letter.number).copied().unwrap_or_default());
         in_line.chain(parked).min().unwrap_or_default()
@@ -182,51 +259,6 @@ impl DeadLetters {
             self.due.insert(group);
         }
     }
-
-    fn add(&mut self, group: GroupId, number: u64, sent: Sent) {
-        let letters = self.groups.entry(group).or_default();
-        letters.bytes += sent.size;
-        self.bytes += sent.size;
-        letters.stuck.remove(&number);
-        letters.refused.remove(&number);
-        letters.sent.insert(number, sent);
-    }
-
-    /// Records that a letter is unroutable at this metadata index. Returns true if this must be logged.
-    fn add_stuck(&mut self, group: GroupId, number: u64, metadata: u64) -> bool {
-        let letters = self.groups.entry(group).or_default();
-        letters.stuck.insert(number, metadata);
-        !std::mem::replace(&mut letters.told_stuck, true)
-    }
-
-    /// Forgets the letters that the machine has dropped. Returns the stored letters that the machine must be told to
-    /// drop now.
-    fn take_stored(&mut self, group: GroupId, waiting: &[DeadLetter], now: Instant) -> Vec<u64> {
-        let Some(letters) = self.groups.get_mut(&group) else { return Vec::new() };
-        let waits = |number: &u64| waiting.binary_search_by_key(number, |letter| letter.number).is_ok();
-        letters.stuck.retain(|number, _| waits(number));
-        letters.refused.retain(|number, _| waits(number));
-        if letters.moving.extract_if(.., |number| !waits(number)).count() > 0 {
-            // Check all parked letters again. A queue may have been bound for the new ones shortly before they were
-            // parked.
-            letters.round.begin_again();
-        }
-        letters.told_stuck &= !letters.stuck.is_empty();
-        let (mut stored, mut released) = (Vec::new(), 0);
-        letters.sent.retain(|number, sent| {
-            let waits = waits(number);
-            if !waits {
-                released += sent.size;
-            } else if sent.open == 0 && sent.told.is_none_or(|at| now.since(at) >= SAY_AGAIN) {
-                sent.told = Some(now);
-                stored.push(*number);
-            }
-            waits
-        });
-        letters.bytes -= released;
-        self.bytes -= released;
-        stored
-    }
 }
 
 /// Reads the answer of [`Leaders::letters_on_their_way`]. Returns how many dead letters a delete of their queue must
@@ -236,30 +268,68 @@ pub(crate) fn count_of(told: Option<&Message>, metadata: u64) -> u64 {
     told.filter(|told| number(&told.routing_key) < metadata).map_or(0, |told| number(&told.body))
 }
 
+/// Reads the answer of [`Leaders::letters_on_their_way`]. Tells whether dead letters wait for room in a full queue.
+pub(crate) fn wait_for_room(told: Option<&Message>) -> bool {
+    told.is_some_and(|told| !told.exchange.is_empty())
+}
+
 struct Target {
     queue: QueueId,
     group: GroupId,
     /// This many disks must have the letter before it counts as stored; 0 means a majority.
     copies: u8,
+    /// The most that the queue holds, if it refuses dead letters while it is full.
+    most: Option<Room>,
+}
+
+/// Where a dead letter goes. If that is nowhere, it is dropped.
+#[derive(Default)]
+struct Route {
+    message: Message,
+    targets: Vec<Target>,
+    /// Clients that get the message as a direct reply.
+    replies: Vec<ReplyAddress>,
+    /// Whether the letter does not wait for a full queue.
+    drops_refused: bool,
 }
 
 enum Way {
-    /// Publish the message to these queues. If there are none, drop the letter.
-    To(Message, Vec<Target>),
+    To(Route),
     /// The letter waits until it has a target queue. The text says why it has none.
     Unroutable(String),
 }
 
 impl Leaders {
-    fn report_stored(&mut self, group: GroupId, stored: Vec<u64>, cluster: &mut Cluster, cx: &mut Cx) {
-        if stored.is_empty() {
-            return;
-        }
-        let command = QueueCommand::DeadLettersStored { spans: stored.into_iter().map(Span::one).collect() };
+    /// Gives a command of the leader to a group, or to the transient queues.
+    fn tell_machine(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
         match group == cluster.transient_group() {
             true => self.transient_command(command),
             false => self.propose_own(group, vec![command], cluster, cx),
         }
+    }
+
+    /// Tells the machine to drop the letters that all their target queues have. Returns true if there were any.
+    fn report_stored(&mut self, group: GroupId, line: &[DeadLetter], cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let Some(letters) = self.dead_letters.groups.get_mut(&group) else { return false };
+        let mut spans = Vec::new();
+        for Stored { number, counts_as } in letters.under_way.take_stored(cx.now) {
+            spans.push(Span::one(number));
+            if !is_in(line, number) || letters.moving.contains(&number) {
+                spans.push(Span::one(DeadLetter::parked_number(number)));
+            }
+            match counts_as {
+                None => {}
+                Some(DeathReason::Rejected) => cx.metrics.dead_lettered_rejected += 1,
+                Some(DeathReason::DeliveryLimit) => cx.metrics.dead_lettered_delivery_limit += 1,
+                Some(DeathReason::Expired) => cx.metrics.dead_lettered_expired += 1,
+                Some(DeathReason::MaxLength) => cx.metrics.dead_lettered_maxlen += 1,
+            }
+        }
+        let any = !spans.is_empty();
+        if any {
+            self.tell_machine(group, QueueCommand::DeadLettersStored { spans }, cluster, cx);
+        }
+        any
     }
 
     fn way_of(
@@ -270,20 +340,21 @@ impl Leaders {
         cx: &mut Cx,
     ) -> Result<Way, Unread> {
         let message = self.content(group, letter.message, cluster, cx)?;
-        let is_transient = group == cluster.transient_group();
+        let draw = letter.own_number();
         let meta = cluster.metadata().ok_or(Unread::Lost)?;
         let Some(info) = meta.queue(letter.queue) else {
             return Ok(Way::Unroutable(format!("their queue ({}) is being deleted", letter.queue)));
         };
         if let Some(exchange) = meta.delayed_exchange(letter.queue) {
-            let (message, found) = due::routed(meta, (&info.vhost, exchange), message, letter.number);
-            return Ok(Way::To(message, targets_of(meta, found)));
+            let (message, found) = due::routed(meta, (&info.vhost, exchange), message, draw);
+            return Ok(Way::To(Route { message, targets: targets_of(meta, found), ..Route::default() }));
         }
         let of = || format!("queue '{}' in vhost '{}'", info.name, info.vhost);
-        let Some(DeadLetterTarget { exchange, routing_key, keeps_unroutable }) = meta.dead_letter_target(letter.queue)
+        let Some(DeadLetterTarget { exchange, routing_key, keeps_unroutable, drops_refused }) =
+            meta.dead_letter_target(letter.queue)
         else {
             if !meta.is_undeclared(letter.queue) {
-                return Ok(Way::To(message, Vec::new())); // Drop the letter: the policy that named the exchange is gone.
+                return Ok(Way::To(Route::default())); // Drop the letter: the policy that named the exchange is gone.
             }
             // The queue's arguments were lost: a forced recovery found the queue on a disk, but not in the metadata.
             return Ok(Way::Unroutable(format!("{} has lost the name of its dead-letter exchange", of())));
@@ -291,28 +362,30 @@ impl Leaders {
         let death = Death { queue: &info.name, reason: letter.reason, at_s: letter.died_ms / 1000 };
         let dead = death.dead_letter(message, exchange, routing_key);
         let copies = if dead.has_new_key { Copies::default() } else { Copies::of(&dead.headers).unwrap_or_default() };
-        let mut found =
-            routes_of(meta, (&info.vhost, exchange), (&dead.message, &dead.headers), &copies, letter.number);
+        let mut found = routes_of(meta, (&info.vhost, exchange), (&dead.message, &dead.headers), &copies, draw);
         found.retain(|queue| {
             let goes_round = |name: &str| letter.reason != DeathReason::Rejected && dead.goes_round(name);
             meta.queue(*queue).is_some_and(|target| !goes_round(&target.name))
         });
         // With RabbitMQ's strategy "at-least-once", an unroutable letter is kept until it is routable. Otherwise, it is
-        // dropped, and so are all unroutable letters of transient queues.
-        if found.is_empty() && keeps_unroutable && !is_transient {
+        // dropped.
+        let mut replies = ReplyAddress::among(exchange.as_bytes(), &dead.message.routing_key, &copies.keys);
+        replies.truncate(MOST_REPLY_NAMES);
+        if found.is_empty() && replies.is_empty() && keeps_unroutable {
             let key = String::from_utf8_lossy(&dead.message.routing_key).into_owned();
             return Ok(Way::Unroutable(format!(
                 "{} sends them to exchange '{exchange}', which routes the key '{key}' to no queue",
                 of()
             )));
         }
-        Ok(Way::To(dead.message, targets_of(meta, found)))
+        Ok(Way::To(Route { message: dead.message, targets: targets_of(meta, found), replies, drops_refused }))
     }
 
     /// Tells how many dead letters of a group are not stored yet, and the latest metadata index at which all of them
     /// were unroutable. A delete of their queue waits for the letters, but not for letters that are still unroutable.
     ///
-    /// Both numbers are fields of a message, because older builds ignore a message in this answer.
+    /// Both numbers are fields of a message, because older builds ignore a message in this answer. Its exchange is not
+    /// empty if letters wait for room.
     pub(crate) fn letters_on_their_way(&mut self, group: GroupId, cluster: &Cluster, cx: &Cx) -> Option<Message> {
         let machine = self.queue_machine(group, cluster).filter(|machine| machine.dead_letter_count() > 0)?;
         let waiting = machine.dead_letter_count();
@@ -325,13 +398,18 @@ impl Leaders {
             self.dead_letters.hurry(group, cx.now);
         }
         let bytes = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
-        Some(Message { routing_key: bytes(unroutable_at), body: bytes(waiting), ..Message::default() })
+        let mut backlogs = self.dead_letters.groups.get(&group).into_iter().flat_map(|it| it.backlogs.values());
+        let exchange = if backlogs.any(Backlog::waits_for_room) { Bytes::from_static(b"full") } else { Bytes::new() };
+        Some(Message { exchange, routing_key: bytes(unroutable_at), body: bytes(waiting), ..Message::default() })
     }
 
     /// Makes all dead letters due at regular intervals.
     pub(crate) fn tick_dead_letters(&mut self, cx: &Cx) {
         let letters = &mut self.dead_letters;
+        letters.due.append(&mut letters.soon);
+        letters.questions.look_at_all();
         if cx.now >= letters.next_look {
+            letters.questions.forget_old(cx.now);
             letters.next_look = cx.now + LOOK_EVERY;
             letters.due.extend(letters.groups.keys());
         }
@@ -354,6 +432,7 @@ impl Leaders {
 impl Member {
     /// Publishes dead letters, and tells the machines which ones are stored. Returns true if there was anything to do.
     pub(crate) fn send_dead_letters(&mut self) -> bool {
+        let mut any = self.tell_of_room();
         // Wait for fresh metadata. Old metadata could send a letter to a queue that is no longer bound, or drop it
         // although a queue is bound.
         if self.leaders.dead_letters.due.is_empty()
@@ -361,9 +440,8 @@ impl Member {
             || !self.cluster.lease_fresh(&self.cx)
             || !self.cluster.registered()
         {
-            return false;
+            return any;
         }
-        let mut any = false;
         for group in std::mem::take(&mut self.leaders.dead_letters.due) {
             if self.cluster.lease_fresh_for(group, &self.cx) {
                 any |= self.send_dead_letters_of(group);
@@ -393,84 +471,46 @@ impl Member {
             self.leaders.dead_letters.forget(group);
             return false;
         };
-        let waiting: Vec<DeadLetter> = machine.dead_letters().collect();
-        let before = machine.stored_dead_letters();
-        let now = self.cx.now;
-        let mut stored = self.leaders.dead_letters.take_stored(group, &waiting, now);
-        let mut any = !stored.is_empty();
-        for (at, letter) in waiting.iter().enumerate() {
+        let Some(letters) = self.leaders.dead_letters.groups.get(&group) else { return false };
+        let line: Vec<DeadLetter> = machine.dead_letters().collect();
+        let is_dropped = |number: &u64| !is_in(&line, *number) && machine.dead_letter(*number).is_none();
+        let dropped: Vec<u64> = letters.under_way.told().filter(is_dropped).collect();
+        let stored = letters.stored_range(machine);
+        self.leaders.dead_letters.change(group, |letters| letters.catch_up(&dropped, &line, self.cluster.meta_applied));
+        // The oldest letters go first.
+        let mut any = self.look_at_parked(group, stored);
+        any |= self.send_backlogs(group, stored);
+        any |= self.send_line(group, &line, stored);
+        any |= self.ask_for_room(group);
+        any |= self.leaders.report_stored(group, &line, &mut self.cluster, &mut self.cx);
+        any | self.park_dead_letters(group, &line)
+    }
+
+    /// Sends the letters that are not parked. Returns true if any has come further.
+    fn send_line(&mut self, group: GroupId, line: &[DeadLetter], stored: Span) -> bool {
+        let mut any = false;
+        for (at, letter) in line.iter().enumerate() {
             if self.leaders.dead_letters.is_full(group) {
                 break;
             }
             if !self.leaders.dead_letters.is_open(group, letter.number, self.cluster.meta_applied) {
                 continue;
             }
-            let sent = match self.send_dead_letter(group, letter, before) {
-                Ok(Some(sent)) => sent,
-                Ok(None) | Err(Unread::Lost) => continue,
+            match self.send_dead_letter(group, letter, stored) {
+                Ok(is_news) => any |= is_news,
+                Err(Unread::Lost) => {}
                 Err(Unread::OnDisk) => {
                     // Read this letter and the later ones from the disk. Later letters must not overtake this one.
                     let is_open = |letter: &&DeadLetter| {
                         self.leaders.dead_letters.is_open(group, letter.number, self.cluster.meta_applied)
                     };
-                    let rest: Vec<_> = waiting[at..].iter().filter(is_open).map(|letter| letter.message).collect();
+                    let rest: Vec<_> = line[at..].iter().filter(is_open).map(|letter| letter.message).collect();
                     self.leaders.read_for(Asked::DeadLetters { group }, rest.into_iter(), &self.cluster, &mut self.cx);
                     break;
                 }
-            };
-            any = true;
-            if sent.open == 0 {
-                stored.push(letter.number);
             }
-            self.leaders.dead_letters.add(group, letter.number, sent);
         }
-        self.leaders.report_stored(group, stored, &mut self.cluster, &mut self.cx);
-        any | self.move_dead_letters(group)
-    }
-
-    /// Returns `None` if the letter must wait.
-    fn send_dead_letter(&mut self, group: GroupId, letter: &DeadLetter, stored: Span) -> Result<Option<Sent>, Unread> {
-        let number = letter.number;
-        let (message, targets) = match self.leaders.way_of(group, letter, &mut self.cluster, &mut self.cx)? {
-            Way::To(message, targets) => (message, targets),
-            Way::Unroutable(why) => {
-                if self.leaders.dead_letters.add_stuck(group, number, self.cluster.meta_applied) {
-                    self.cx.event(Severity::Warning, format!("dead letters wait: {why}"));
-                }
-                return Ok(None);
-            }
-        };
-        let is_transient = group == self.cluster.transient_group();
-        let targets =
-            if is_transient { self.leaders.with_room(targets, &self.cluster, &mut self.cx) } else { Some(targets) };
-        let Some(targets) = targets else { return Ok(None) };
-        let is_due = self.cluster.metadata().is_some_and(|meta| meta.delayed_exchange(letter.queue).is_some());
-        match letter.reason {
-            _ if is_due => {}
-            DeathReason::Rejected => self.cx.metrics.dead_lettered_rejected += 1,
-            DeathReason::DeliveryLimit => self.cx.metrics.dead_lettered_delivery_limit += 1,
-            DeathReason::Expired => self.cx.metrics.dead_lettered_expired += 1,
-            DeathReason::MaxLength => self.cx.metrics.dead_lettered_maxlen += 1,
-        }
-        self.leaders.dead_letters.attempts += 1;
-        let attempt = self.leaders.dead_letters.attempts;
-        let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
-        let metadata = self.cluster.meta_applied;
-        if is_transient {
-            self.hand_letter_over(message, &targets, size);
-            return Ok(Some(Sent { attempt, open: 0, size: 0, metadata, told: Some(self.cx.now) }));
-        }
-        for Target { queue, group: target, copies } in &targets {
-            let (queue, message, from) = (*queue, message.clone(), group);
-            let tracked = Tracked::DeadLetter { group, number, attempt };
-            let command = QueueCommand::TakeDeadLetter { queue, from, number, stored, message };
-            let waiter = Waiter::DeadLetter { group, number, attempt };
-            self.clients.track_request(*target, command, size, (tracked, waiter), *copies, &mut self.cluster);
-        }
-        let told = targets.is_empty().then_some(self.cx.now);
-        // Each target queue answers the request, and later confirms the command.
-        let open = 2 * targets.len();
-        Ok(Some(Sent { attempt, open, size: size * targets.len(), metadata, told }))
+        any
     }
 }
 
@@ -504,7 +544,9 @@ fn routes_of(
 fn targets_of(meta: &MetaMachine, queues: Vec<QueueId>) -> Vec<Target> {
     let target = |queue| {
         let copies = u8::try_from(meta.min_in_sync_replicas(queue)).unwrap_or(u8::MAX);
-        Some(Target { queue, group: group_of(meta, queue)?, copies })
+        let refuses = meta.version() >= MachineVersion::WAITING_DEAD_LETTERS && meta.refuses_publishes(queue);
+        let most = refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| Room::within(&limits));
+        Some(Target { queue, group: group_of(meta, queue)?, copies, most })
     };
     queues.into_iter().filter_map(target).collect()
 }
@@ -522,12 +564,14 @@ mod tests {
         for group in std::iter::repeat_n(GroupId(1), UNDER_WAY_BYTES / SIZE).chain((0..20).flat_map(|_| groups())) {
             if !letters.is_full(group) {
                 letters.attempts += 1;
-                let sent = Sent { attempt: letters.attempts, open: 1, size: SIZE, metadata: 1, told: None };
-                letters.add(group, letters.attempts, sent);
+                let number = letters.attempts;
+                let attempt = under_way::Attempt::new(number, (GroupId(0), QueueId(1)), SIZE, 1);
+                letters.wait_in(group);
+                letters.change(group, |letters| letters.under_way.add(number, vec![attempt], true, None));
             }
         }
         assert!(letters.bytes <= UNDER_WAY_BYTES + 1_000 * SIZE, "{}", letters.bytes);
-        assert!(letters.groups[&GroupId(1)].bytes < OWN_BYTES + SIZE);
-        assert!(groups().all(|group| letters.groups.get(&group).is_some_and(|own| own.bytes > 0)));
+        assert!(letters.groups[&GroupId(1)].under_way.bytes() < OWN_BYTES + SIZE);
+        assert!(groups().all(|group| letters.groups.get(&group).is_some_and(|own| own.under_way.bytes() > 0)));
     }
 }

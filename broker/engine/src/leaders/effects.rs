@@ -19,6 +19,7 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        self.dead_letters.questions.look_at(group);
         let Some(boot) = effect.gateway() else {
             match effect {
                 QueueEffect::QueueDeleted { queue } => cluster.forget_deleted_queue(queue),

@@ -141,8 +141,8 @@ impl TransientHost {
             return;
         }
         let (mut messages, mut bytes) = (0, 0);
-        for (_, stats) in self.machine.queues() {
-            messages += stats.ready + stats.unacked;
+        for (queue, stats) in self.machine.queues() {
+            messages += stats.ready + stats.unacked + self.machine.dead_letters_of(queue);
             bytes += stats.ready_bytes + stats.unacked_bytes;
         }
         self.next_look = now + MAKES_ROOM_EVERY + Duration::from_micros(messages * LATER_FOR_EACH_US);

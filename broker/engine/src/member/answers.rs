@@ -81,10 +81,9 @@ impl Member {
             Waiter::InPlace { request, then } => {
                 self.placement.restore_answered(request, then, reply, &mut self.cluster, &mut self.cx)
             }
-            Waiter::DeadLetter { group, number, attempt } => match reply {
-                QueueReply::NoSuchQueue => self.leaders.dead_letters.refused(group, number, attempt),
-                _ => self.leaders.dead_letters.stored(group, number, attempt),
-            },
+            Waiter::DeadLetter { group, number, attempt } => {
+                self.leaders.dead_letters.replied(group, number, attempt, &reply)
+            }
             Waiter::Admin(request) => self.placement.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
             Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
             _ => {}

@@ -5,6 +5,7 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::queue::QueueEffect;
 
 use crate::clients::consuming::place_of;
+use crate::clients::direct_replies::Replied;
 use crate::cluster::peer_message::{Frame, PeerMessage};
 use crate::cluster::peers::Lane;
 use crate::cluster::to_self::ToSelf;
@@ -138,6 +139,16 @@ impl Member {
             PeerMessage::DirectReply { address, message } => {
                 self.clients.take_reply(address, message, &self.cluster, &mut self.cx);
             }
+            PeerMessage::OfferReply { number, address, message } => {
+                let is_refused =
+                    self.clients.take_reply(address, message, &self.cluster, &mut self.cx) == Replied::Refused;
+                self.cluster.send_or_take(from, PeerMessage::ReplyTaken { number, is_refused }, &mut self.cx);
+            }
+            PeerMessage::ReplyTaken { number, is_refused } => {
+                self.clients.reply_taken(number, is_refused, &mut self.cx)
+            }
+            PeerMessage::AskRoom(wanted) => self.leaders.dead_letters.questions.asked(from, wanted, self.cx.now),
+            PeerMessage::Room { from, queue, room } => self.leaders.dead_letters.room_told(from, queue, room),
             PeerMessage::AskReplyConsumer { address } => {
                 let is_there = self.clients.awaits_reply(&address, &self.cluster);
                 self.cluster.send(from, PeerMessage::ReplyConsumer { address, is_there }, &mut self.cx);
@@ -177,7 +188,10 @@ impl Member {
                 ToSelf::BootIsOver(boot) if boot == self.cluster.boot => self.declared_dead(),
                 ToSelf::BootIsOver(_) => {}
                 ToSelf::Stored(tracked) => self.leaders.dead_letter_stored(tracked, &self.cluster, &self.cx),
-                ToSelf::NotStored { group, number } => self.leaders.dead_letters.send_again(group, number),
+                ToSelf::NotStored { group, number, attempt } => {
+                    self.leaders.dead_letters.send_again(group, number, attempt)
+                }
+                ToSelf::SessionClosed(session) => self.session_closed(session),
                 ToSelf::Reply(waiter, reply) => self.answered(waiter, reply),
                 ToSelf::Retell(member) => {
                     self.leaders.announce_all_to(member, &mut self.cluster, &mut self.cx);

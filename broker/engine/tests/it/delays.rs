@@ -2,8 +2,12 @@
 
 use crate::limits::expect_declared;
 use crate::test_cluster::{Client, Cluster, bind, consume, short};
+use crate::waiting_letters::counts;
 use bytes::BytesMut;
+use holdfast_engine::admin::{AdminAction, AdminReply};
+use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 
@@ -112,4 +116,68 @@ fn a_consumer_timeout_closes_the_channel_and_requeues_the_message() {
     let text = "PRECONDITION_FAILED - delivery acknowledgement on channel 1 timed out. Timeout value used: 1600 ms.";
     assert!(reply_text.as_str().starts_with(text), "{reply_text}");
     assert!(other.get(&mut cluster, "q").expect("it is back").redelivered);
+}
+
+#[test]
+fn delayed_messages_wait_for_a_full_queue() {
+    let mut cluster = Cluster::ready(3);
+    let mut client = cluster.client(0);
+    declare_exchange(&mut client, &mut cluster, "later", "direct");
+    let limit = [("x-max-length", FieldValue::I32(2)), ("x-overflow", FieldValue::text("reject-publish"))];
+    expect_declared(&mut client, &mut cluster, "q", true, &limit);
+    assert_eq!(client.call(&mut cluster, 1, bind("q", "later", "k")), Method::QueueBindOk {});
+    (0..9).for_each(|_| publish(&mut client, &mut cluster, "k", &[("x-delay", FieldValue::I32(100))]));
+    for waiting in (0..=7).rev() {
+        cluster.run(Duration::from_millis(200));
+        assert_eq!(["amq.delayed.later", "q"].map(|queue| counts(&mut cluster, queue)), [(0, waiting), (2, 0)]);
+        get(&mut client, &mut cluster, "q").expect("a message");
+    }
+}
+
+#[test]
+fn every_held_message_times_out_whenever_its_limit_came() {
+    for way in ["consumer", "cancelled", "get"] {
+        for is_limit_late in [false, true] {
+            let mut cluster = Cluster::ready(1);
+            let set_limit = |cluster: &mut Cluster| {
+                let definition = Arguments::from([("consumer-timeout", Value::I64(4_000))]);
+                let policy = NewPolicy { pattern: "q".into(), apply_to: ApplyTo::Queues, priority: 0, definition };
+                let (kind, vhost, name) = (PolicyKind::User, "/".into(), "p".into());
+                assert_eq!(
+                    cluster.admin(0, AdminAction::PutPolicy { kind, vhost, name, policy }),
+                    Ok(AdminReply::Done)
+                );
+            };
+            if !is_limit_late {
+                set_limit(&mut cluster);
+            }
+            let (mut client, mut prompt) = (cluster.client(0), cluster.client(0));
+            client.declare(&mut cluster, "q");
+            client.publish(&mut cluster, "q", "held");
+            if way == "get" {
+                client.get(&mut cluster, "q").expect("a message");
+            } else {
+                client.consume(&mut cluster, "q", "c", false);
+                client.receive(&mut cluster);
+            }
+            if way == "cancelled" {
+                client.call(&mut cluster, 1, Method::BasicCancel { consumer_tag: short("c"), no_wait: false });
+            }
+            // So many acknowledged messages that their records are dropped.
+            prompt.declare(&mut cluster, "q2");
+            for _ in 0..40 {
+                prompt.publish(&mut cluster, "q2", "acknowledged");
+                let message = prompt.get(&mut cluster, "q2").expect("a message");
+                prompt.ack(&mut cluster, message.tag, false);
+            }
+            cluster.run(Duration::from_secs(2));
+            if is_limit_late {
+                set_limit(&mut cluster);
+            }
+            assert_eq!(client.method_within(&mut cluster, Duration::from_millis(1_500)), None, "{way}");
+            let closed = client.method_within(&mut cluster, Duration::from_secs(1));
+            assert!(matches!(closed, Some(Method::ChannelClose { reply_code: 406, .. })), "{way}, {is_limit_late}");
+            assert_eq!(prompt.method_within(&mut cluster, Duration::from_secs(1)), None);
+        }
+    }
 }

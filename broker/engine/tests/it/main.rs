@@ -43,3 +43,4 @@ mod tenants;
 mod test_cluster;
 mod transactions;
 mod versions;
+mod waiting_letters;

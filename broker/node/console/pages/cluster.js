@@ -31,6 +31,7 @@ const COLUMNS = [
   "copies.voter",
   "messages_ready",
   "messages_unacknowledged",
+  "messages_dlx",
   "message_bytes_ready",
   "consumers",
   "arguments",

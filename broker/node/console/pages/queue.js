@@ -174,6 +174,7 @@ function drawFacts(card, queue) {
       { class: queue.stale_since_ms !== undefined && "old" },
       fact("ready", h("b", {}, count(queue.messages_ready))),
       fact("unacked", count(queue.messages_unacknowledged)),
+      queue.messages_dlx > 0 && fact("dead letters waiting", count(queue.messages_dlx)),
       fact("size", size(queue.message_bytes)),
       fact("oldest has waited", duration(queue.oldest_message_age_ms)),
       fact("redelivered", perSecond(queue.message_stats?.redeliver_details?.rate)),

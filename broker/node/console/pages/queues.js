@@ -93,6 +93,7 @@ export function page() {
       { title: "State", sort: "state", show: state },
       number("Ready", "messages_ready"),
       number("Unacked", "messages_unacknowledged"),
+      number("Dead letters", "messages_dlx"),
       {
         title: "Oldest",
         sort: "oldest_message_age_ms",

@@ -57,15 +57,27 @@ fn refused(code: u16, text: &ShortStr) -> Refusal {
 impl Amqp {
     /// Logs in as the caller, and opens a channel.
     pub(super) async fn open(management: &Management, caller: &Caller, vhost: &str) -> Result<Self, Refusal> {
+        Self::open_with(management, caller, vhost, None).await
+    }
+
+    /// As [`Amqp::open`], with a further property of the client.
+    pub(super) async fn open_with(
+        management: &Management,
+        caller: &Caller,
+        vhost: &str,
+        property: Option<(&'static str, FieldValue)>,
+    ) -> Result<Self, Refusal> {
         let stream = management.clients.connect_inside();
         let stream = stream.ok_or_else(|| Refusal::unavailable("this member has too many connections"))?;
         let mut session = Self { stream, decoder: FrameDecoder::new(), frame_max: 0, ahead: None, published: 0 };
         session.send(b"AMQP\x00\x00\x09\x01").await?;
         session.expect("connection.start").await?;
-        let can = [("authentication_failure_close", FieldValue::Bool(true))];
+        let can = vec![("authentication_failure_close", FieldValue::Bool(true))];
         let table = |entries| FieldTable::from_entries(entries).map_err(|_| Refusal::surprise());
         let start = Method::ConnectionStartOk {
-            client_properties: table([("capabilities", FieldValue::Table(table(can)?))])?,
+            client_properties: table(
+                [("capabilities", FieldValue::Table(table(can)?))].into_iter().chain(property).collect(),
+            )?,
             mechanism: short("PLAIN")?,
             response: LongStr::new(format!("\0{}\0{}", caller.name, caller.password)),
             locale: short("en_US")?,

@@ -11,6 +11,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
+use holdfast_engine::MOVES_MESSAGES;
 use holdfast_engine::admin::{ManagementAction, ManagementReply, WaitingMessage};
 use holdfast_wire::{FieldTable, FieldValue, Method, Properties};
 use serde::Deserialize;
@@ -260,7 +261,10 @@ struct Queue<'a> {
 impl Queue<'_> {
     /// Goes through the messages that are in the queue now, until nothing is left to do or the time has run out.
     async fn carry_out(&self, errand: &mut Errand) -> Result<Progress, Refusal> {
-        let mut session = Amqp::open(self.management, self.caller, self.vhost).await?;
+        // A `user_id` says who has sent a message to its queue. So only administrators may send it to another one.
+        let goes_back = matches!(errand, Errand::Move(Wanted { to_origin: true, .. }));
+        let moves = (MOVES_MESSAGES, FieldValue::Bool(goes_back || self.caller.is_administrator()));
+        let mut session = Amqp::open_with(self.management, self.caller, self.vhost, Some(moves)).await?;
         session.call(Method::ConfirmSelect { no_wait: false }).await?;
         let there = session.count_messages(self.name).await?;
         let (until, mut progress) = (Instant::now() + ANSWERS_AFTER, Progress::default());

@@ -146,6 +146,7 @@ fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out:
     });
     if let Some(figures) = figures {
         write_lengths(figures, out);
+        out.add_some("messages_dlx", || figures.dead_letters);
         out.add("message_bytes", || figures.ready_bytes + figures.unacked_bytes);
         out.add("message_bytes_ready", || figures.ready_bytes);
         out.add("message_bytes_unacknowledged", || figures.unacked_bytes);
@@ -180,7 +181,7 @@ fn write_nulls(usage: &QueueUsage, out: &mut Fields) {
 
 /// The numbers of messages in one queue or several, and by how many they grow each second.
 pub(super) fn write_lengths(figures: &QueueFigures, out: &mut Fields) {
-    out.add("messages", || figures.ready + figures.unacked);
+    out.add("messages", || figures.messages());
     out.add("messages_ready", || figures.ready);
     out.add("messages_unacknowledged", || figures.unacked);
     if let Some(Growth { ready, unacked }) = figures.growth {

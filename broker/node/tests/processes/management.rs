@@ -92,6 +92,8 @@ async fn tools_of_rabbitmq_manage_a_cluster_through_any_member() {
     declared_things(&at).await;
     messages(&at).await;
     messages_move_in_order(&at).await;
+    a_moved_message_has_one_destination_and_keeps_its_user(&at).await;
+    dead_letters_that_wait_are_shown(&at).await;
     messages_that_do_not_move_stay_for_ever(&at).await;
     chosen_messages_are_moved_and_deleted(&at).await;
     counts_are_those_of_the_leader(&cluster, &at).await;
@@ -359,6 +361,68 @@ async fn messages_move_in_order(at: &[SocketAddr]) {
     for path in &all {
         root.steps(&[("DELETE", path, NONE, 204)]).await;
     }
+}
+
+async fn a_moved_message_has_one_destination_and_keeps_its_user(at: &[SocketAddr]) {
+    let (root, all) = (guest(at[0]), json!({"configure": ".*", "write": ".*", "read": ".*"}));
+    let [alice, bob] = ["alice", "bob"].map(|name| User { at: at[1], name, password: "pw" });
+    let dies =
+        json!({"durable": true, "arguments": {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "lost"}});
+    let message = json!({
+        "properties": {"user_id": "alice", "headers": {"CC": ["audit"]}},
+        "routing_key": "work", "payload": "m", "payload_encoding": "string",
+    });
+    let (publish, path) = ("exchanges/%2F/amq.default/publish", "holdfast/queues/%2F/lost/move");
+    root.steps(&[
+        ("PUT", "users/alice", json!({"password": "pw", "tags": "management"}), 201),
+        ("PUT", "users/bob", json!({"password": "pw", "tags": "management"}), 201),
+        ("PUT", "permissions/%2F/alice", all.clone(), 201),
+        ("PUT", "permissions/%2F/bob", all, 201),
+        ("PUT", "queues/%2F/work", dies, 201),
+        ("PUT", "queues/%2F/audit", json!({"durable": true}), 201),
+        ("PUT", "queues/%2F/lost", json!({"durable": true}), 201),
+        ("POST", publish, message.clone(), 400),
+    ])
+    .await;
+    alice.steps(&[("POST", publish, message, 200)]).await;
+    let reject = json!({"count": 1, "ackmode": "reject_requeue_false", "encoding": "auto"});
+    for (mover, to) in [(&bob, json!({"to_origin": true})), (&root, json!({"to_queue": "work"}))] {
+        let got = root.call("POST", "queues/%2F/work/get", reject.clone()).await.body;
+        let properties = &got[0]["properties"];
+        assert_eq!((&properties["user_id"], &properties["headers"]["CC"]), (&json!("alice"), &json!(["audit"])));
+        while root.get("queues/%2F/lost").await["messages_ready"] != 1 {}
+        let typo = root.call("POST", path, json!({"to_queue": "typo"})).await;
+        assert_eq!(typo.body, json!({"moved": 0, "kept": 0, "unroutable": 1, "done": true}));
+        bob.steps(&[("POST", path, json!({"to_queue": "audit"}), 400)]).await;
+        while root.get("queues/%2F/lost").await["messages_ready"] != 1 {}
+        assert_eq!(mover.call("POST", path, to).await.body["moved"], 1);
+    }
+    for name in ["work", "audit"] {
+        assert_eq!(root.get(&format!("queues/%2F/{name}")).await["messages"], 1, "{name}");
+    }
+    for path in ["queues/%2F/work", "queues/%2F/audit", "queues/%2F/lost", "users/alice", "users/bob"] {
+        root.steps(&[("DELETE", path, NONE, 204)]).await;
+    }
+}
+
+async fn dead_letters_that_wait_are_shown(at: &[SocketAddr]) {
+    let root = guest(at[0]);
+    let arguments = json!({
+        "x-message-ttl": 0, "x-dead-letter-exchange": "missing", "x-dead-letter-strategy": "at-least-once",
+        "x-queue-type": "undefined",
+    });
+    let message = json!({"properties": {}, "routing_key": "waits", "payload": "m", "payload_encoding": "string"});
+    root.steps(&[
+        ("PUT", "queues/%2F/waits", json!({"durable": true, "arguments": arguments}), 201),
+        ("POST", "exchanges/%2F/amq.default/publish", message, 200),
+        ("DELETE", "queues/%2F/waits?if-empty=true", NONE, 400),
+    ])
+    .await;
+    for at in at {
+        let queue = guest(*at).get("queues/%2F/waits?columns=messages,messages_ready,messages_dlx").await;
+        assert_eq!(queue, json!({"messages": 1, "messages_ready": 0, "messages_dlx": 1}));
+    }
+    root.steps(&[("DELETE", "queues/%2F/waits", NONE, 204)]).await;
 }
 
 /// Regression: each request counted a delivery for every message that it left in the queue. The queue then dropped

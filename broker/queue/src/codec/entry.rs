@@ -254,6 +254,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
         | QueueCommand::Restore { message, .. }
+        | QueueCommand::OfferDeadLetter { message, .. }
         | QueueCommand::TakeDeadLetter { message, .. } => Ok(message),
         _ => Err(DecodeError::Invalid("the command is not a publish")),
     }

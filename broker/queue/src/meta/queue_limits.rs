@@ -22,6 +22,8 @@ pub struct DeadLetterTarget<'a> {
     pub routing_key: Option<&'a str>,
     /// True if unroutable dead letters are kept until they are routable (`at-least-once`).
     pub keeps_unroutable: bool,
+    /// True if dead letters do not wait for a target queue that is full (`at-most-once`, if it is set).
+    pub drops_refused: bool,
 }
 
 /// A queue's arguments and its merged policies.
@@ -125,6 +127,7 @@ impl MetaMachine {
             exchange: text("dead-letter-exchange")?,
             routing_key: text("dead-letter-routing-key"),
             keeps_unroutable: text("dead-letter-strategy") == Some("at-least-once"),
+            drops_refused: text("dead-letter-strategy") == Some("at-most-once"),
         })
     }
 

@@ -34,7 +34,7 @@ pub enum QueueCommand {
         queue: QueueId,
         /// Refuse if the queue has consumers.
         if_unused: bool,
-        /// Refuse if the queue has ready messages.
+        /// Refuse if the queue has ready messages or, from [`MachineVersion::WAITING_DEAD_LETTERS`] on, dead letters.
         if_empty: bool,
     },
     /// Request. Starts a consumer.
@@ -192,7 +192,27 @@ pub enum QueueCommand {
     /// Restarts the time after which unused queues are deleted. A new leader proposes it, without a command number:
     /// nobody could use the queues while there was no leader.
     RenewLeases,
+    /// Request. As `TakeDeadLetter`, for a queue that may refuse messages. Only its ready messages count towards its
+    /// limit here, so queues that send their dead letters to each other cannot block each other for good.
+    OfferDeadLetter { queue: QueueId, from: GroupId, number: u64, stored: Span, if_full: IfFull, message: Message },
+    /// Request. As `Stat`, and also asks how many dead letters of the queue wait.
+    CountDeadLetters { queue: QueueId },
 }
+
+/// What becomes of a dead letter for which its target queue has no room.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum IfFull {
+    /// The reply is `Full`, and the letter waits in its own group.
+    Wait {
+        /// The number of an earlier letter that was offered too, or 0. Unless the queue has that letter, it refuses
+        /// this one, so that the letters stay in order.
+        after: u64,
+    },
+    /// The queue treats it like a client's message that it refuses, and the reply is `Taken` (`at-most-once`).
+    GiveUp,
+}
+
+codec_enum!(IfFull, "choice for a full queue" { 1 => Wait { after }, 2 => GiveUp });
 
 // Tag 18 belonged to a command that was removed before the first release: never use it again.
 codec_enum!(QueueCommand, "queue command" {
@@ -222,6 +242,8 @@ codec_enum!(QueueCommand, "queue command" {
     25 => Expire,
     26 => RenewLeases,
     27 => CheckRoom { queue, messages, bytes },
+    30 => OfferDeadLetter { queue, from, number, stored, if_full, message },
+    31 => CountDeadLetters { queue },
 });
 
 impl QueueCommand {
@@ -244,6 +266,8 @@ impl QueueCommand {
             | QueueCommand::Configure { queue, .. }
             | QueueCommand::Offer { queue, .. }
             | QueueCommand::CheckRoom { queue, .. }
+            | QueueCommand::OfferDeadLetter { queue, .. }
+            | QueueCommand::CountDeadLetters { queue }
             | QueueCommand::TakeDeadLetter { queue, .. } => Some(*queue),
             QueueCommand::Recover { .. }
             | QueueCommand::ChannelClosed { .. }

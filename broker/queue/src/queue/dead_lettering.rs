@@ -1,11 +1,14 @@
 //! Dead letters in a group's machine: those that leave its queues, and those that arrive from other groups.
 
-use super::command::Span;
-use super::dead_letters::DeadLetter;
+use super::command::{IfFull, Span};
+use super::dead_letters::{Dead, DeadLetter};
 use super::effect::{QueueEffect, QueueReply};
+use super::held::Held;
 use super::machine::QueueMachine;
 use crate::codec::Message;
 use crate::ids::{GroupId, MessageRef, QueueId};
+use crate::machine::Machine;
+use crate::version::MachineVersion;
 
 impl QueueMachine {
     /// The next dead letters to publish to their queues' dead-letter exchanges, in order, at most
@@ -25,6 +28,16 @@ impl QueueMachine {
         self.dead_letters.stored_before()
     }
 
+    /// As [`QueueMachine::stored_dead_letters`], for a range that ends before the dead letter `own_number`.
+    pub fn stored_dead_letters_below(&self, own_number: u64) -> Span {
+        self.dead_letters.stored_below(own_number)
+    }
+
+    /// The dead letter with this [`DeadLetter::own_number`], parked or not.
+    pub fn dead_letter(&self, own_number: u64) -> Option<DeadLetter> {
+        self.dead_letters.get(own_number)
+    }
+
     /// Parked dead letters from number `from` on. While a dead letter is parked, its number is 2^61 higher than before.
     /// It gets its old number back when it returns to the line of those to be sent.
     pub fn parked_dead_letters(&self, from: u64) -> impl Iterator<Item = DeadLetter> {
@@ -34,6 +47,54 @@ impl QueueMachine {
     /// Number of dead letters of all queues, including parked ones.
     pub fn dead_letter_count(&self) -> u64 {
         self.dead_letters.len()
+    }
+
+    /// Number of dead letters of one queue, including parked ones.
+    pub fn dead_letters_of(&self, queue: QueueId) -> u64 {
+        self.dead_letters.tally(queue).all().messages
+    }
+
+    pub fn queues_with_dead_letters(&self) -> impl Iterator<Item = QueueId> {
+        self.dead_letters.queues()
+    }
+
+    /// Whether dead letters count as messages of the queue that they have left.
+    pub(super) fn counts_dead_letters(&self) -> bool {
+        self.version() >= MachineVersion::WAITING_DEAD_LETTERS
+    }
+
+    pub(super) fn add_dead_letter(&mut self, queue: QueueId, Dead { message, reason }: Dead) {
+        let uncounted = if self.counts_dead_letters() { message.uncounted } else { 0 };
+        self.dead_letters.add(queue, Dead { message: Held { uncounted, ..message }, reason }, self.time_ms());
+    }
+
+    /// As [`QueueMachine::take_dead_letter`], unless the queue is full. It does not remember a dead letter that waits.
+    pub(super) fn offer_dead_letter(
+        &mut self,
+        at: MessageRef,
+        id: QueueId,
+        letter @ (from, number, _): (GroupId, u64, Span),
+        if_full: IfFull,
+        message: &Message,
+        effects: &mut Vec<QueueEffect>,
+    ) -> QueueReply {
+        let (now_ms, has_gap, version) = (self.time_ms(), self.has_gap, self.version());
+        let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
+        // After a gap in the log, the queue refuses nothing: its group may have been told that the letter is stored.
+        if has_gap || queue.has_had(from, number) || queue.is_duplicate(message) {
+            return self.take_dead_letter(at, id, letter, message, effects);
+        }
+        let held = queue.held(at, message, now_ms, version);
+        let overtakes = matches!(if_full, IfFull::Wait { after } if after > 0 && !queue.has_had(from, after));
+        if !overtakes && queue.makes_room_for_letter(&held, now_ms, effects) {
+            return self.take_dead_letter(at, id, letter, message, effects);
+        }
+        if if_full != IfFull::GiveUp {
+            return QueueReply::Full;
+        }
+        queue.admit(letter, now_ms);
+        self.turn_away(id, held);
+        QueueReply::Taken
     }
 
     /// Stores a dead letter unless the queue has had it before. `letter` holds the sending group and the dead letter's
@@ -62,7 +123,7 @@ impl QueueMachine {
         }
         let now_ms = self.time_ms();
         let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.is_abandoned(now_ms)) else { return };
-        if self.dead_letters.of(id).next().is_some() {
+        if self.dead_letters.tally(id).all().messages > 0 {
             queue.leaving = true;
         } else {
             self.remove(id, effects);

@@ -8,14 +8,15 @@
 //!   then, the group's leader sends it to these queues repeatedly.
 //! - Finally, the leader removes it with [`super::QueueCommand::DeadLettersStored`].
 //!
-//! Each dead letter has a number that its group never uses again, even while it is parked because it is unroutable. The
-//! receiving queue remembers the numbers of each group ([`Arrivals`]). A dead letter that is sent twice is therefore
-//! stored once.
+//! Each dead letter has a number that its group never uses again, even while it is parked because it is unroutable or
+//! a target queue is full. The receiving queue remembers the numbers of each group ([`Arrivals`]). A dead letter that is
+//! sent twice is therefore stored once.
 
 use super::command::Span;
 use super::held::Held;
 use super::incarnations::{NUMBERS_PER_INCARNATION, last_number_before};
-use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
+use super::tallies::{Tallies, Tally};
+use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum};
 use crate::ids::{GroupId, MessageRef, QueueId};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
 use std::collections::{BTreeMap, BTreeSet};
@@ -75,6 +76,18 @@ pub struct DeadLetter {
     pub reason: DeathReason,
     /// Group time (see `QueueMachine::time_ms`) at which it left the queue, in milliseconds since the Unix epoch.
     pub died_ms: u64,
+}
+
+impl DeadLetter {
+    /// Its number in its group, which is the same whether or not it is parked.
+    pub fn own_number(&self) -> u64 {
+        self.number & !PARKED
+    }
+
+    /// The number that a dead letter has while it is parked.
+    pub fn parked_number(own_number: u64) -> u64 {
+        own_number | PARKED
+    }
 }
 
 /// A message that leaves its queue as a dead letter.
@@ -163,17 +176,29 @@ pub(super) struct DeadLetters {
     /// The highest number that was assigned.
     last: u64,
     waiting: PackedMap<Waiting>,
+    tallies: Tallies,
 }
 
-codec_struct! {
-    DeadLetters { last, waiting }
+impl Codec for DeadLetters {
+    fn encode(&self, out: &mut Writer) {
+        self.last.encode(out);
+        self.waiting.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (last, waiting): (_, PackedMap<Waiting>) = (Codec::decode(input)?, Codec::decode(input)?);
+        let mut tallies = Tallies::default();
+        waiting.iter().for_each(|one| tallies.add(QueueId(one.queue), one.reason, &one.message));
+        Ok(DeadLetters { last, waiting, tallies })
+    }
 }
 
 impl DeadLetters {
     pub(super) fn add(&mut self, queue: QueueId, dead: Dead, died_ms: u64) {
         self.last += 1;
         // A dead letter never returns to its queue, so its priority and its time to live are not needed.
-        let message = Held { priority: 0, due_ms: 0, uncounted: 0, ..dead.message };
+        let message = Held { priority: 0, due_ms: 0, ..dead.message };
+        self.tallies.add(queue, dead.reason, &message);
         self.waiting.insert(Waiting { number: self.last, queue: queue.0, message, reason: dead.reason, died_ms });
     }
 
@@ -199,7 +224,26 @@ impl DeadLetters {
 
     /// Messages of the dead letters from a queue.
     pub(super) fn of(&self, queue: QueueId) -> impl Iterator<Item = Held> {
-        self.waiting.iter().filter(move |waiting| waiting.queue == queue.0).map(|waiting| waiting.message)
+        self.waiting_of(queue).map(|waiting| waiting.message)
+    }
+
+    /// Stops at the queue's last dead letter, so a queue without any costs nothing.
+    fn waiting_of(&self, queue: QueueId) -> impl Iterator<Item = Waiting> {
+        let count = self.tally(queue).all().messages as usize;
+        self.waiting.iter().filter(move |waiting| waiting.queue == queue.0).take(count)
+    }
+
+    pub(super) fn queues(&self) -> impl Iterator<Item = QueueId> {
+        self.tallies.queues()
+    }
+
+    pub(super) fn tally(&self, queue: QueueId) -> Tally {
+        self.tallies.of(queue)
+    }
+
+    /// The dead letter with this number of its own, parked or not.
+    pub(super) fn get(&self, number: u64) -> Option<DeadLetter> {
+        self.waiting.get(&number).or_else(|| self.waiting.get(&(number | PARKED))).map(|waiting| waiting.letter())
     }
 
     /// The queue, number and message of each dead letter, including parked ones.
@@ -216,7 +260,12 @@ impl DeadLetters {
     /// A range of dead letters that are stored in all their target queues. It ends before the first dead letter that
     /// waits to be sent, and contains no parked one.
     pub(super) fn stored_before(&self) -> Span {
-        let last = self.gone_through();
+        self.stored_below(u64::MAX)
+    }
+
+    /// As [`DeadLetters::stored_before`], for a range that also ends before the dead letter `number`.
+    pub(super) fn stored_below(&self, number: u64) -> Span {
+        let last = self.gone_through().min(number.saturating_sub(1));
         let parked = self.waiting.before(&(PARKED + last + 1)).filter(|parked| parked.number >= PARKED);
         let first = parked.map_or(0, |parked| parked.number - PARKED + 1);
         // A range cannot be empty, so return the range of the number 0, which no dead letter has.
@@ -256,7 +305,9 @@ impl DeadLetters {
     /// Removes dead letters that are stored in all their target queues. Returns the index of the log entry of each dead
     /// letter that was not removed before.
     pub(super) fn stored(&mut self, spans: &[Span]) -> Vec<u64> {
-        self.take(spans).into_iter().map(|waiting| waiting.message.at.index).collect()
+        let stored = self.take(spans);
+        stored.iter().for_each(|one| self.tallies.remove(QueueId(one.queue), one.reason, &one.message));
+        stored.into_iter().map(|waiting| waiting.message.at.index).collect()
     }
 
     fn take(&mut self, spans: &[Span]) -> Vec<Waiting> {
@@ -280,6 +331,7 @@ impl DeadLetters {
         let lost: Vec<Waiting> = self.waiting.iter().filter(|waiting| entries(waiting.message.at.index)).collect();
         for waiting in &lost {
             self.waiting.remove(&waiting.number);
+            self.tallies.remove(QueueId(waiting.queue), waiting.reason, &waiting.message);
         }
         lost.iter().map(|waiting| (QueueId(waiting.queue), waiting.message.at.index)).collect()
     }
@@ -292,8 +344,7 @@ impl DeadLetters {
     /// Removes the dead letters of a deleted queue, since the name of its dead-letter exchange is deleted with it.
     /// Returns the index of the log entry of each.
     pub(super) fn forget(&mut self, queue: QueueId) -> Vec<u64> {
-        let of_queue = self.waiting.iter().filter(|waiting| waiting.queue == queue.0);
-        let spans: Vec<Span> = of_queue.map(|waiting| Span::one(waiting.number)).collect();
+        let spans: Vec<Span> = self.waiting_of(queue).map(|waiting| Span::one(waiting.number)).collect();
         self.stored(&spans)
     }
 }
@@ -340,9 +391,13 @@ impl Codec for Source {
 }
 
 impl Source {
-    fn takes(&mut self, number: u64) -> bool {
+    fn has_had(&self, number: u64) -> bool {
         let is_stored = self.stored.range(..=number).next_back().is_some_and(|(_, last)| number <= *last);
-        number > self.through && !is_stored && self.here.insert(number)
+        number <= self.through || is_stored || self.here.contains(&number)
+    }
+
+    fn takes(&mut self, number: u64) -> bool {
+        !self.has_had(number) && self.here.insert(number)
     }
 
     /// Forgets all numbers above `last`. False if nothing is left to remember.
@@ -359,8 +414,7 @@ impl Source {
         if last <= self.through {
             return;
         }
-        let mut above = self.here.split_off(&first);
-        self.here.append(&mut above.split_off(&last.saturating_add(1)));
+        self.here.extract_if(first..=last, |_| true).for_each(drop);
         // Merge the new range with the ranges that it overlaps or touches.
         while let Some((from, to)) = self.stored.range(..=last.saturating_add(1)).next_back()
             && *to >= first.saturating_sub(1)
@@ -377,6 +431,10 @@ impl Source {
 }
 
 impl Arrivals {
+    pub(super) fn has_had(&self, from: GroupId, number: u64) -> bool {
+        self.sources.get(&from).is_some_and(|source| source.has_had(number))
+    }
+
     /// Records a dead letter, and returns true if this queue has not stored it before. `stored` is a range of the same
     /// group's dead letters that are stored in all their target queues.
     pub(super) fn admit(&mut self, (from, number, stored): (GroupId, u64, Span), now_ms: u64) -> bool {

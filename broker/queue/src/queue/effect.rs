@@ -187,7 +187,7 @@ pub enum QueueReply {
     },
     /// To `DeleteQueue`: refused, because the queue has consumers.
     InUse,
-    /// To `DeleteQueue`: refused, because the queue has ready messages.
+    /// To `DeleteQueue`: refused, because the queue has ready messages or dead letters.
     NotEmpty,
     /// To `Stat`.
     Stats {
@@ -202,8 +202,14 @@ pub enum QueueReply {
     /// To `TakeDeadLetter`: the queue has stored the dead letter, either now or earlier. To `Offer`: the queue has
     /// stored the message.
     Taken,
-    /// To `Offer`: the queue is full and refuses the message.
+    /// To `Offer` and `OfferDeadLetter`: the queue is full and refuses the message.
     Full,
+    /// To `CountDeadLetters`.
+    Counted {
+        stats: QueueStats,
+        /// Number of the queue's dead letters that are not stored in all their target queues.
+        dead_letters: u64,
+    },
 }
 
 codec_enum!(QueueReply, "queue reply" {
@@ -223,6 +229,7 @@ codec_enum!(QueueReply, "queue reply" {
     14 => RestoreEnded,
     15 => Taken,
     16 => Full,
+    17 => Counted { stats, dead_letters },
 });
 
 impl QueueReply {

@@ -21,8 +21,13 @@ impl QueueMachine {
                 false => Err(format!("queue {queue}: {:?} is {what} and also in another place", message.at)),
             }
         };
+        let mut letters: BTreeMap<QueueId, u64> = BTreeMap::new();
+        self.dead_letters.all().for_each(|(queue, ..)| *letters.entry(queue).or_default() += 1);
         for (id, queue) in &self.queues {
             queue.check_invariants(*id, &mut place).map_err(|broken| format!("queue {id}: {broken}"))?;
+            if self.dead_letters_of(*id) != letters.get(id).copied().unwrap_or_default() {
+                return Err(format!("queue {id}: its count of dead letters is wrong"));
+            }
             if self.deleted.recent().any(|deleted| deleted == *id) {
                 return Err(format!("queue {id} exists, but is recorded as deleted"));
             }

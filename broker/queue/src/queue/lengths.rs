@@ -3,30 +3,102 @@
 use super::dead_letters::{Dead, DeathReason, Departed};
 use super::effect::{QueueEffect, QueueReply};
 use super::held::Held;
-use super::limits::Overflow;
+use super::limits::{Overflow, QueueLimits};
 use super::machine::QueueMachine;
 use super::restoring::Restore;
 use super::state::Queue;
-use crate::codec::Message;
+use super::tallies::Amount;
+use crate::codec::{Message, codec_struct};
 use crate::ids::{MessageRef, QueueId};
 use crate::machine::Machine;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
+
+/// How much a queue takes before it refuses a dead letter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Room {
+    pub messages: u64,
+    /// Size of their bodies, in bytes.
+    pub bytes: u64,
+}
+
+codec_struct! {
+    Room { messages, bytes }
+}
+
+impl Room {
+    pub const NONE: Room = Room { messages: 0, bytes: 0 };
+    pub const UNLIMITED: Room = Room { messages: u64::MAX, bytes: u64::MAX };
+
+    /// The room of a queue with these limits while it is empty.
+    pub fn within(limits: &QueueLimits) -> Room {
+        let most = |limit: Option<u64>| limit.filter(|_| limits.refuses_publishes()).unwrap_or(u64::MAX);
+        Room { messages: most(limits.max_length), bytes: most(limits.max_bytes) }
+    }
+
+    /// Whether a message with a body of this size fits.
+    pub fn fits(&self, bytes: u64) -> bool {
+        self.messages > 0 && bytes <= self.bytes
+    }
+}
 
 impl Queue {
     fn is_too_long(&self) -> bool {
         self.limits.exceeded_by(self.ready.in_line() as u64, self.ready.counted_bytes())
     }
 
-    fn has_room_for(&self, message: &Held) -> bool {
-        let (messages, bytes) = (self.ready.in_line() as u64 + 1, self.ready.counted_bytes() + message.counted_bytes());
+    /// `besides` is what counts towards the limit apart from the ready messages.
+    fn has_room_for(&self, message: &Held, besides: Amount) -> bool {
+        let Amount { messages, bytes } = self.counted().plus(besides).plus(Amount::of(message));
         #[cfg(feature = "mutants")]
         let messages = messages - u64::from(is_planted(Mutant::LimitExceeded));
         !self.limits.refuses_publishes() || !self.limits.exceeded_by(messages, bytes)
     }
+
+    /// The ready messages, as the limits count them.
+    fn counted(&self) -> Amount {
+        Amount { messages: self.ready.in_line() as u64, bytes: self.ready.counted_bytes() }
+    }
+
+    /// Tells whether a dead letter fits. If not, the queue first delivers as many messages as its consumers can take.
+    pub(super) fn makes_room_for_letter(&mut self, letter: &Held, now_ms: u64, effects: &mut Vec<QueueEffect>) -> bool {
+        if !self.has_room_for(letter, Amount::default()) {
+            self.dispatch(now_ms, effects);
+        }
+        self.has_room_for(letter, Amount::default())
+    }
 }
 
 impl QueueMachine {
+    /// The room that a queue has for dead letters; `None` if the queue does not exist.
+    pub fn room(&self, id: QueueId) -> Option<Room> {
+        let queue = self.queues.get(&id)?;
+        let (most, used) = (Room::within(&queue.limits), queue.counted());
+        let left = most.messages.checked_sub(used.messages).zip(most.bytes.checked_sub(used.bytes));
+        Some(left.map_or(Room::NONE, |(messages, bytes)| Room { messages, bytes }))
+    }
+
+    /// The dead letters of a queue that count towards its limit when a client publishes. With `reject-publish-dlx`,
+    /// each refused message becomes a dead letter. If these counted, each refusal would cause the next one.
+    fn letters_that_count(&self, id: QueueId) -> Amount {
+        let tally = self.dead_letters.tally(id);
+        match self.queues.get(&id).filter(|_| self.counts_dead_letters()).map(|queue| queue.limits.overflow) {
+            Some(Overflow::Reject) => tally.all(),
+            Some(Overflow::RejectAndDeadLetter) => tally.others,
+            Some(Overflow::DropHead) | None => Amount::default(),
+        }
+    }
+
+    /// Handles a message that a full queue does not take: with `reject-publish-dlx`, it becomes a dead letter.
+    pub(super) fn turn_away(&mut self, id: QueueId, message: Held) {
+        let keeps =
+            |queue: &Queue| queue.limits.overflow == Overflow::RejectAndDeadLetter && queue.settings.dead_letters;
+        if self.queues.get(&id).is_some_and(|queue| keeps(queue)) {
+            self.live.add(message.at.index);
+            self.add_dead_letter(id, Dead { message, reason: DeathReason::MaxLength });
+        }
+    }
+
     /// Drops messages of a queue that exceeds its length limit. Before that, the queue delivers as many as its
     /// consumers can take.
     ///
@@ -54,10 +126,11 @@ impl QueueMachine {
         #[cfg(feature = "mutants")]
         let messages = if is_planted(Mutant::PartlyCommitted) { 0 } else { messages };
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
+        let letters = self.letters_that_count(id);
         let Some(queue) = self.touch(id).filter(|queue| queue.limits.refuses_publishes() && !has_gap) else { return };
         let is_short_of_room = |queue: &Queue| {
-            let (held, held_bytes) = (queue.ready.in_line() as u64, queue.ready.counted_bytes());
-            queue.limits.exceeded_by(held.saturating_add(messages), held_bytes.saturating_add(bytes))
+            let all = queue.counted().plus(letters).plus(Amount { messages, bytes });
+            queue.limits.exceeded_by(all.messages, all.bytes)
         };
         if is_short_of_room(queue) {
             queue.dispatch(now_ms, effects);
@@ -80,27 +153,27 @@ impl QueueMachine {
         let left = self.turns_away.get_mut(&id).filter(|left| **left > 0);
         let is_turned_away = left.map(|left| *left -= 1).is_some();
         let version = self.version();
+        let letters = self.letters_that_count(id);
         let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
         if queue.is_duplicate(message) {
             #[cfg(feature = "mutants")]
-            if is_planted(Mutant::DuplicateRefused) && !queue.has_room_for(&queue.held(at, message, now_ms, version)) {
+            if is_planted(Mutant::DuplicateRefused)
+                && !queue.has_room_for(&queue.held(at, message, now_ms, version), letters)
+            {
                 return QueueReply::Full;
             }
             return QueueReply::Taken;
         }
         let held = queue.held(at, message, now_ms, version);
-        if !has_gap && !queue.has_room_for(&held) {
+        if !has_gap && !queue.has_room_for(&held, letters) {
             queue.dispatch(now_ms, effects);
         }
-        if has_gap || queue.has_room_for(&held) && !is_turned_away {
+        if has_gap || queue.has_room_for(&held, letters) && !is_turned_away {
             queue.store(held, message, now_ms);
             self.live.add(at.index);
             return QueueReply::Taken;
         }
-        if queue.limits.overflow == Overflow::RejectAndDeadLetter && queue.settings.dead_letters {
-            self.live.add(at.index);
-            self.dead_letters.add(id, Dead { message: held, reason: DeathReason::MaxLength }, now_ms);
-        }
+        self.turn_away(id, held);
         QueueReply::Full
     }
 }

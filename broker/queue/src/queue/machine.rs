@@ -296,6 +296,19 @@ impl QueueMachine {
             QueueCommand::TakeDeadLetter { queue, from, number, stored, message } => {
                 return Some(self.take_dead_letter(at, queue, (from, number, stored), &message, effects));
             }
+            QueueCommand::OfferDeadLetter { queue, from, number, stored, if_full, message } => {
+                let letter = (from, number, stored);
+                return Some(self.offer_dead_letter(at, queue, letter, if_full, &message, effects));
+            }
+            QueueCommand::CountDeadLetters { queue } => {
+                self.version = self.version.max(MachineVersion::WAITING_DEAD_LETTERS);
+                return Some(match self.answer(QueueCommand::Stat { queue }, effects) {
+                    QueueReply::Stats { stats } => {
+                        QueueReply::Counted { stats, dead_letters: self.dead_letters_of(queue) }
+                    }
+                    other => other,
+                });
+            }
             QueueCommand::DeadLettersStored { spans } => {
                 let stored = self.dead_letters.stored(&spans);
                 self.release(&stored);
@@ -430,7 +443,7 @@ impl QueueMachine {
         if if_unused && stats.consumers > 0 {
             return QueueReply::InUse;
         }
-        if if_empty && stats.ready > 0 {
+        if if_empty && (stats.ready > 0 || self.counts_dead_letters() && self.dead_letters_of(id) > 0) {
             return QueueReply::NotEmpty;
         }
         self.remove(id, effects);
@@ -470,7 +483,7 @@ impl QueueMachine {
     /// Handles the messages that left a queue: dead letters are kept until they are stored in their target queues.
     pub(super) fn depart(&mut self, queue: QueueId, departed: Departed) {
         for dead in departed.dead {
-            self.dead_letters.add(queue, dead, self.time_ms);
+            self.add_dead_letter(queue, dead);
         }
         self.release(&departed.gone);
     }

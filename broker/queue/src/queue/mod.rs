@@ -24,12 +24,14 @@ mod restoring;
 mod rotation;
 mod single_active;
 mod state;
+mod tallies;
 mod usage;
 mod users;
 
 pub use activity::{Activity, Meter, Ready};
-pub use command::{Outcome, QueueCommand, QueueSettings, Span};
+pub use command::{IfFull, Outcome, QueueCommand, QueueSettings, Span};
 pub use dead_letters::{DEAD_LETTER_WINDOW, DeadLetter, DeathReason};
 pub use effect::{CancelReason, Delivery, QueueEffect, QueueReply, QueueStats};
+pub use lengths::Room;
 pub use limits::{Overflow, QueueLimits, Retry};
 pub use machine::{Outstanding, QueueMachine};

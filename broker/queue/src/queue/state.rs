@@ -113,6 +113,11 @@ impl Queue {
         self.arrivals.admit(letter, now_ms)
     }
 
+    /// True if the queue has had this dead letter, or the letter is not sent any more.
+    pub(super) fn has_had(&self, from: GroupId, number: u64) -> bool {
+        self.arrivals.has_had(from, number)
+    }
+
     /// Ready messages in order, and how often each was delivered before.
     pub(super) fn waiting(&self) -> Vec<(MessageRef, u32)> {
         self.ready.iter().map(|message| (message.at, message.times_delivered())).collect()

@@ -26,3 +26,4 @@ mod support;
 mod synchronising_cases;
 mod tracing_cases;
 mod version_cases;
+mod waiting_letter_cases;

@@ -2,6 +2,7 @@
 //! first whether the client still waits.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use holdfast_wire::FieldTable;
@@ -11,6 +12,7 @@ use super::asker::{REQUESTS, answers_to};
 use super::board::{Answer, Board};
 use super::lasted;
 use super::wire::{Got, Outcome};
+use crate::ledger::MessageId;
 
 const NOT_FOUND: u16 = 404;
 /// The channel that asks whether a client still waits.
@@ -36,15 +38,18 @@ async fn play(amqp: &Amqp, board: &RefCell<Board>, connection: u64) -> Result<()
     let requests = amqp.open(2).await?;
     requests.sync(amqp.range(1, 20) as u16, false).await?;
     requests.consume(REQUESTS, false).await?;
+    // An answer is nacked while the member of its client is silent, which ends with the faults.
+    let mut may_be_refused = BTreeSet::new();
     while board.borrow().is_anybody_asking() {
         while let Some(request) = requests.next_so_far() {
             if amqp.chance(80) || is_awaited(amqp, &request).await? {
-                answer(amqp, &answers, &request, board, connection);
+                let sent = answer(amqp, &answers, &request, board, connection);
+                may_be_refused.extend(sent.into_iter().filter(|_| !amqp.is_draining()));
             }
             requests.ack(request.tag);
         }
         for (id, outcome) in answers.outcomes_so_far() {
-            if outcome == Outcome::Refused {
+            if !may_be_refused.remove(&id) && outcome == Outcome::Refused {
                 return Err(Stop::Broken(format!("answer {id:?} is refused")));
             }
         }
@@ -56,12 +61,15 @@ async fn play(amqp: &Amqp, board: &RefCell<Board>, connection: u64) -> Result<()
     answers.close().await
 }
 
-fn answer(amqp: &Amqp, answers: &Channel, request: &Got, board: &RefCell<Board>, connection: u64) {
+fn answer(amqp: &Amqp, answers: &Channel, request: &Got, board: &RefCell<Board>, connection: u64) -> Vec<MessageId> {
+    let mut sent = Vec::new();
     for _ in 0..answers_to(request.id) {
         let to = To { exchange: "", key: request.reply_to.as_str(), mandatory: amqp.chance(50), stays: false };
         let id = answers.publish(to);
         board.borrow_mut().answered(id, Answer { to: request.id, connection });
+        sent.push(id);
     }
+    sent
 }
 
 /// Asks the broker whether the client still waits for an answer.

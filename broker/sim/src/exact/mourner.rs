@@ -1,7 +1,7 @@
 //! Rejects messages of a queue whose dead-letter exchange has several queues. Each of these must receive each message
 //! exactly once, even if one of them is unavailable for long and the leader of the source queue dies meanwhile. Each
 //! dead-letter queue is read on a channel of its own, so that messages are rejected even while one of these queues does
-//! not answer.
+//! not answer. One of them is often full, and refuses dead letters then.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +16,9 @@ use crate::ledger::MessageId;
 pub const SOURCE: &str = "mourned";
 /// The dead-letter queue that a policy may confine to one member.
 pub const AWAY: &str = "heir-away";
-const HEIRS: [&str; 3] = ["heir-near", "heir-far", AWAY];
+/// The dead-letter queue with a limit.
+const SMALL: &str = "heir-far";
+const HEIRS: [&str; 3] = ["heir-near", SMALL, AWAY];
 const EXCHANGE: &str = "wake";
 /// The interval at which queues are checked for messages that they must still deliver.
 const LOOKS_EVERY_US: u64 = 30_000;
@@ -105,7 +107,9 @@ async fn declare(channel: &Channel) -> Result<(), Stop> {
     };
     channel.call(&declare).await?;
     for heir in HEIRS {
-        channel.declare(heir, false, FieldTable::default()).await?;
+        let limit = [("x-max-length", FieldValue::I32(2)), ("x-overflow", FieldValue::text("reject-publish"))];
+        let limit = FieldTable::from_entries(limit.into_iter().filter(|_| heir == SMALL)).unwrap_or_default();
+        channel.declare(heir, false, limit).await?;
         let bind = Method::QueueBind {
             queue: ShortStr::from_static(heir),
             exchange: exchange.clone(),

@@ -1,5 +1,5 @@
 //! Publishes the dead letters of transient queues. A letter leaves its queue as soon as it is in the stream of commands
-//! to its target group.
+//! to its target group. Only a letter that may have to wait for a full queue is sent as those of durable queues are.
 //!
 //! The stream delivers it exactly once, unless this member's boot ends. The transient queues then end too. No record of
 //! these letters is therefore needed, and they may arrive in any order. All transient queues of a member share one
@@ -7,7 +7,6 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::codec::Message;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::{Duration, Instant};
@@ -123,13 +122,10 @@ impl Leaders {
 }
 
 impl Member {
-    /// Publishes a letter of about `size` bytes to its target queues.
-    pub(super) fn hand_letter_over(&mut self, message: Message, targets: &[Target], size: usize) {
-        for Target { queue, group, .. } in targets {
-            self.leaders.dead_letters.handed.add(*group, size, self.cx.now);
-            let command = QueueCommand::Publish { queue: *queue, message: message.clone() };
-            self.clients.track(*group, command, size, Tracked::HandedOver { to: *group, size }, 0, &mut self.cluster);
-        }
+    /// Sends a letter of about `size` bytes to the group of a target queue.
+    pub(super) fn hand_letter_over(&mut self, to: GroupId, command: QueueCommand, size: usize) {
+        self.leaders.dead_letters.handed.add(to, size, self.cx.now);
+        self.clients.track(to, command, size, Tracked::HandedOver { to, size }, 0, &mut self.cluster);
     }
 }
 

@@ -1,16 +1,20 @@
-//! Parks unroutable dead letters that hold up others. When the metadata change, parked letters are checked again.
+//! Parks dead letters that hold up others, because they are unroutable or wait for a full queue. When the metadata
+//! change, parked letters are checked again. They are sent from where they are, so they never hold up others again.
 
 use holdfast_queue::ids::GroupId;
-use holdfast_queue::queue::{QueueCommand, Span};
+use holdfast_queue::queue::{DeadLetter, QueueCommand, Span};
 use holdfast_queue::time::{Duration, Instant};
 
-use super::{LOOK_EVERY, OfGroup, SAY_AGAIN, Way};
+use super::{LOOK_EVERY, OfGroup, SAY_AGAIN, is_in};
 use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
 use crate::member::Member;
 
 /// The most parked letters that are checked together. Each must be read from the journal.
 const LOOK_AT: usize = 256;
+/// This many letters that wait for a full queue are parked even if they hold up none. Each time that the queue takes a
+/// letter, the whole line is checked.
+const PARK_TOGETHER: usize = 32;
 /// As [`LOOK_EVERY`], while a request waits for the result.
 const HURRY_EVERY: Duration = Duration::from_millis(50);
 
@@ -29,6 +33,8 @@ pub(super) struct Round {
     next_look: Instant,
     /// The next check is not earlier than this if a request waits for the result.
     next_hurry: Instant,
+    /// Whether this leader has checked each parked letter once. Until then, its backlogs lack some.
+    has_ended_once: bool,
 }
 
 impl Round {
@@ -43,26 +49,28 @@ impl Round {
         Some(self.from)
     }
 
-    /// Makes another round follow, because no round has checked the newly parked letters.
+    /// Tells whether this leader has checked all parked letters up to this one, which has its own number.
+    pub(super) fn has_seen(&self, number: u64) -> bool {
+        self.has_ended_once || DeadLetter::parked_number(number) < self.from
+    }
+
+    /// Makes another round follow, because some parked letters must be checked although the metadata have not changed.
     pub(super) fn begin_again(&mut self) {
         (self.again, self.unroutable_at) = (true, 0);
     }
 
-    /// Called when the next letter must first be read from the disk.
+    /// Called when the next letter must first be read from the disk, or too many are under way.
     fn not_yet(&mut self) {
         // The round has checked no letter yet, so it must stay due.
         self.again |= self.from == 0;
     }
 
-    /// Called when the letters up to `through` were checked, or all if it is `None`. `some` tells whether some of them
-    /// may be routable, and `found` whether to continue at once.
-    fn looked(&mut self, through: Option<u64>, (some, found): (bool, bool), now: Instant) {
+    /// Called when the letters up to `through` were checked, or all if it is `None`. `found` tells whether to continue
+    /// at once. The first round always does.
+    fn looked(&mut self, through: Option<u64>, found: bool, now: Instant) {
         self.from = through.map_or(0, |through| through + 1);
-        if some {
-            // A letter stays parked while its target queue has no leader, or if the proposal to take it back is lost.
-            // So check these letters again.
-            self.begin_again();
-        }
+        self.has_ended_once |= self.from == 0;
+        let found = found || !self.has_ended_once;
         if self.from == 0 && !self.again {
             self.unroutable_at = self.metadata;
         }
@@ -86,12 +94,16 @@ impl Round {
 }
 
 impl OfGroup {
-    /// Returns the letters that the group must be told to park. With `all`, these include all letters that are
-    /// unroutable at this metadata index. A proposal may be lost, so letters that are still not parked are returned
-    /// again after a while.
-    fn take_stuck(&mut self, all: bool, metadata: u64, now: Instant) -> Vec<u64> {
-        let stuck = self.stuck.iter().filter(|(number, by)| all && **by == metadata && !self.moving.contains(number));
-        let mut taken: Vec<u64> = stuck.map(|(number, _)| *number).collect();
+    /// Returns the letters that the group must be told to park. With `all`, these include all letters that are stuck at
+    /// this metadata index, or whose offers have no answer. A proposal may be lost, so letters that are still not parked
+    /// are returned again after a while.
+    fn take_stuck(&mut self, all: bool, line: &[DeadLetter], metadata: u64, now: Instant) -> Vec<u64> {
+        let mut taken = Vec::new();
+        if all || (self.stuck.len() >= PARK_TOGETHER && !self.backlogs.is_empty()) {
+            let stuck = self.stuck.iter().filter(|(_, by)| **by == metadata).map(|(number, _)| *number);
+            let slow = self.backlogs.values().flat_map(|backlog| backlog.slow(now)).filter(|it| is_in(line, *it));
+            taken.extend(stuck.chain(slow).filter(|number| !self.moving.contains(number)));
+        }
         if self.told_to_park.is_none_or(|at| now.since(at) >= SAY_AGAIN) {
             taken.extend(&self.moving);
         }
@@ -104,66 +116,62 @@ impl OfGroup {
 }
 
 impl Member {
-    /// Parks letters that hold up others, and takes back parked letters that have become routable. Returns true if
-    /// there were any.
-    pub(super) fn move_dead_letters(&mut self, group: GroupId) -> bool {
-        if group == self.cluster.transient_group() {
-            return false;
-        }
+    /// Parks letters that hold up others. Returns true if there were any.
+    pub(super) fn park_dead_letters(&mut self, group: GroupId, line: &[DeadLetter]) -> bool {
         let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
         let has_more =
             self.leaders.queue_machine(group, &self.cluster).is_some_and(|machine| machine.has_more_dead_letters());
         let letters = self.leaders.dead_letters.groups.entry(group).or_default();
-        let mut moved = letters.take_stuck(has_more, metadata, now);
-        moved.extend(self.look_at_parked(group));
+        let moved = letters.take_stuck(has_more, line, metadata, now);
         if moved.is_empty() {
             return false;
         }
         let command = QueueCommand::MoveDeadLetters { spans: moved.into_iter().map(Span::one).collect() };
-        self.leaders.propose_own(group, vec![command], &mut self.cluster, &mut self.cx);
+        self.leaders.tell_machine(group, command, &mut self.cluster, &mut self.cx);
         true
     }
 
-    /// Checks the next parked letters, and returns those that can be published now. A letter for a queue without a
-    /// leader stays parked, because it would hold up others.
-    fn look_at_parked(&mut self, group: GroupId) -> Vec<u64> {
+    /// Checks the next parked letters, and sends those that can be published now. Returns true if any has come further.
+    pub(super) fn look_at_parked(&mut self, group: GroupId, stored: Span) -> bool {
         if self.leaders.reads.is_reading_letters_of(group) {
-            return Vec::new();
+            return false;
         }
         let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
         let round = self.leaders.dead_letters.groups.get_mut(&group).map(|letters| &mut letters.round);
-        let Some(from) = round.and_then(|round| round.go_on(metadata, now)) else { return Vec::new() };
+        let Some(from) = round.and_then(|round| round.go_on(metadata, now)) else { return false };
         let parked: Vec<_> = match self.leaders.queue_machine(group, &self.cluster) {
             Some(machine) => machine.parked_dead_letters(from).take(LOOK_AT).collect(),
-            None => return Vec::new(),
+            None => return false,
         };
-        let (mut found, mut some) = (Vec::new(), false);
-        let mut through = parked.get(LOOK_AT - 1).map(|last| last.number);
-        let mut is_waited_for = false;
+        let (mut found, mut stopped_at) = (false, None);
         for (at, letter) in parked.iter().enumerate() {
-            let way = self.leaders.way_of(group, letter, &mut self.cluster, &mut self.cx);
-            if let Err(Unread::OnDisk) = way {
-                self.leaders.read_for(
-                    Asked::DeadLetters { group },
-                    parked[at..].iter().map(|letter| letter.message),
-                    &self.cluster,
-                    &mut self.cx,
-                );
-                (through, is_waited_for) = (at.checked_sub(1).map(|before| parked[before].number), true);
+            if self.leaders.dead_letters.is_complete(group, letter.own_number()) {
+                continue;
+            }
+            if self.leaders.dead_letters.is_full(group) {
+                stopped_at = Some(at);
                 break;
             }
-            some |= !matches!(way, Ok(Way::Unroutable(_)));
-            if let Ok(Way::To(_, targets)) = way
-                && !targets.iter().any(|target| self.clients.waits_for_leader(target.group, &self.cluster))
-            {
-                found.push(letter.number);
+            match self.send_dead_letter(group, letter, stored) {
+                Ok(is_news) => found |= is_news,
+                Err(Unread::Lost) => self.leaders.dead_letters.check_again(group, letter.own_number()),
+                Err(Unread::OnDisk) => {
+                    let rest = parked[at..].iter().map(|letter| letter.message);
+                    self.leaders.read_for(Asked::DeadLetters { group }, rest, &self.cluster, &mut self.cx);
+                    stopped_at = Some(at);
+                    break;
+                }
             }
         }
-        if let Some(letters) = self.leaders.dead_letters.groups.get_mut(&group) {
-            match through {
-                None if is_waited_for => letters.round.not_yet(),
-                _ => letters.round.looked(through, (some, is_waited_for || !found.is_empty()), now),
-            }
+        let letters = &mut self.leaders.dead_letters;
+        let Some(round) = letters.groups.get_mut(&group).map(|letters| &mut letters.round) else { return found };
+        match stopped_at {
+            Some(0) => round.not_yet(),
+            Some(at) => round.looked(Some(parked[at - 1].number), true, now),
+            None => round.looked(parked.get(LOOK_AT - 1).map(|last| last.number), found, now),
+        }
+        if stopped_at.is_none() && round.from > 0 && round.next_look <= now {
+            letters.soon.insert(group);
         }
         found
     }

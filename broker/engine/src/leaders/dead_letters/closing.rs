@@ -1,0 +1,59 @@
+//! Exclusive queues end with their connection, and their dead letters with them. When a client closes its connection,
+//! the queues therefore stay for a short time if they have letters that a queue with a limit has not stored yet.
+
+use holdfast_queue::ids::SessionId;
+use holdfast_queue::meta::MetaCommand;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::clients::requests::Waiter;
+use crate::member::Member;
+use crate::seam::{ConnId, Severity};
+
+/// Less than a client waits for the answer to its close.
+const LAND_WITHIN: Duration = Duration::from_secs(4);
+
+/// A session whose exclusive queues have not been deleted yet.
+pub(super) struct Closing {
+    session: SessionId,
+    until: Instant,
+}
+
+impl Member {
+    /// Deletes the exclusive queues of a client that has closed its connection, once their dead letters are stored.
+    pub(crate) fn session_closed(&mut self, session: SessionId) {
+        self.end_or_wait(Closing { session, until: self.cx.now + LAND_WITHIN });
+    }
+
+    pub(crate) fn tick_closing_sessions(&mut self) {
+        for closing in std::mem::take(&mut self.leaders.dead_letters.closing) {
+            self.end_or_wait(closing);
+        }
+    }
+
+    fn end_or_wait(&mut self, closing: Closing) {
+        let session = closing.session;
+        let letters = self.letters_of(session);
+        if letters > 0 && self.cx.now < closing.until {
+            return self.leaders.dead_letters.closing.push(closing);
+        }
+        if letters > 0 {
+            let text = format!(
+                "exclusive queues end with their connection, and {letters} of the messages that they gave up are lost: the \
+                 queues of their dead-letter exchanges have not taken them within {} s",
+                LAND_WITHIN.as_secs()
+            );
+            self.cx.event(Severity::Warning, text);
+        }
+        self.cluster.ask_metadata(MetaCommand::SessionEnded { session }, Waiter::Closing(ConnId(session.conn)));
+    }
+
+    /// The dead letters of a session's exclusive queues; 0 if no letter of a transient queue waits for its turn.
+    fn letters_of(&self, session: SessionId) -> u64 {
+        let of_group = self.leaders.dead_letters.groups.get(&self.cluster.transient_group());
+        let waits = of_group.is_some_and(|letters| !letters.backlogs.is_empty());
+        let Some(meta) = self.cluster.metadata().filter(|_| waits) else { return 0 };
+        let machine = self.leaders.transient_machine();
+        let is_own = |queue: &_| meta.queue(*queue).is_some_and(|info| info.exclusive == Some(session));
+        machine.queues_with_dead_letters().filter(is_own).map(|queue| machine.dead_letters_of(queue)).sum()
+    }
+}

@@ -1,0 +1,126 @@
+//! The leader of a full queue tells those who have dead letters for it when it has room again. The questions are only in
+//! memory, and askers repeat them.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
+use holdfast_queue::ids::{GroupId, MemberId, QueueId};
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
+use crate::member::Member;
+
+/// A question that was not repeated for this long is dropped.
+const KEPT_FOR: Duration = Duration::from_secs(3);
+
+/// The group `from` has a dead letter with a body of `bytes` for `queue` in `group`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct RoomWanted {
+    pub(crate) group: GroupId,
+    pub(crate) queue: QueueId,
+    pub(crate) from: GroupId,
+    pub(crate) bytes: u64,
+}
+
+impl Codec for RoomWanted {
+    fn encode(&self, out: &mut Writer) {
+        self.group.encode(out);
+        self.queue.encode(out);
+        self.from.encode(out);
+        self.bytes.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Self {
+            group: Codec::decode(input)?,
+            queue: Codec::decode(input)?,
+            from: Codec::decode(input)?,
+            bytes: Codec::decode(input)?,
+        })
+    }
+}
+
+struct Asker {
+    member: MemberId,
+    bytes: u64,
+    asked: Instant,
+}
+
+/// The groups that wait for room in one queue. They get it in turn, because the same room cannot take the letters of all.
+#[derive(Default)]
+struct OfQueue {
+    askers: BTreeMap<GroupId, Asker>,
+    last_told: GroupId,
+}
+
+#[derive(Default)]
+pub(crate) struct RoomQuestions {
+    groups: BTreeMap<GroupId, BTreeMap<QueueId, OfQueue>>,
+    /// Groups whose queues may have room now.
+    changed: BTreeSet<GroupId>,
+}
+
+impl RoomQuestions {
+    pub(crate) fn asked(&mut self, member: MemberId, wanted: RoomWanted, now: Instant) {
+        let RoomWanted { group, queue, from, bytes } = wanted;
+        let of_queue = self.groups.entry(group).or_default().entry(queue).or_default();
+        of_queue.askers.insert(from, Asker { member, bytes, asked: now });
+        self.changed.insert(group);
+    }
+
+    /// Called when a group has applied an entry.
+    pub(crate) fn look_at(&mut self, group: GroupId) {
+        if self.groups.contains_key(&group) {
+            self.changed.insert(group);
+        }
+    }
+
+    pub(super) fn forget_old(&mut self, now: Instant) {
+        for queues in self.groups.values_mut() {
+            queues.values_mut().for_each(|it| it.askers.retain(|_, asker| now.since(asker.asked) < KEPT_FOR));
+            queues.retain(|_, of_queue| !of_queue.askers.is_empty());
+        }
+        self.groups.retain(|_, queues| !queues.is_empty());
+    }
+
+    /// Some entries make room without any effect, for example when the last message of a queue expires.
+    pub(super) fn look_at_all(&mut self) {
+        self.changed.extend(self.groups.keys());
+    }
+}
+
+impl Cluster {
+    /// The member that leads a group or has these transient queues, as far as this member has heard.
+    pub(super) fn known_leader_of(&self, group: GroupId) -> Option<MemberId> {
+        self.transient_owner(group).or_else(|| self.announced.get(&group).map(|(leader, _)| *leader))
+    }
+
+    pub(super) fn reaches_leader_of(&self, group: GroupId) -> bool {
+        self.known_leader_of(group).is_some_and(|leader| leader == self.me() || self.peers.is_reachable(leader))
+    }
+}
+
+impl Member {
+    /// Tells the next asker of each queue that has room. Returns true if there was one.
+    pub(super) fn tell_of_room(&mut self) -> bool {
+        let mut any = false;
+        for group in std::mem::take(&mut self.leaders.dead_letters.questions.changed) {
+            let Some(mut queues) = self.leaders.dead_letters.questions.groups.remove(&group) else { continue };
+            let serves = group == self.cluster.transient_group() || self.cluster.led.contains_key(&group);
+            for (queue, OfQueue { askers, last_told }) in &mut queues {
+                let machine = self.leaders.queue_machine(group, &self.cluster).filter(|_| serves);
+                let Some(room) = machine.and_then(|it| it.room(*queue)).filter(|room| room.fits(0)) else { continue };
+                let later = askers.range(*last_told..).filter(|(from, _)| **from != *last_told);
+                let next = later.chain(askers.range(..=*last_told)).find(|(_, asker)| room.fits(asker.bytes));
+                let Some((from, member)) = next.map(|(from, asker)| (*from, asker.member)) else { continue };
+                askers.remove(&from);
+                *last_told = from;
+                self.cluster.send_or_take(member, PeerMessage::Room { from, queue: *queue, room }, &mut self.cx);
+                any = true;
+            }
+            self.leaders.dead_letters.questions.groups.insert(group, queues);
+        }
+        any
+    }
+}

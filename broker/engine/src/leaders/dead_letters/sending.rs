@@ -1,0 +1,189 @@
+//! Sends one dead letter to those of its target queues that lack it and can take it now.
+
+use holdfast_queue::codec::Message;
+use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::queue::{DeadLetter, IfFull, QueueCommand, Span};
+
+use super::backlogs::{Backlog, Turn};
+use super::under_way::Attempt;
+use super::{Route, Target, Way};
+use crate::clients::publishing::OVERHEAD_BYTES;
+use crate::clients::requests::{Tracked, Waiter};
+use crate::leaders::contents::Unread;
+use crate::member::Member;
+use crate::seam::Severity;
+
+/// Stands for the clients that await a letter as a direct reply. No queue has this number.
+const REPLIES: QueueId = QueueId(0);
+
+/// A dead letter that is being sent.
+struct Sending {
+    from: GroupId,
+    number: u64,
+    is_parked: bool,
+    /// See [`QueueCommand::TakeDeadLetter`].
+    stored: Span,
+    message: Message,
+    size: usize,
+    attempts: Vec<Attempt>,
+    /// Whether no target queue has to get the letter later.
+    is_complete: bool,
+    has_joined_backlog: bool,
+}
+
+impl Sending {
+    fn command(&self, queue: QueueId, if_full: Option<IfFull>) -> QueueCommand {
+        let (from, number, stored, message) = (self.from, self.number, self.stored, self.message.clone());
+        match if_full {
+            Some(if_full) => QueueCommand::OfferDeadLetter { queue, from, number, stored, if_full, message },
+            None => QueueCommand::TakeDeadLetter { queue, from, number, stored, message },
+        }
+    }
+}
+
+impl Member {
+    /// Routes a letter by the present metadata. Returns true if the letter has come any further. It may be called for
+    /// the same letter any number of times.
+    pub(super) fn send_dead_letter(
+        &mut self,
+        group: GroupId,
+        letter: &DeadLetter,
+        stored: Span,
+    ) -> Result<bool, Unread> {
+        let (number, metadata) = (letter.own_number(), self.cluster.meta_applied);
+        let is_parked = letter.number != number;
+        let Route { message, targets, replies, drops_refused } =
+            match self.leaders.way_of(group, letter, &mut self.cluster, &mut self.cx)? {
+                Way::To(route) => route,
+                Way::Unroutable(why) => {
+                    if !is_parked {
+                        self.tell_of_stuck(group, number, &why);
+                    }
+                    return Ok(false);
+                }
+            };
+        let letters = self.leaders.dead_letters.groups.entry(group).or_default();
+        let lacks = |queue: QueueId| !letters.under_way.reaches(number, queue);
+        // A queue that has lost its limit still gets its letters in order.
+        let may_wait = |to: &Target| !drops_refused && (to.most.is_some() || letters.backlogs.contains_key(&to.queue));
+        let (in_turn, at_once): (Vec<_>, Vec<_>) = targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
+        let has_replies = !replies.is_empty() && lacks(REPLIES);
+        let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
+        let mut sending = Sending {
+            from: group,
+            number,
+            is_parked,
+            stored,
+            message,
+            size,
+            attempts: Vec::new(),
+            is_complete: true,
+            has_joined_backlog: false,
+        };
+        if group != self.cluster.transient_group() {
+            at_once.iter().for_each(|target| self.send_at_once(&mut sending, target));
+        } else if !self.hand_over_at_once(&mut sending, at_once) {
+            return Ok(false);
+        }
+        in_turn.iter().for_each(|target| self.send_in_turn(&mut sending, target));
+        if has_replies {
+            for address in replies {
+                self.clients.send_reply(address, sending.message.clone(), &mut self.cluster, &mut self.cx);
+            }
+            sending.attempts.push(Attempt::ended(REPLIES));
+        }
+        let Sending { attempts, is_complete, has_joined_backlog, .. } = sending;
+        let is_sent = is_complete || !attempts.is_empty();
+        let is_due = self.cluster.metadata().is_some_and(|meta| meta.delayed_exchange(letter.queue).is_some());
+        self.leaders.dead_letters.change(group, |letters| {
+            letters.refused.remove(&number);
+            match is_complete || is_parked {
+                true => letters.stuck.remove(&number),
+                false => letters.stuck.insert(number, metadata),
+            };
+            if is_sent {
+                letters.under_way.add(number, attempts, is_complete, (!is_due).then_some(letter.reason));
+            }
+        });
+        Ok(is_sent || has_joined_backlog)
+    }
+
+    /// Sends a letter to a queue for which it does not wait. A parked letter is not sent to a queue without a leader,
+    /// because it would hold up others.
+    fn send_at_once(&mut self, sending: &mut Sending, target: &Target) {
+        if sending.is_parked && !self.cluster.reaches_leader_of(target.group) {
+            sending.is_complete = false;
+            return self.leaders.dead_letters.check_again(sending.from, sending.number);
+        }
+        self.attempt(sending, target, target.most.map(|_| IfFull::GiveUp));
+    }
+
+    /// As [`Member::send_at_once`], for a letter of a transient queue. Returns false if it must wait.
+    fn hand_over_at_once(&mut self, sending: &mut Sending, targets: Vec<Target>) -> bool {
+        let ended: Vec<Attempt> = targets.iter().map(|target| Attempt::ended(target.queue)).collect();
+        let Some(there) = self.leaders.with_room(targets, &self.cluster, &mut self.cx) else {
+            if sending.is_parked {
+                self.leaders.dead_letters.check_again(sending.from, sending.number);
+            }
+            return false;
+        };
+        for Target { queue, group, most, .. } in there {
+            let command = match most {
+                Some(_) => sending.command(queue, Some(IfFull::GiveUp)),
+                None => QueueCommand::Publish { queue, message: sending.message.clone() },
+            };
+            self.hand_letter_over(group, command, sending.size);
+        }
+        sending.attempts.extend(ended);
+        true
+    }
+
+    /// Offers a letter to a queue that may refuse it, or adds it to the queue's backlog.
+    fn send_in_turn(&mut self, sending: &mut Sending, target: &Target) {
+        let (number, body_bytes) = (sending.number, sending.message.body.len() as u64);
+        if target.most.is_some_and(|most| body_bytes > most.bytes) {
+            // The letter waits until the limit is raised. In the backlog, it would hold up all later ones.
+            sending.is_complete = false;
+            if !sending.is_parked {
+                let name = self.cluster.metadata().and_then(|meta| meta.queue(target.queue)).map(|it| it.name.as_str());
+                let why = format!("one is larger than the max-length-bytes of queue '{}'", name.unwrap_or_default());
+                self.tell_of_stuck(sending.from, number, &why);
+            }
+            return;
+        }
+        let letters = self.leaders.dead_letters.groups.entry(sending.from).or_default();
+        let backlog = letters.backlogs.entry(target.queue).or_insert_with(|| Backlog::new(target.group));
+        let turn = match letters.round.has_seen(number) && self.cluster.reaches_leader_of(target.group) {
+            true => backlog.turn_of(number, body_bytes, sending.size, self.cx.now),
+            false => backlog.join(number),
+        };
+        match turn {
+            Turn::Now { after } => self.attempt(sending, target, Some(IfFull::Wait { after })),
+            Turn::Joined => (sending.is_complete, sending.has_joined_backlog) = (false, true),
+            Turn::Waits => sending.is_complete = false,
+        }
+    }
+
+    fn attempt(&mut self, sending: &mut Sending, target: &Target, if_full: Option<IfFull>) {
+        self.leaders.dead_letters.attempts += 1;
+        let (group, number, attempt) = (sending.from, sending.number, self.leaders.dead_letters.attempts);
+        let awaited = (Tracked::DeadLetter { group, number, attempt }, Waiter::DeadLetter { group, number, attempt });
+        let command = sending.command(target.queue, if_full);
+        self.clients.track_request(target.group, command, sending.size, awaited, target.copies, &mut self.cluster);
+        sending.attempts.push(Attempt::new(
+            attempt,
+            (target.group, target.queue),
+            sending.size,
+            self.cluster.meta_applied,
+        ));
+    }
+
+    /// Records that a letter cannot be sent at this metadata index, and logs the reason for the first such letter.
+    fn tell_of_stuck(&mut self, group: GroupId, number: u64, why: &str) {
+        let letters = self.leaders.dead_letters.groups.entry(group).or_default();
+        letters.stuck.insert(number, self.cluster.meta_applied);
+        if !std::mem::replace(&mut letters.told_stuck, true) {
+            self.cx.event(Severity::Warning, format!("dead letters wait: {why}"));
+        }
+    }
+}
