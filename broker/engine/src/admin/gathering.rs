@@ -256,8 +256,8 @@ impl Member {
         for (at, part) in parts.into_iter().enumerate() {
             let is_last = at == last;
             let message = match self.cluster.has_detailed_reports() {
-                true => PeerMessage::DetailedReport { number, is_last, part },
-                false => PeerMessage::Report { number, is_last, part },
+                true => PeerMessage::DetailedReport { number, is_last, part: Box::new(part) },
+                false => PeerMessage::Report { number, is_last, part: Box::new(part) },
             };
             self.cluster.send_or_take(from, message, &mut self.cx);
         }

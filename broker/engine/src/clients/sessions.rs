@@ -97,6 +97,8 @@ pub(super) struct LogIn {
     conn: ConnId,
     user: String,
     peer: String,
+    /// Why the client's certificate cannot name this user.
+    uncertified: Option<&'static str>,
 }
 
 #[derive(Debug)]
@@ -362,14 +364,10 @@ impl Clients {
         let name = credentials.user.as_str().to_owned();
         let hash = cluster.metadata().and_then(|meta| meta.user(&name)).map(|user| user.hash.clone());
         let plain_port = self.connected.get(&conn).is_some_and(|client| client.plain_port);
+        let uncertified = hash.as_ref().filter(|_| credentials.mechanism == Mechanism::External);
+        let uncertified = uncertified.and_then(|hash| cx.config.certificate_users.refusal(&name, hash));
         let needs_no_password = match credentials.mechanism {
-            Mechanism::External => {
-                let refusal = hash.as_ref().and_then(|hash| cx.config.certificate_users.refusal(&name, hash));
-                if let Some(why) = refusal {
-                    cx.event(Severity::Warning, format!("user {name:?} cannot log in with a certificate, since {why}"));
-                }
-                !plain_port && refusal.is_none()
-            }
+            Mechanism::External => !plain_port && uncertified.is_none(),
             // The session offers this mechanism only if the configuration names a user for it.
             Mechanism::Anonymous => cx.config.anonymous_user.is_some(),
             Mechanism::Plain | Mechanism::AmqPlain => false,
@@ -387,16 +385,17 @@ impl Clients {
         let token = PasswordToken(self.next_password);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.login = Some(token);
-        self.logins.insert(token, LogIn { conn, user: client.user.clone(), peer: client.peer.clone() });
+        self.logins.insert(token, LogIn { conn, user: client.user.clone(), peer: client.peer.clone(), uncertified });
         cx.outputs.push_back(Output::CheckPassword { token, hash, password: credentials.password });
     }
 
     pub(crate) fn password_checked(&mut self, token: PasswordToken, ok: bool, cx: &mut Cx) {
-        let Some(LogIn { conn, user, peer }) = self.logins.remove(&token) else { return };
+        let Some(LogIn { conn, user, peer, uncertified }) = self.logins.remove(&token) else { return };
         // A client that has not waited for its refusal is counted and logged, too.
         cx.metrics.logins_refused += u64::from(!ok);
         if !ok && let Some(line) = self.refused_log_ins.line(&user, &peer, cx.now.0 / 1000) {
-            cx.event(Severity::Warning, line);
+            let why = uncertified.map(|why| format!("; a certificate cannot name this user, since {why}"));
+            cx.event(Severity::Warning, line + &why.unwrap_or_default());
         }
         if self.connected.get(&conn).is_some_and(|client| client.login == Some(token)) {
             self.logged_in(conn, ok, cx);

@@ -247,13 +247,13 @@ pub(crate) enum PeerMessage {
     Report {
         number: u64,
         is_last: bool,
-        part: ReportPart,
+        part: Box<ReportPart>,
     },
     /// The same with its details. Needs [`holdfast_queue::MachineVersion::DETAILED_REPORTS`].
     DetailedReport {
         number: u64,
         is_last: bool,
-        part: ReportPart,
+        part: Box<ReportPart>,
     },
     /// Asks the receiver to close a client's connection.
     CloseClient {
@@ -585,7 +585,7 @@ impl Codec for PeerMessage {
             80 => Self::DetailedReport {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,
-                part: ReportPart::decode_with_details(input)?,
+                part: Box::new(ReportPart::decode_with_details(input)?),
             },
             46 => Self::CloseClient { conn: Codec::decode(input)?, reason: Codec::decode(input)? },
             39 => Self::LeftAlone { nonce: Codec::decode(input)?, groups: Codec::decode(input)? },

@@ -54,7 +54,7 @@ fn detailed_part() -> ReportPart {
 /// Members of machine version 8 read this message.
 #[test]
 fn a_plain_report_leaves_the_details_out() {
-    let bytes = |part| PeerMessage::Report { number: 3, is_last: true, part }.to_bytes();
+    let bytes = |part| PeerMessage::Report { number: 3, is_last: true, part: Box::new(part) }.to_bytes();
     assert_eq!(bytes(detailed_part()), bytes(report_part()));
 }
 
@@ -145,8 +145,8 @@ fn samples() -> Vec<PeerMessage> {
             question: Question::Paths(PathEnd::Exchange { vhost: "/".into(), name: "x".into() }),
         },
         PeerMessage::AskReport { number: 3, question: Question::History(Some(QueueId(7))) },
-        PeerMessage::Report { number: 3, is_last: true, part: report_part() },
-        PeerMessage::DetailedReport { number: 3, is_last: true, part: detailed_part() },
+        PeerMessage::Report { number: 3, is_last: true, part: Box::new(report_part()) },
+        PeerMessage::DetailedReport { number: 3, is_last: true, part: Box::new(detailed_part()) },
         PeerMessage::AskReport { number: 3, question: Question::SomeQueues(vec![QueueId(7)]) },
         PeerMessage::AskReport { number: 3, question: Question::Consumers(QueueId(7)) },
         PeerMessage::AskReport { number: 3, question: Question::Counters },

@@ -88,5 +88,9 @@ fn as_shown(ready: &Ready, message: Message, now_ms: u64) -> WaitingMessage {
 
 fn answer(peek: Peek, messages: Vec<WaitingMessage>, cluster: &mut Cluster, cx: &mut Cx) {
     let part = ReportPart { messages, ..ReportPart::default() };
-    cluster.send_or_take(peek.from, PeerMessage::Report { number: peek.number, is_last: true, part }, cx);
+    cluster.send_or_take(
+        peek.from,
+        PeerMessage::Report { number: peek.number, is_last: true, part: Box::new(part) },
+        cx,
+    );
 }

@@ -158,7 +158,7 @@ impl Member {
             }
             PeerMessage::AskReport { number, question } => self.report_asked(from, number, question),
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
-                self.placement.reported((from, number), is_last, part, &self.cluster, &mut self.cx)
+                self.placement.reported((from, number), is_last, *part, &self.cluster, &mut self.cx)
             }
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);
