@@ -9,6 +9,7 @@ import re
 import signal
 import time
 import unittest
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 from urllib.parse import quote
@@ -21,6 +22,7 @@ from playwright.sync_api import (
     Locator,
     Page,
     Playwright,
+    Route,
     expect,
     sync_playwright,
 )
@@ -71,16 +73,27 @@ def tearDownModule() -> None:
 class ConsoleTest(unittest.TestCase):
     def setUp(self) -> None:
         self.complaints: list[str] = []
+        self.pages: list[Page] = []
+        # This also runs if the log-in fails.
+        self.addCleanup(self.close_pages)
         self.page = self.open()
         self.log_in(self.page)
 
     def tearDown(self) -> None:
-        self.page.context.close()
+        self.close_pages()
         self.assertEqual(self.complaints, [])
+
+    def close_pages(self) -> None:
+        while self.pages:
+            page = self.pages.pop()
+            # A route that is still fetching its answer would raise its error in the next test.
+            page.unroute_all(behavior="ignoreErrors")
+            page.context.close()
 
     def open(self, member: int = 0, scheme: Any = "light") -> Page:
         context = browser.new_context(viewport=SCREEN, color_scheme=scheme, accept_downloads=True)  # type: ignore[arg-type]
         page = context.new_page()
+        self.pages.append(page)
         page.set_default_timeout(PATIENCE_MS)
         page.on("pageerror", lambda error: self.complaints.append(str(error)))
         page.on("console", lambda message: self.complaints.append(message.text) if message.type == "error" else None)
@@ -88,14 +101,40 @@ class ConsoleTest(unittest.TestCase):
         page.goto(cluster.console(member))
         return page
 
-    def log_in(self, page: Page, password: str = "guest", user: str = "guest") -> None:
+    def try_log_in(self, page: Page, password: str, user: str = "guest") -> None:
         page.get_by_label("User").fill(user)
         page.get_by_label("Password").fill(password)
         page.get_by_role("button", name="Log in").click()
 
-    def go(self, name: str) -> None:
-        self.page.get_by_role("navigation").get_by_role("link", name=name, exact=True).click()
-        expect(self.page.get_by_role("heading", level=1)).to_be_visible()
+    def log_in(self, page: Page, password: str = "guest", user: str = "guest") -> None:
+        """Returns once the first page is shown."""
+        self.try_log_in(page, password, user)
+        expect(page.get_by_role("navigation")).to_contain_text(f"User {user}")
+
+    def go(self, name: str, page: Page | None = None) -> None:
+        """Returns once the page has replaced the one before, whose elements a test could take for its own."""
+        page = page or self.page
+        page.get_by_role("navigation").get_by_role("link", name=name, exact=True).click()
+        expect(page).to_have_title(re.compile(f"^{name} · "))
+        expect(page.get_by_role("heading", level=1)).to_be_visible()
+
+    def hold(self, pattern: str) -> Callable[[], None]:
+        """Holds back matching requests. The returned function waits for one, and then lets all of them go on."""
+        held: list[Route] = []
+        is_holding = True
+        self.page.route(pattern, lambda route: held.append(route) if is_holding else route.continue_())
+
+        def release() -> None:
+            nonlocal is_holding
+            deadline = time.monotonic() + PATIENCE_MS / 1000
+            while not held:
+                self.assertLess(time.monotonic(), deadline, f"no request matches {pattern}")
+                self.page.wait_for_timeout(20)
+            is_holding = False
+            for route in held:
+                route.continue_()
+
+        return release
 
     def open_queue(self, name: str) -> None:
         self.go("Queues")
@@ -148,9 +187,9 @@ class BehindAProxy(ConsoleTest):
 class LogIn(ConsoleTest):
     def test_a_wrong_password_is_refused(self) -> None:
         page = self.open()
-        self.log_in(page, "wrong")
+        self.try_log_in(page, "wrong")
         expect(page.get_by_role("alert")).to_have_text("The name or the password is wrong.")
-        page.context.close()
+        self.close_pages()
         # The browser itself logs each answer that is an error.
         self.complaints = [text for text in self.complaints if "401" not in text]
 
@@ -215,6 +254,7 @@ class Pages(ConsoleTest):
 
     def test_the_chart_shows_the_first_rates(self) -> None:
         line = self.page.get_by_label("Rates").locator("polyline").first
+        expect(line).to_have_attribute("points", re.compile(r"\S \S"))
         points = str(line.get_attribute("points")).split()
         self.assertGreaterEqual(len(set(points)), 2)
         expect(self.page.locator(".times span")).to_have_text([re.compile(r"^\d\d:\d\d:\d\d$")] * 3)
@@ -231,6 +271,7 @@ class Pages(ConsoleTest):
             self.assertLess(time.monotonic(), deadline, begins)
             with self.page.expect_response("**/api/overview?msg_rates_age=310&msg_rates_incr=10"):
                 self.page.reload()
+            expect(line).to_have_attribute("points", re.compile(r"\d"))
             begins = float(str(line.get_attribute("points")).split(",")[0])
         self.picture("chart-begins")
 
@@ -354,13 +395,11 @@ class Pages(ConsoleTest):
             page = self.open(scheme=scheme)
             self.log_in(page)
             for name in names:
-                page.get_by_role("navigation").get_by_role("link", name=name, exact=True).click()
-                expect(page.get_by_role("heading", level=1)).to_be_visible()
+                self.go(name, page)
                 self.assert_accessible(page, f"{name}, {scheme}")
             page.goto(f"{cluster.console()}#/queues/%2F/orders")
             expect(page.get_by_text("up to date").first).to_be_visible()
             self.assert_accessible(page, f"a queue, {scheme}")
-            page.context.close()
 
     def test_the_keyboard_reaches_what_a_page_offers(self) -> None:
         self.go("Queues")
@@ -499,26 +538,23 @@ class Queues(ConsoleTest):
         expect(self.page.get_by_label("What needs you")).to_contain_text("Start its consumers, or raise max-length in its policy.")
 
     def test_a_page_shows_what_it_knows_before_thousands_of_queues_are_listed(self) -> None:
-        held: list[Any] = []
-        self.page.route("**/api/queues/%2F?disable_stats=true&columns=name,vhost**", held.append)
+        release = self.hold("**/api/queues/%2F?disable_stats=true&columns=name,vhost**")
         self.open_queue("failed")
         expect(self.page.get_by_label("Figures")).to_contain_text("ready")
         expect(self.page.get_by_label("Ready messages").locator("details")).not_to_have_count(0)
         expect(self.page.get_by_label("What needs you")).to_be_hidden()
-        held[0].continue_()
+        release()
         expect(self.page.get_by_label("What needs you")).to_contain_text("dead letters")
 
     def test_rows_are_marked_until_they_have_the_new_order(self) -> None:
         self.go("Queues")
         expect(self.row("orders")).to_be_visible()
-        held: list[Any] = []
-        self.page.route("**/api/queues?**sort=consumers**", held.append)
+        release = self.hold("**/api/queues?**sort=consumers**")
         self.page.get_by_role("button", name="Consumers").click()
         rows = self.page.locator(".list")
         expect(rows).to_have_attribute("aria-busy", "true")
         expect(rows).to_contain_text("Loading …")
-        held[0].continue_()
-        self.page.unroute("**/api/queues?**sort=consumers**")
+        release()
         expect(rows).not_to_have_attribute("aria-busy", "true")
         expect(rows).not_to_contain_text("Loading …")
 
