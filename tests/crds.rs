@@ -122,7 +122,9 @@ fn collect(schema: &serde_json::Value, path: &str, unbounded: &mut Vec<String>) 
 fn the_plain_manifest_matches_the_rendered_chart() {
     let Some(rendered) = rendered_chart() else {
         assert!(std::env::var_os("HOLDFAST_REQUIRE_HELM").is_none(), "no helm here: run tests/cluster/build helm");
-        eprintln!("skipped: no helm here; `make test-chart` has one");
+        // The harness would hide what `eprintln!` prints in a test that passes.
+        let line = b"LEFT OUT: the_plain_manifest_matches_the_rendered_chart needs helm; `make test-chart` has it\n";
+        std::io::Write::write_all(&mut std::io::stderr(), line).expect("written");
         return;
     };
     let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("charts/install.yaml");

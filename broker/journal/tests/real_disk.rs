@@ -21,6 +21,12 @@ fn the_real_file_system_passes_the_conformance_checks() {
     check_holds(blank);
 }
 
+/// Names the calling test. The harness would hide what `eprintln!` prints in a test that passes.
+fn left_out(need: &str) {
+    let line = format!("LEFT OUT: {} needs {need}\n", std::thread::current().name().unwrap_or("a test"));
+    std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).expect("written");
+}
+
 /// A file system in memory. It is unmounted when the value is dropped.
 struct Mounted(tempfile::TempDir);
 
@@ -47,7 +53,7 @@ impl Drop for Mounted {
 #[test]
 fn a_full_disk_spends_the_reserve_and_loses_no_entry() {
     let Some(disk) = Mounted::new("size=3m") else {
-        println!("SKIPPED: this user may not mount a small file system");
+        left_out("the right to mount a file system");
         return;
     };
     check_full_disk(&RealFileSystem::new(disk.0.path()).expect("a file system"));
@@ -72,7 +78,7 @@ fn with_fallocate(injection: &str, tests: &[&str]) {
     let probe = Command::new("strace").args(["-f", "-o", "/dev/null", "-e", "trace=fallocate", "true"]).output();
     if !probe.as_ref().is_ok_and(|output| output.status.success()) {
         assert!(!rustix::process::geteuid().is_root(), "as root this needs strace, allowed to trace: {probe:?}");
-        println!("SKIPPED: strace cannot trace here: {probe:?}");
+        left_out("strace, allowed to trace");
         return;
     }
     let output = Command::new("strace")
@@ -106,7 +112,7 @@ fn a_fallocate_that_allocates_nothing_is_noticed() {
 #[test]
 fn free_space_is_reported_for_every_new_segment() {
     let Some(disk) = Mounted::new("size=64m") else {
-        println!("SKIPPED: this user may not mount a small file system");
+        left_out("the right to mount a file system");
         return;
     };
     let segment_bytes = 64 << 10;

@@ -9,6 +9,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, program, uri};
+use crate::needs::{Need, lacks};
 
 const ID: &str = "nightly-1";
 
@@ -59,6 +60,9 @@ async fn holds(cluster: &Cluster, member: &DevMember) -> Option<usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_verifies_and_damaged_copies_are_refused() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     const BEFORE: u32 = 400;
     const DURING: u32 = 2_000;
     let cluster = Cluster::start().await;

@@ -9,24 +9,7 @@ use holdfast_node::failure::ExitKind;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, uri};
-
-/// Whether strace can inject faults into system calls here.
-pub(crate) fn can_inject() -> bool {
-    let probe = Command::new("strace")
-        .args(["-f", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO", "true"])
-        .output();
-    match probe {
-        Ok(output) if output.status.success() => true,
-        trouble => {
-            assert!(
-                !rustix::process::geteuid().is_root(),
-                "as root this needs strace, allowed to trace; another user may go without: {trouble:?}"
-            );
-            println!("SKIPPED: strace cannot inject faults here: {trouble:?}");
-            false
-        }
-    }
-}
+use crate::needs::{Need, lacks};
 
 /// Makes a system call of a running member fail from now on, until the value is dropped.
 struct Injection(Child);
@@ -62,7 +45,7 @@ impl Drop for Injection {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_failed_sync_at_a_start_ends_the_process_with_a_clear_message() {
-    if !can_inject() {
+    if lacks(&[Need::Strace]) {
         return;
     }
     let temporary = tempfile::tempdir().unwrap();
@@ -89,7 +72,7 @@ async fn a_failed_sync_at_a_start_ends_the_process_with_a_clear_message() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_with_failing_syncs_restarts_and_loses_nothing() {
     const COUNT: u32 = 300;
-    if !can_inject() {
+    if lacks(&[Need::Strace, Need::Pika]) {
         return;
     }
     let cluster = Cluster::start().await;
@@ -127,7 +110,7 @@ async fn with_cold_messages(count: u32) -> (Cluster, DevMember) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_disk_delays_only_clients_that_read_from_it() {
     const COUNT: u32 = 300;
-    if !can_inject() {
+    if lacks(&[Need::Strace, Need::Pika]) {
         return;
     }
     let (_cluster, leader) = with_cold_messages(COUNT).await;
@@ -151,7 +134,7 @@ async fn a_slow_disk_delays_only_clients_that_read_from_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_with_read_errors_hands_over_the_queue() {
     const COUNT: u32 = 300;
-    if !can_inject() {
+    if lacks(&[Need::Strace, Need::Pika]) {
         return;
     }
     let (cluster, leader) = with_cold_messages(COUNT).await;

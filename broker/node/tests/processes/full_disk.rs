@@ -15,6 +15,7 @@ use serde_json::json;
 use tokio::time::timeout;
 
 use crate::cluster::{Cluster, PATIENCE, eventually, uri};
+use crate::needs::{Need, lacks};
 
 const QUEUE: &str = "orders";
 /// Size of the disk that the three members share. Each member soon occupies 64 MiB: its reserve of 32 MiB, its open
@@ -56,6 +57,9 @@ async fn alarmed_members(cluster: &Cluster) -> Option<usize> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_disk_stops_only_publishers_and_loses_nothing() {
+    if lacks(&[Need::Namespaces]) {
+        return;
+    }
     let cluster = Cluster::start_on_small_disk(DISK_MIB).await;
     let (publisher, published) = connect(&cluster, 0).await;
     published

@@ -20,6 +20,7 @@ use serde_json::json;
 
 use crate::backup::copy;
 use crate::cluster::{Cluster, PATIENCE, eventually, program, uri};
+use crate::needs::{Need, lacks};
 
 const ID: &str = "hourly-7";
 /// Number of messages. Each has a few kilobytes, so a restore takes many steps.
@@ -143,6 +144,9 @@ fn at_its_first_step(command: &mut Command) -> std::process::Child {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_queue_is_restored_exactly_once_although_processes_are_killed() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let cluster = Cluster::start().await;
     cluster.ready().await;
     let (first, amqp) = channel(&cluster, "%2f").await;
@@ -260,6 +264,9 @@ async fn a_restore_names_an_unreachable_address_while_it_retries() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vhost_is_restored_with_its_bindings_and_permissions() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let cluster = Cluster::start().await;
     cluster.ready().await;
     let (_connection, amqp) = channel(&cluster, "%2f").await;

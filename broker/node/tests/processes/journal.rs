@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, DevMember, eventually, program, uri};
 use crate::members::{Members, QUEUE, copy_dir};
+use crate::needs::{Need, lacks};
 
 fn journal(verb: &str, dir: &Path, more: &[&str]) -> Output {
     program().args(["journal", verb]).arg(dir).args(more).output().unwrap()
@@ -41,6 +42,9 @@ fn places_of(dir: &Path, needle: &[u8]) -> Vec<(PathBuf, u64)> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_inspect_and_verify_name_damaged_files_and_groups() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     const COUNT: u32 = 300;
     let temporary = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::start_in(&temporary.path().join("cluster")).await;
@@ -234,6 +238,9 @@ fn listing(dir: &Path) -> Vec<PathBuf> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn journal_verify_reports_missing_files_and_wrong_directories() {
+    if lacks(&[Need::Namespaces]) {
+        return;
+    }
     let mut members = Members::found(1).await;
     members.stop(0);
     members.shrink_segments(0);

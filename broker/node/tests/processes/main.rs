@@ -16,6 +16,7 @@ mod management;
 mod management_guards;
 mod members;
 mod monitoring;
+mod needs;
 mod newcomers;
 mod other_addresses;
 mod rabbitmqctl;

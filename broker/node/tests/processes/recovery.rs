@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use crate::cluster::{eventually, program};
 use crate::members::{LONG_ENOUGH, Members, QUEUE, copy_dir, group_of, numbers, send, text};
+use crate::needs::{Need, lacks};
 
 async fn stopped_and_started(count: usize) {
     let mut members = Members::found(count).await;
@@ -82,6 +83,9 @@ fn planned_read_only(disk: &Path) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn either_of_two_disks_has_every_confirmed_message() {
+    if lacks(&[Need::Namespaces]) {
+        return;
+    }
     let mut members = Members::found(2).await;
     members.declare(0, QUEUE, 2).await;
     members.publish(0, QUEUE, 0..50).await;

@@ -7,8 +7,8 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 
 use crate::cluster::{PATIENCE, program};
-use crate::disk_faults::can_inject;
 use crate::members::{Members, QUEUE, copy_dir, numbers, text};
+use crate::needs::{Need, lacks};
 
 /// Runs `recover apply` on `dir`, and kills it at its `rename`th rename.
 fn apply_until(rename: usize, dir: &Path, hash: &str) -> Output {
@@ -27,7 +27,7 @@ fn apply_until(rename: usize, dir: &Path, hash: &str) -> Output {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_recovery_killed_at_any_rename_can_be_continued() {
-    if !can_inject() {
+    if lacks(&[Need::Strace]) {
         return;
     }
     let mut members = Members::found(2).await;

@@ -15,6 +15,7 @@ use serde_json::{Value, json};
 
 use crate::backup::copy;
 use crate::cluster::{Cluster, DevMember, PATIENCE, program, uri};
+use crate::needs::{Need, lacks};
 use crate::newcomers::Newcomers;
 
 pub const ID: &str = "weekly-1";
@@ -124,6 +125,9 @@ pub fn damage(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_restores_a_smaller_cluster_with_other_names() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let left = backed_up().await;
     let mut new = Newcomers::prepare(CLUSTER, 2);
     let (first, second) = (left.copies[0].1.as_path(), left.copies[1].1.as_path());

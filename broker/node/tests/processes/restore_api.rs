@@ -11,6 +11,7 @@ use http::Method;
 use serde_json::{Value, json};
 
 use crate::cluster::{eventually, program};
+use crate::needs::{Need, lacks};
 use crate::newcomers::Newcomers;
 use crate::restore::{CLUSTER, ID, Left, ORDERS, OTHERS, a_segment, backed_up, damage};
 
@@ -63,6 +64,9 @@ async fn refusals(new: &Newcomers, left: &Left) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_blank_member_founds_a_cluster_from_a_backup_despite_crashes() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let left = backed_up().await;
     let mut new = Newcomers::prepare(CLUSTER, 3);
     for member in 0..3 {
@@ -140,6 +144,9 @@ async fn a_blank_member_founds_a_cluster_from_a_backup_despite_crashes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let left = backed_up().await;
     let mut new = Newcomers::prepare(CLUSTER, 1);
     new.start(0);
@@ -168,6 +175,9 @@ async fn a_member_can_be_bootstrapped_after_an_abandoned_restore() {
 /// gone.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_can_be_repeated_after_trouble_with_the_new_disk() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     let left = backed_up().await;
     let mut new = Newcomers::prepare(CLUSTER, 1);
     new.start(0);

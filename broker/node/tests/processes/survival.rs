@@ -13,6 +13,7 @@ use lapin::types::FieldTable;
 use lapin::{BasicProperties, Channel, Connection, ConnectionProperties};
 
 use crate::cluster::{Cluster, PATIENCE, eventually, uri};
+use crate::needs::{Need, lacks};
 
 const QUEUE: &str = "orders";
 
@@ -109,6 +110,9 @@ async fn killing_leaders_under_load_loses_no_confirmed_message() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn publishes_without_confirms_survive_when_the_client_closed_first() {
+    if lacks(&[Need::Pika]) {
+        return;
+    }
     const COUNT: u32 = 2_000;
     let cluster = Cluster::start().await;
     let members = cluster.members();

@@ -1,10 +1,4 @@
-"""Fills a new cluster with data that later versions must be able to read. usage: fill.py AMQP-PORT
-
-Each released data format has a folder here, named after its commit. To add one, use the broker of that commit:
-1. Start `holdfast-broker dev --data-dir data`, run this program, and stop the broker.
-2. Pack the data with `tar -cJf dev-data.tar.xz data`.
-3. Run `read.py` with an unpacked copy, and store its output as expected.json.
-"""
+"""Fills a new cluster with data that later versions must be able to read. usage: fill.py AMQP-PORT"""
 import sys
 import time
 

@@ -1,45 +1,13 @@
-"""Starts a broker on released data. Prints the number of messages in each queue, and a hash of them in order.
-usage: read.py HOLDFAST-BROKER DATA-DIR
-
-The data contain the broker's ports, so run this in a network namespace.
-"""
+"""Prints the number of messages in each queue, and a hash of them in order. See ../opened.py."""
 import hashlib
 import json
-import pathlib
-import subprocess
-import sys
 import time
 
-import pika
+from opened import PATIENCE_SECONDS, opened, wait_for
 
 QUEUES = ["eu", "all", "dead", "unrouted", "waits", "gathered", *(f"source-{number:02d}" for number in range(24))]
 # This queue gets its messages while the program runs, in any order.
 LATE_QUEUE = "came-later"
-PATIENCE_SECONDS = 90
-
-
-def wait_for(what, attempt):
-    end = time.monotonic() + PATIENCE_SECONDS
-    while not (found := attempt()):
-        if time.monotonic() > end:
-            sys.exit(f"waited {PATIENCE_SECONDS} s in vain: {what}")
-        time.sleep(0.1)
-    return found
-
-
-def connect(broker, description):
-    def attempt():
-        if broker.poll() is not None:
-            sys.exit(f"the broker ended with code {broker.returncode}")
-        if not description.exists():
-            return None
-        address = json.loads(description.read_text())["members"][0]["amqp"]
-        try:
-            return pika.BlockingConnection(pika.URLParameters(f"amqp://guest:guest@{address}/%2f"))
-        except pika.exceptions.AMQPError:
-            return None
-
-    return wait_for("a connection", attempt)
 
 
 def deliver_what_waits(connection):
@@ -80,15 +48,8 @@ def content(connection, queue):
     return [len(messages), hashlib.sha256(b"".join(messages)).hexdigest()[:16]]
 
 
-program, data_dir = sys.argv[1:]
-broker = subprocess.Popen([program, "dev", "--port", "0", "--data-dir", data_dir], stdout=subprocess.DEVNULL)
-try:
-    connection = connect(broker, pathlib.Path(data_dir, "dev.json"))
+with opened("guest:guest", "%2f") as (connection, _):
     found = {queue: content(connection, queue) for queue in QUEUES}
     deliver_what_waits(connection)
     found[LATE_QUEUE] = content(connection, LATE_QUEUE)
-    connection.close()
-    print(json.dumps(found, indent=2))
-finally:
-    broker.terminate()
-    broker.wait(PATIENCE_SECONDS)
+print(json.dumps(found, indent=2))

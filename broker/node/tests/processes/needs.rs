@@ -1,0 +1,51 @@
+//! What some tests need of the machine. Without it, a user other than root is told which test is left out. For root,
+//! who runs `make test`, the test fails.
+
+use std::io::Write;
+use std::process::Command;
+
+use holdfast_e2e::pika;
+
+#[derive(Clone, Copy)]
+pub enum Need {
+    Pika,
+    /// `unshare` can make a user namespace, and mount in it.
+    Namespaces,
+    /// strace can inject faults into system calls.
+    Strace,
+}
+
+impl Need {
+    fn is_met(self) -> bool {
+        let (program, arguments): (_, &[&str]) = match self {
+            Self::Pika => (pika::python(), &["-c", "import pika"]),
+            Self::Namespaces => {
+                ("unshare".into(), &["--map-root-user", "--mount", "mount", "-t", "tmpfs", "x", "/tmp"])
+            }
+            Self::Strace => (
+                "strace".into(),
+                &["-f", "-o", "/dev/null", "-e", "trace=fdatasync", "-e", "inject=fdatasync:error=EIO", "true"],
+            ),
+        };
+        Command::new(program).args(arguments).output().is_ok_and(|output| output.status.success())
+    }
+
+    fn words(self) -> &'static str {
+        match self {
+            Self::Pika => "pika, which `make install` installs",
+            Self::Namespaces => "user namespaces",
+            Self::Strace => "strace, allowed to trace",
+        }
+    }
+}
+
+/// Whether the calling test must be left out.
+pub fn lacks(needs: &[Need]) -> bool {
+    let Some(need) = needs.iter().find(|need| !need.is_met()) else { return false };
+    let thread = std::thread::current();
+    let said = format!("{} needs {}", thread.name().unwrap_or("a test"), need.words());
+    assert!(!rustix::process::geteuid().is_root(), "{said}");
+    // The harness would hide what `eprintln!` prints in a test that passes.
+    std::io::stderr().write_all(format!("LEFT OUT: {said}\n").as_bytes()).unwrap();
+    true
+}

@@ -1,0 +1,59 @@
+"""Starts a broker on released data, for the `read.py` of each release.
+
+Each release has a folder here, named after its commit. To add one, use the broker of that commit:
+1. Start `holdfast-broker dev --data-dir data`, run the folder's `fill.py`, and stop the broker.
+2. Pack the data with `tar -cJf dev-data.tar.xz data`.
+3. Run the folder's `read.py` with an unpacked copy, and store its output as expected.json.
+4. Write `manifests.yaml` with what the release added to the kinds.
+
+usage: PYTHONPATH=tests/released python tests/released/COMMIT/read.py HOLDFAST-BROKER DATA-DIR
+
+The data contain the broker's ports, so run this in a network namespace.
+"""
+import contextlib
+import json
+import pathlib
+import subprocess
+import sys
+import time
+
+import pika
+
+PATIENCE_SECONDS = 90
+
+
+def wait_for(what, attempt):
+    end = time.monotonic() + PATIENCE_SECONDS
+    while not (found := attempt()):
+        if time.monotonic() > end:
+            sys.exit(f"waited {PATIENCE_SECONDS} s in vain: {what}")
+        time.sleep(0.1)
+    return found
+
+
+@contextlib.contextmanager
+def opened(credentials, vhost):
+    """Yields a connection to the first member, and the address of that member's management API."""
+    program, data_dir = sys.argv[1:]
+    description = pathlib.Path(data_dir, "dev.json")
+    broker = subprocess.Popen([program, "dev", "--port", "0", "--data-dir", data_dir], stdout=subprocess.DEVNULL)
+
+    def attempt():
+        if broker.poll() is not None:
+            sys.exit(f"the broker ended with code {broker.returncode}")
+        if not description.exists():
+            return None
+        member = json.loads(description.read_text())["members"][0]
+        try:
+            parameters = pika.URLParameters(f"amqp://{credentials}@{member['amqp']}/{vhost}")
+            return pika.BlockingConnection(parameters), member["management"]
+        except pika.exceptions.AMQPError:
+            return None
+
+    try:
+        connection, management = wait_for("a connection", attempt)
+        yield connection, management
+        connection.close()
+    finally:
+        broker.terminate()
+        broker.wait(PATIENCE_SECONDS)
