@@ -309,6 +309,7 @@ mod tests {
         assert_eq!(std::fs::read_dir(dir.path()).unwrap().count(), 1);
     }
 
+    /// Guards against this bug: after a power loss soon after its first start, a member refused its own data for ever.
     #[test]
     fn an_interrupted_first_start_is_completed_at_the_next_one() {
         let dir = tempfile::tempdir().unwrap();

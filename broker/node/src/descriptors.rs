@@ -75,6 +75,7 @@ impl Budget {
 mod tests {
     use super::*;
 
+    /// Guards against this bug: connections took the file descriptors that the log needed, and the member ended.
     #[test]
     fn clients_leave_file_descriptors_for_the_journal_and_links() {
         let most = |clients| Budget { clients, refused: 64, http: 256, unproven: 128 };

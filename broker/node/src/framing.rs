@@ -105,6 +105,8 @@ mod tests {
         out
     }
 
+    /// Guards against this bug: with little memory and many small messages the memory alarm never ended, and publishers
+    /// waited for ever.
     #[tokio::test]
     async fn small_payloads_share_one_buffer() {
         let (mut sender, mut stream) = tokio::io::duplex(1 << 16);

@@ -414,6 +414,8 @@ mod tests {
         assert!(granter.begin_round(now, true).is_some());
     }
 
+    /// Guards against this bug: publishers everywhere waited, for 6.6 s at worst, while the member that led the
+    /// metadata had a thin link.
     #[test]
     fn leases_are_granted_although_answers_take_longer_than_a_round() {
         let mut granter = Granter::default();
@@ -454,6 +456,8 @@ mod tests {
         assert_eq!(answer(2, third), [(MemberId(3), 1)]);
     }
 
+    /// Guards against this bug: an answer to the process before could let a member route by metadata that were out of
+    /// date.
     #[test]
     fn answers_to_an_earlier_boot_grant_no_lease() {
         for before in [7, 900] {

@@ -78,6 +78,7 @@ fn expect_time_to_pass(cluster: &mut Cluster, at: usize, queue: &str, others: u3
     assert_eq!(length(cluster, at, queue), others, "time goes on");
 }
 
+/// Guards against this bug: a leader whose clock was wrong expired confirmed messages.
 #[test]
 fn a_wrong_clock_expires_nothing_whoever_leads() {
     // The clock is wrong from the founding on, or jumps later. Member 0 is the founder.

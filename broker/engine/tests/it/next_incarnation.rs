@@ -225,6 +225,7 @@ fn an_unavailable_queue_can_be_deleted_but_not_conditionally() {
     assert_eq!(client.get(&mut cluster, "q"), None);
 }
 
+/// Guards against this bug: a replica of a deleted queue stayed on its disk for ever.
 #[test]
 fn replicas_of_earlier_incarnations_are_removed_with_their_queue() {
     let mut cluster = with_messages("when-synced", 1);

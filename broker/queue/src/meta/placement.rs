@@ -213,6 +213,7 @@ mod tests {
         ]
     }
 
+    /// Guards against this bug: a new queue could be placed on a member that had died less than ten seconds ago.
     #[test]
     fn new_replicas_are_placed_by_zones_and_running_members() {
         for case in cases() {

@@ -196,6 +196,7 @@ fn a_retired_member_loses_its_replicas_and_gets_no_new_ones() {
     assert!(group.machine.cluster().expect("a cluster").expected.iter().all(|expected| expected.name != "m3"));
 }
 
+/// Guards against this bug: a member that was to leave could not hand its queues over.
 #[test]
 fn a_retired_member_follows_group_0_until_its_replicas_are_gone() {
     let mut group = cluster(4);

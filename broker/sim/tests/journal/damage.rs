@@ -351,6 +351,8 @@ fn an_earlier_repair_does_not_hide_new_damage() {
     }
 }
 
+/// Guards against this bug: a vote was forgotten at the second start after its record had rotted and the write behind
+/// it was torn.
 #[test]
 fn a_damaged_vote_is_recovered_from_the_batch_header() {
     let disk = SimDisk::default();

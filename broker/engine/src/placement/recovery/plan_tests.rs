@@ -340,6 +340,8 @@ fn lonely(on_failure: bool, on_shutdown: bool, copies: Vec<CopySurvey>) -> Plan 
     plan(&[survey]).unwrap()
 }
 
+/// Guards against this bug: the operator could recover a cluster by force, and lose bindings, although no policy had
+/// said `always`.
 #[test]
 fn a_recovery_is_automatic_only_if_all_affected_policies_say_so() {
     let left = || vec![copy(1, (2, 5), &[&[&[1, 2, 3]]])];
