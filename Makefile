@@ -3,13 +3,20 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-# The images, the tests and the benchmarks use the same release programs. They are linked statically, so that they run
-# in an empty image. Cargo compiles a dependency with the features that the selected packages need. So each build
-# selects all packages (--workspace) and picks programs with --bin. Otherwise the dependencies would be compiled again
-# for each program.
-TARGET := x86_64-unknown-linux-gnu
-RELEASE := RUSTFLAGS="-C target-feature=+crt-static" cargo build --release --locked --target $(TARGET) --workspace
-BIN := target/$(TARGET)/release
+# Tests and the programs that they start are compiled once, with the profile `dev`. Images for users and benchmarks
+# have release programs, which are linked statically. BUILD=release gives these to any other command, too.
+#
+# Cargo compiles a dependency with the features that the selected targets need. So each build selects all packages
+# (--workspace) and picks programs with --bin, and `dev` also selects one small test, which brings the features of all
+# tests. Otherwise the dependencies would be compiled again and again.
+BUILD ?= dev
+TARGET := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
+COMPILE_dev := cargo build --locked --workspace --test lost_marks
+COMPILE_release := RUSTFLAGS="-C target-feature=+crt-static" cargo build --release --locked --target $(TARGET) --workspace
+BIN_dev := target/debug
+BIN_release := target/$(TARGET)/release
+COMPILE = $(or $(COMPILE_$(BUILD)),$(error BUILD is dev or release, not $(BUILD)))
+BIN = $(BIN_$(BUILD))
 PROGRAMS := holdfast-broker holdfast-operator holdfast-csi holdfast-e2e
 IMAGES := target/images
 CACHE := $(or $(HOLDFAST_CACHE),$(HOME)/.cache/holdfast)
@@ -17,7 +24,7 @@ CACHE := $(or $(HOLDFAST_CACHE),$(HOME)/.cache/holdfast)
 CONSOLE_CHECKS := $(CACHE)/console-checks/node_modules
 
 CLUSTER_TOOL := tests/cluster/cluster
-E2E := $(BIN)/holdfast-e2e
+E2E = $(BIN)/holdfast-e2e
 E2E_IMAGES = --broker-image "$$(cat $(IMAGES)/broker.name)" --operator-image "$$(cat $(IMAGES)/operator.name)"
 SEEDS ?= 200
 CASE ?=
@@ -27,6 +34,8 @@ STRIKES ?= 20
 PREVIOUS ?= HEAD^
 OTHER := target/previous
 MESSAGES ?=
+# The end-to-end cases of `make test`. `make test-all` runs the others that need no name.
+MAIN_CASES := ready management leader-kill roll scale-down backup restore
 
 # Scripts are found by their first line, since most of them have no extension.
 SHELL_SCRIPTS = $$(git grep -lE '^(\#!/usr/bin/env bash|\# shellcheck shell=bash)')
@@ -52,6 +61,7 @@ lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScr
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
 	cd tests/compat && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental compare cases && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental start-programs
+	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped tests/reference tests/monitoring/argo-cd
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
@@ -61,84 +71,110 @@ lint-console: ## format, lints and types of the console's JavaScript
 	$(CONSOLE_CHECKS)/.bin/biome check --config-path=tests/console broker/node/console
 	$(CONSOLE_CHECKS)/.bin/tsc -p tests/console
 
+.PHONY: quick
+quick: ## after an edit: the format, and the tests of single crates, without processes, simulator or mock API
+	cargo fmt --all --check
+	cargo test --locked --workspace --quiet --lib --test it --test golden --test crds
+
 .PHONY: check
 check: lint ## format, lints, and every test that needs no process and no cluster
 	cargo test --locked --workspace --exclude holdfast-node
 
-# One cargo command runs the tests of `check` and of `test-processes`. Two commands would compile some dependencies
-# twice.
+# The programs of the local cluster are built beside the stages that mostly wait.
 .PHONY: test
-test: install-console lint ## everything that CI runs
-	cargo test --locked --workspace
-	$(MAKE) sim mutants test-chart test-dashboards test-csi test-compat test-console
-	$(MAKE) sim-faults SEEDS=4
-	$(MAKE) e2e STRIKES=3
+test: ## what CI runs
+	@echo "make test takes about 40 minutes on two cores the first time, and about 20 when everything is compiled."
+	@tests/stages install-console lint compile test-rust sim "cluster-programs&" test-chart test-compat test-console \
+	  "e2e STRIKES=3 CASE=main"
+
+.PHONY: test-all
+test-all: ## make test, and the parts that CI leaves out; each can be run by itself
+	@echo "make test-all takes about 30 minutes more than make test."
+	@tests/stages test test-dashboards test-csi "sim-faults SEEDS=4" "e2e CASE=others" mutants
+
+.PHONY: compile
+compile:
+	cargo build --locked --workspace --bins --tests --examples
+
+.PHONY: test-rust
+test-rust: ## all tests in Rust
+	cargo test --locked --workspace --no-fail-fast
 
 .PHONY: test-processes
 test-processes: ## real broker processes: kills, bad input, lost and locked data directories
-	cargo test --locked -p holdfast-node
+	cargo test --locked --workspace --test processes
 
 .PHONY: test-compat
 test-compat: ## the answers of three members against those that RabbitMQ gave in the last `make compat-rabbitmq`
-	$(RELEASE) --bin holdfast-broker
+	$(COMPILE) --bin holdfast-broker
 	$(CACHE)/python/bin/python tests/compat/compare --broker $(BIN)/holdfast-broker --members 3 --recorded
 
 .PHONY: test-console
 test-console: ## the console in a real browser: all, or CASE=test_console.Queues; PICTURES=folder keeps what it looks like
-	$(RELEASE) --bin holdfast-broker
+	$(COMPILE) --bin holdfast-broker
 	cd tests/console && HOLDFAST_BROKER=$(CURDIR)/$(BIN)/holdfast-broker HOLDFAST_AXE=$(CONSOLE_CHECKS)/axe-core/axe.min.js HOLDFAST_PICTURES=$(abspath $(PICTURES)) $(CACHE)/python/bin/python -m unittest -v $(CASE)
 
 # `make test` runs `test-compat` instead, because this target installs RabbitMQ on first use, which takes minutes.
 .PHONY: compat-rabbitmq
 compat-rabbitmq: ## small cases against RabbitMQ and Holdfast, whose answers must be the same: all, or CASES="ttl queues/name-*"; KEEP=1 keeps RabbitMQ running for the next time; BROKER=program, FLAGS=--help
-	$(if $(BROKER),,$(RELEASE) --bin holdfast-broker)
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	$(CACHE)/python/bin/python tests/compat/compare --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(if $(KEEP),--keep) $(FLAGS) $(CASES)
 
 .PHONY: compat
 compat: ## first programs with Celery, NestJS and others against three members: all, or PROGRAM="celery nestjs"; FLAGS=--kill-leader ends a member meanwhile; BROKER=program
-	$(if $(BROKER),,$(RELEASE) --bin holdfast-broker)
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	$(CACHE)/python/bin/python tests/compat/start-programs --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(FLAGS) $(PROGRAM)
 
 .PHONY: test-chart
-test-chart: ## helm lint, charts/install.yaml against what the chart renders, and the chart's alerts
+test-chart: ## helm lint, charts/install.yaml against what the chart renders, the chart's alerts, the check for Argo CD, and docs/reference.md
 	tests/cluster/build helm
 	$(CACHE)/bin/helm lint charts/holdfast --strict
 	HOLDFAST_REQUIRE_HELM=1 cargo test --locked --workspace --test crds
 	tests/monitoring/check
+	tests/monitoring/argo-cd
+	$(CACHE)/python/bin/python tests/reference
 
 .PHONY: test-dashboards
 test-dashboards: ## the queries of RabbitMQ's Grafana dashboards against a Prometheus that scrapes three members
-	$(RELEASE) --bin holdfast-broker
+	$(COMPILE) --bin holdfast-broker
 	PYTHONPATH=tests/console $(CACHE)/python/bin/python tests/monitoring/rabbitmq-dashboards --broker $(BIN)/holdfast-broker
 
 .PHONY: test-csi
-test-csi: build ## the test storage's driver against csi-sanity (as root)
+test-csi: programs ## the test storage's driver against csi-sanity (as root)
 	tests/csi/sanity $(BIN)/holdfast-csi
 
 .PHONY: sim
 sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, backups or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
-	$(RELEASE) --bin holdfast-sim
+	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --seeds $(SEEDS) $(if $(AT_LEAST),--at-least-per-minute $(AT_LEAST)) $(if $(SEED),--seed $(SEED)) $(if $(MINIMIZE),--minimize $(MINIMIZE)) $(if $(PROFILE),--profile $(PROFILE)) $(if $(FAULT),--fault $(FAULT))
 
 .PHONY: sim-faults
 sim-faults: ## every fault of the list that can be simulated, SEEDS=n runs each
-	$(RELEASE) --bin holdfast-sim
+	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --faults --seeds $(SEEDS)
 
 .PHONY: mutants
 mutants: ## the simulator's test of itself: within how many seeds each planted bug is found, 200 at most
-	$(RELEASE) --features holdfast-sim/mutants --bin holdfast-sim
+	$(COMPILE) --features holdfast-sim/mutants --bin holdfast-sim
 	$(BIN)/holdfast-sim --mutants --seeds 200
-	$(subst cargo build,cargo test,$(RELEASE)) --features holdfast-sim/mutants --test mutants -- --skip every_planted_bug
+	$(subst cargo build,cargo test,$(COMPILE)) --features holdfast-sim/mutants --test mutants -- --skip every_planted_bug
+
+.PHONY: programs
+programs:
+	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: about 10 minutes on two cores the first time."
+	$(COMPILE) $(PROGRAMS:%=--bin %)
+
+build image bench bench-queues bench-features bench-restart bench-memory: BUILD = release
 
 .PHONY: build
-build: ## the release programs, the end-to-end tests and the test storage's driver
-	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: about 10 minutes on two cores the first time."
-	$(RELEASE) $(PROGRAMS:%=--bin %)
+build: programs ## the release programs, the end-to-end tests and the test storage's driver
+
+.PHONY: image
+image: images ## the broker's and the operator's images, in target/images; TAG=… names them
 
 # The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
-.PHONY: image
-image: build ## the broker's and the operator's images, in target/images; TAG=… names them
+.PHONY: images
+images: programs
 	mkdir -p $(IMAGES)
 	for name in broker operator; do \
 	  tag="$(or $(TAG),dev-$$(sha256sum $(BIN)/holdfast-$$name | cut -c1-12))"; \
@@ -148,34 +184,43 @@ image: build ## the broker's and the operator's images, in target/images; TAG=�
 	done
 
 .PHONY: crds
-crds: ## write crds/ anew from the Rust types
+crds: ## write crds/, charts/install.yaml and docs/reference.md anew from the Rust types and the chart
 	cargo test --locked --workspace --test crds --no-run
 	target/debug/holdfast-operator crds --output crds --chart charts/holdfast
 	HOLDFAST_REGENERATE=1 cargo test --locked --workspace --test crds the_plain_manifest_matches
 	cargo test --locked --workspace --test crds
+	$(CACHE)/python/bin/python tests/reference --write
+
+.PHONY: cluster-programs
+cluster-programs:
+	tests/cluster/build etcd kubernetes coredns crds pause storage
 
 .PHONY: cluster-up
-cluster-up: build ## start the local three-zone Kubernetes
+cluster-up: programs ## start the local three-zone Kubernetes
 	tests/cluster/build helm
-	$(CLUSTER_TOOL) up $(UP_FLAGS)
+	HOLDFAST_CSI_DRIVER=$(CURDIR)/$(BIN)/holdfast-csi $(CLUSTER_TOOL) up $(UP_FLAGS)
 
 .PHONY: cluster-down
 cluster-down: ## end it and remove everything it left
 	$(CLUSTER_TOOL) down
 
 .PHONY: cluster-images
-cluster-images: cluster-up image
+cluster-images: cluster-up images
 	$(CLUSTER_TOOL) load-image $(IMAGES)/broker.tar
 	$(CLUSTER_TOOL) load-image $(IMAGES)/operator.tar
 
+CASES_main = $(MAIN_CASES)
+CASES_others = $$($(E2E) list | grep -v 'only by name' | cut -d' ' -f1 | grep -vx $(MAIN_CASES:%=-e %))
+CHOSEN_CASES = $(or $(CASES_$(CASE)),$(CASE))
+
 .PHONY: e2e-names
 e2e-names:
-	$(RELEASE) --bin holdfast-e2e
-	$(E2E) list $(CASE) >/dev/null
+	$(COMPILE) --bin holdfast-e2e
+	$(E2E) list $(CHOSEN_CASES) >/dev/null
 
 .PHONY: e2e
-e2e: e2e-names cluster-images ## the end-to-end cases on the local cluster: all, or CASE=name
-	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(CASE)
+e2e: e2e-names cluster-images ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
+	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(CHOSEN_CASES)
 
 .PHONY: e2e-upgrade
 e2e-upgrade: cluster-images ## an operator that `make previous` built is upgraded to the present one: no pod restarts
@@ -190,7 +235,7 @@ e2e-upgrade: cluster-images ## an operator that `make previous` built is upgrade
 ifeq ($(CLUSTER),existing)
 demo: ## the main job on a cluster of its own (CLUSTER=existing IMAGE=… OPERATOR_IMAGE=… for yours)
 	@test -n "$(IMAGE)" -a -n "$(OPERATOR_IMAGE)" || { echo "CLUSTER=existing needs IMAGE= and OPERATOR_IMAGE=, a broker and an operator image that your cluster can pull (make image builds both)"; exit 2; }
-	$(RELEASE) --bin holdfast-e2e
+	$(COMPILE) --bin holdfast-e2e
 	$(E2E) --broker-image "$(IMAGE)" --operator-image "$(OPERATOR_IMAGE)" demo --existing
 else ifneq ($(CLUSTER),)
 demo:
@@ -199,12 +244,6 @@ else
 # The demo takes no backup, so programs that only backups need are not built.
 demo: PROGRAMS := holdfast-broker holdfast-operator holdfast-e2e
 demo: UP_FLAGS := --without-csi
-# Existing release programs are used. If there are none, the profile `quick` is used, which compiles faster.
-ifeq ($(wildcard $(BIN)/holdfast-e2e),)
-demo: RELEASE := $(subst --release,--profile quick,$(RELEASE))
-demo: E2E := $(BIN:release=quick)/holdfast-e2e
-demo: BIN := $(BIN:release=quick)
-endif
 demo: install cluster-images
 	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) demo
 endif
@@ -214,26 +253,26 @@ endif
 previous: ## the programs of another commit, for drill 28-builds and for e2e-upgrade: the last commit, or PREVIOUS=…
 	git worktree remove --force $(OTHER)/source 2>/dev/null || git worktree prune
 	git worktree add --force --detach $(OTHER)/source $(PREVIOUS)
-	cd $(OTHER)/source && $(RELEASE) --target-dir ../build --bin holdfast-broker --bin holdfast-operator
+	cd $(OTHER)/source && $(COMPILE_release) --target-dir ../build --bin holdfast-broker --bin holdfast-operator
 	cp $(OTHER)/build/$(TARGET)/release/holdfast-{broker,operator} $(OTHER)
 	rm -rf $(OTHER)/chart && cp -r $(OTHER)/source/charts/holdfast $(OTHER)/chart
 	git worktree remove --force $(OTHER)/source
 
 .PHONY: drill
 drill: ## the fault list against real processes (as root): all, or FAULT=n, RUNS=k times each; FAULT=list lists them; MESSAGES=n in the long queue of `restart` and `restart-long`
-	$(RELEASE) --bin holdfast-broker --bin holdfast-drill
-	$(if $(filter 24,$(or $(FAULT),24)),cargo build --locked --workspace --bin holdfast-broker)
+	$(COMPILE) --bin holdfast-broker --bin holdfast-drill
+	$(if $(filter 24,$(or $(FAULT),24)),$(COMPILE_dev) --bin holdfast-broker)
 	$(BIN)/holdfast-drill --broker $(BIN)/holdfast-broker $$(test ! -x $(OTHER)/holdfast-broker || echo --previous $(OTHER)/holdfast-broker) \
 	  --dynamic target/debug/holdfast-broker --runs $(RUNS) $(if $(MESSAGES),--messages $(MESSAGES)) $(if $(filter list,$(FAULT)),--list,$(FAULT))
 
 .PHONY: bench
 bench: build ## three broker processes under PerfTest and a load of our own: rates, latencies, cost of a message
-	$(RELEASE) --example load
+	$(COMPILE) --example load
 	benches/throughput $(BIN)/holdfast-broker $(BIN)/examples/load
 
 .PHONY: bench-queues
 bench-queues: build ## 10,000 idle replicated queues: declares a second, memory, CPU, restarts
-	cargo build --locked --workspace --example many_queues
+	$(COMPILE_dev) --example many_queues
 	benches/queues target/debug/examples/many_queues $(BIN)/holdfast-broker
 
 .PHONY: bench-features
@@ -243,10 +282,10 @@ bench-features: build ## what time to live, priorities and limits cost a queue, 
 
 .PHONY: bench-restart
 bench-restart: ## seconds until a killed member with ten million queued messages serves again
-	$(RELEASE) --example restart
+	$(COMPILE) --example restart
 	benches/restart $(BIN)/examples/restart
 
 .PHONY: bench-memory
 bench-memory: ## memory for each queued message, at ten million ready and unacknowledged
-	$(RELEASE) --example queue_memory
+	$(COMPILE) --example queue_memory
 	benches/memory $(BIN)/examples/queue_memory

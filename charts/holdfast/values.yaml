@@ -1,6 +1,8 @@
 # The operator's image.
 image: holdfast/operator:dev
+# When the operator's image is pulled.
 imagePullPolicy: IfNotPresent
+# Secrets for pulling the operator's image. Clusters name their own.
 imagePullSecrets: []
 
 broker:
@@ -27,23 +29,28 @@ crds:
   keep: true
 
 rbac:
+  # Create the roles of the operator, and bind them to its service account.
   create: true
   # Allow the operator to read nodes, for their zones, and storage classes, to report a missing one. Both are
   # cluster-wide. Without these rights the operator works, but does not know the zones.
   clusterFacts: true
 
 serviceAccount:
+  # Create the operator's service account.
   create: true
   # Default: the release's full name.
   name: ""
   annotations: {}
 
+# CPU and memory of the operator's pods.
 resources:
   requests: {cpu: 50m, memory: 48Mi}
   limits: {memory: 128Mi}
 
+# What the operator logs.
 logLevel: info
 
+# This and the following values are those of the operator's pods, as in a Deployment.
 podAnnotations: {}
 podLabels: {}
 podSecurityContext:
@@ -73,6 +80,7 @@ monitoring:
     # At most 1m, because some alerts look at only 2 minutes.
     interval: 30s
   prometheusRule:
+    # Install the alerts.
     enabled: false
     labels: {}
     namespace: ""

@@ -1,8 +1,6 @@
 //! `holdfast-e2e demo` and `holdfast-e2e cases`. Both use the API server of `KUBECONFIG`. The Makefile sets that to the
 //! project's own local cluster, unless another one is given.
 
-use std::time::Duration;
-
 use clap::{Parser, Subcommand};
 use holdfast_e2e::cases::{CASES, named, run_cases};
 use holdfast_e2e::demo::{api_server_answers, run_demo};
@@ -36,9 +34,6 @@ enum Action {
         /// How often `leader-kill` kills a leader.
         #[arg(long, default_value_t = 20)]
         strikes: u32,
-        /// Start no case after this time, in Unix seconds. The remaining cases are listed and count as skipped.
-        #[arg(long, env = "HOLDFAST_CASES_UNTIL")]
-        until: Option<u64>,
         /// The chart of another commit, for `operator-upgrade`.
         #[arg(long, requires_all = ["previous_operator_image", "previous_broker_image"])]
         previous_chart: Option<String>,
@@ -86,13 +81,12 @@ async fn carry_out(arguments: Arguments) -> anyhow::Result<()> {
         Action::Cases {
             names,
             strikes,
-            until,
             previous_chart,
             previous_operator_image: operator,
             previous_broker_image: broker,
         } => {
             let previous = previous_chart.map(|chart| Previous { chart, images: Images { operator, broker } });
-            run_cases(&images, previous, &names, strikes, until.map(Duration::from_secs)).await
+            run_cases(&images, previous, &names, strikes).await
         }
         Action::List { .. } => Ok(()),
     }

@@ -1,4 +1,4 @@
-//! Checks with a dry run that a real API server accepts every field that the chart renders.
+//! Checks with a dry run that a real API server accepts every field that the chart renders, and the examples.
 
 use anyhow::{Context as _, Result, ensure};
 
@@ -31,6 +31,10 @@ pub(super) async fn run(_context: &Context) -> Result<()> {
     }
     let plain = ["apply", "--server-side", "--dry-run=server", "--force-conflicts", "--filename=charts/install.yaml"];
     run_program("kubectl", &plain, None).await.context("charts/install.yaml, for those without Helm")?;
+    for example in std::fs::read_dir("docs/examples")? {
+        let file = format!("--filename={}", example?.path().display());
+        run_program("kubectl", &["create", "--dry-run=server", "--validate=strict", &namespace, &file], None).await?;
+    }
     for value in REFUSED {
         let args = ["template", RELEASE, "charts/holdfast", &namespace, value];
         let refused = run_program("helm", &args, None).await.is_err();

@@ -26,7 +26,7 @@ mod roll;
 mod scale_down;
 mod seed;
 
-use std::time::{Duration, Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
 use futures::future::BoxFuture;
@@ -262,18 +262,9 @@ struct Outcome {
 /// Runs the selected cases and writes `target/reports/e2e.json`. If `only` is empty, runs all except those that run
 /// only by name.
 ///
-/// No case starts after `until`, a time in seconds since 1970. On a slow machine, CI then lists the cases for which
-/// there was no time, instead of being stopped.
-///
 /// # Errors
-/// If a case is unknown, the cluster cannot be set up, a case fails, or there was no time for any case.
-pub async fn run_cases(
-    images: &Images,
-    previous: Option<Previous>,
-    only: &[String],
-    strikes: u32,
-    until: Option<Duration>,
-) -> Result<()> {
+/// If a case is unknown, the cluster cannot be set up, or a case fails.
+pub async fn run_cases(images: &Images, previous: Option<Previous>, only: &[String], strikes: u32) -> Result<()> {
     let selected = match only {
         [] => CASES.iter().filter(|case| !case.by_name_only).collect(),
         only => named(only)?,
@@ -287,16 +278,12 @@ pub async fn run_cases(
     install::offer_released_volumes().await?;
     let ready = install::cluster(&kubernetes, CLUSTER, &install::three_member_cluster(CLUSTER)).await?;
     let context = Context { kubernetes, strikes, ready, images: images.clone(), previous };
-    let has_time = || until.is_none_or(|until| UNIX_EPOCH.elapsed().is_ok_and(|now| now < until));
     let mut outcomes = Vec::new();
     for case in &selected {
-        if !has_time() {
-            break;
-        }
         outcomes.push(run_case(case, &context).await);
     }
     report::write("e2e", &outcomes)?;
-    conclude(&outcomes, &selected[outcomes.len()..])
+    conclude(&outcomes)
 }
 
 /// Returns the cases with these names, in the order in which they run.
@@ -331,16 +318,9 @@ async fn run_case(case: &Case, context: &Context) -> Outcome {
     Outcome { case: case.name, passed: error.is_none(), seconds, error }
 }
 
-/// Prints the result, and the names of cases for which there was no time.
-fn conclude(outcomes: &[Outcome], left_out: &[&Case]) -> Result<()> {
+fn conclude(outcomes: &[Outcome]) -> Result<()> {
     let failed = outcomes.iter().filter(|outcome| !outcome.passed).count();
-    let mut summary = format!("{} passed, {failed} failed", outcomes.len() - failed);
-    if !left_out.is_empty() {
-        let names: Vec<&str> = left_out.iter().map(|case| case.name).collect();
-        println!("e2e: LEFT OUT, there was no time for them: {}", names.join(", "));
-        summary += &format!(", {} skipped", left_out.len());
-    }
-    println!("{summary}");
+    println!("{} passed, {failed} failed", outcomes.len() - failed);
     if failed > 0 {
         bail!("{failed} cases failed");
     }
@@ -360,9 +340,8 @@ mod tests {
 
     #[test]
     fn a_run_fails_if_a_case_fails_or_none_ran() {
-        let left_out: Vec<&Case> = CASES.iter().skip(1).collect();
-        assert!(conclude(&[outcome(true)], &left_out).is_ok());
-        assert!(conclude(&[outcome(true), outcome(false)], &left_out).is_err());
-        assert!(conclude(&[], &left_out).is_err());
+        assert!(conclude(&[outcome(true)]).is_ok());
+        assert!(conclude(&[outcome(true), outcome(false)]).is_err());
+        assert!(conclude(&[]).is_err());
     }
 }
