@@ -144,7 +144,7 @@ groups:
       summary: "{{ $value }} dead letters wait in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}, in queues led by {{ $labels.pod }}"
       description: >-
         No queue takes them in: none is bound to the dead-letter exchange, or it is full or has no majority. The log of
-        {{ $labels.pod }} names the queue and the reason. See "Dead letters" in docs/rabbitmq-compatibility.md.
+        {{ $labels.pod }} names the queue and the reason. See "Dead letters" in docs/queues.md.
 
   - alert: HoldfastDamagedReplicas
     expr: |
