@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use holdfast_queue::ids::{ConsumerId, GroupId, QueueId};
-use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Refusal, Reply};
@@ -177,10 +176,9 @@ impl Clients {
                 self.end_channel(conn, channel, cluster, cx);
             }
         }
-        if exclusive && is_closing {
-            cluster.to_self.push_back(ToSelf::SessionClosed(session));
-        } else if exclusive {
-            cluster.ask_metadata(MetaCommand::SessionEnded { session }, Waiter::Nobody);
+        if exclusive {
+            let waiter = if is_closing { Waiter::Closing(conn) } else { Waiter::Nobody };
+            cluster.to_self.push_back(ToSelf::SessionClosed(session, waiter));
         }
         exclusive
     }

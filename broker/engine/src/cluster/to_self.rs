@@ -27,8 +27,8 @@ pub(crate) enum ToSelf {
     Answer(Waiter, MetaReply),
     /// To the leader of a dead letter's source queue: a target queue has stored the dead letter.
     Stored(Tracked),
-    /// A client with exclusive queues has closed its connection, and waits for the answer.
-    SessionClosed(SessionId),
+    /// The connection of a client with exclusive queues has ended. The waiter is told when they are deleted.
+    SessionClosed(SessionId, Waiter),
     /// The target queue of the dead letter is gone.
     NotStored {
         group: GroupId,

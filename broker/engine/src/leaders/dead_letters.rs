@@ -71,6 +71,8 @@ struct OfGroup {
     refused: BTreeMap<u64, u64>,
     /// Whether this member has already logged a warning that letters are unroutable.
     told_stuck: bool,
+    /// The same for letters that have lost their target while they waited.
+    told_lost_way: bool,
     /// Letters that the machine was told to park, so that they do not hold up others.
     moving: BTreeSet<u64>,
     /// When the machine was last told to park letters.
@@ -282,7 +284,7 @@ struct Target {
     most: Option<Room>,
 }
 
-/// Where a dead letter goes. If that is nowhere, it is dropped.
+/// Where a dead letter goes. If that is nowhere, it is dropped, unless it has been waiting.
 #[derive(Default)]
 struct Route {
     message: Message,
@@ -291,6 +293,8 @@ struct Route {
     replies: Vec<ReplyAddress>,
     /// Whether the letter does not wait for a full queue.
     drops_refused: bool,
+    /// Whether a full queue takes the letter, because its source is about to end.
+    passes_limits: bool,
 }
 
 enum Way {
@@ -354,7 +358,7 @@ impl Leaders {
             meta.dead_letter_target(letter.queue)
         else {
             if !meta.is_undeclared(letter.queue) {
-                return Ok(Way::To(Route::default())); // Drop the letter: the policy that named the exchange is gone.
+                return Ok(Way::To(Route::default())); // The policy that named the exchange is gone.
             }
             // The queue's arguments were lost: a forced recovery found the queue on a disk, but not in the metadata.
             return Ok(Way::Unroutable(format!("{} has lost the name of its dead-letter exchange", of())));
@@ -378,7 +382,9 @@ impl Leaders {
                 of()
             )));
         }
-        Ok(Way::To(Route { message: dead.message, targets: targets_of(meta, found), replies, drops_refused }))
+        let is_ending = info.exclusive.is_some_and(|session| self.dead_letters.is_closing(session));
+        let (message, targets) = (dead.message, targets_of(meta, found));
+        Ok(Way::To(Route { message, targets, replies, drops_refused, passes_limits: is_ending && !drops_refused }))
     }
 
     /// Tells how many dead letters of a group are not stored yet, and the latest metadata index at which all of them

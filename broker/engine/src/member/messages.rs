@@ -191,7 +191,7 @@ impl Member {
                 ToSelf::NotStored { group, number, attempt } => {
                     self.leaders.dead_letters.send_again(group, number, attempt)
                 }
-                ToSelf::SessionClosed(session) => self.session_closed(session),
+                ToSelf::SessionClosed(session, waiter) => self.session_closed(session, waiter),
                 ToSelf::Reply(waiter, reply) => self.answered(waiter, reply),
                 ToSelf::Retell(member) => {
                     self.leaders.announce_all_to(member, &mut self.cluster, &mut self.cx);

@@ -251,7 +251,7 @@ fn a_limited_queue_that_is_away_holds_up_no_other_transient_queue() {
 
 #[test]
 fn a_close_waits_for_the_dead_letters_of_an_exclusive_queue() {
-    for (most, stored) in [(5_000, MANY), (7, 7)] {
+    for most in [5_000, 7] {
         let mut cluster = Cluster::ready(3);
         let mut client = cluster.client(0);
         target(&mut client, &mut cluster, "limited", true, &limit(most));
@@ -267,8 +267,62 @@ fn a_close_waits_for_the_dead_letters_of_an_exclusive_queue() {
             .encode(0, &mut both);
         client.send_bytes(&mut cluster, both.freeze());
         assert_eq!(client.method(&mut cluster).1, Method::ConnectionCloseOk {});
-        assert_eq!(counts(&mut cluster, "limited"), (stored, 0));
-        assert_eq!(cluster.events.iter().any(|event| event.contains("that they gave up are lost")), stored < MANY);
+        assert_eq!(counts(&mut cluster, "limited"), (MANY, 0));
+        assert!(!cluster.events.iter().any(|event| event.contains("that they gave up are lost")));
+    }
+}
+
+#[test]
+fn waiting_dead_letters_of_an_exclusive_queue_outlive_a_cut_connection() {
+    for count in [8, 300] {
+        let mut cluster = Cluster::ready(3);
+        let mut client = cluster.client(0);
+        target(&mut client, &mut cluster, "full", true, &limit(2));
+        client.call(&mut cluster, 1, declare("q", false, true));
+        set_policy(&mut cluster, "q", dying_at_once());
+        publish(&mut client, &mut cluster, 0..count);
+        assert_eq!(["q", "full"].map(|queue| counts(&mut cluster, queue)), [(0, count - 2), (2, 0)]);
+        client.drop_connection(&mut cluster);
+        cluster.run(Duration::from_secs(2));
+        assert_eq!(counts(&mut cluster, "full"), (count, 0));
+        assert!(queues(&mut cluster, 0, None).len() == 1, "the exclusive queue is gone");
+    }
+}
+
+fn dying_at_once() -> Arguments {
+    let (exchange, key) = (Value::string("amq.direct"), Value::string("dead"));
+    [("dead-letter-exchange", exchange), ("dead-letter-routing-key", key), ("message-ttl", Value::I64(0))].into()
+}
+
+/// A limit that is an argument can only be raised by declaring the queue anew.
+#[test]
+fn waiting_dead_letters_outlive_their_target_and_their_policy() {
+    for (count, loses_target) in [(8, true), (8, false), (100, true)] {
+        let mut cluster = Cluster::ready(3);
+        let mut client = cluster.client(0);
+        expect_declared(&mut client, &mut cluster, "q", true, &[]);
+        set_policy(&mut cluster, "q", dying_at_once());
+        target(&mut client, &mut cluster, "full", true, &limit(2));
+        publish(&mut client, &mut cluster, 0..count);
+        match loses_target {
+            true => {
+                assert!(matches!(delete(&mut client, &mut cluster, "full", false), Some(Method::QueueDeleteOk { .. })))
+            }
+            false => set_policy(&mut cluster, "q", limited(1_000)),
+        }
+        cluster.run(Duration::from_secs(2));
+        assert!(cluster.events.iter().any(|event| event.contains("queue 'q' in vhost '/' have no target any more")));
+        let leader = cluster.leader_of(SOURCE).expect("led");
+        cluster.kill(leader);
+        cluster.run(Duration::from_secs(4));
+        cluster.restart(leader, |_| {});
+        cluster.wait("it is back", |cluster| cluster.member(leader).ready());
+        assert_eq!(counts(&mut cluster, "q"), (0, count - 2), "{count} {loses_target}");
+        match loses_target {
+            true => target(&mut cluster.client(0), &mut cluster, "full", true, &limit(50)),
+            false => set_policy(&mut cluster, "q", dying_at_once()),
+        }
+        expect_all(&mut cluster, 1, "full", if loses_target { 2..count } else { 0..count });
     }
 }
 

@@ -1,13 +1,14 @@
-//! Exclusive queues end with their connection, and their dead letters with them. When a client closes its connection,
-//! the queues therefore stay for a short time if they have letters that a queue with a limit has not stored yet.
+//! Exclusive queues end with their connection. Their dead letters can then wait no longer, so they pass the limits of
+//! their targets. The queues stay for the short time that this takes.
 
-use holdfast_queue::ids::SessionId;
+use holdfast_queue::ids::{GroupId, SessionId};
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::time::{Duration, Instant};
 
+use super::DeadLetters;
 use crate::clients::requests::Waiter;
 use crate::member::Member;
-use crate::seam::{ConnId, Severity};
+use crate::seam::Severity;
 
 /// Less than a client waits for the answer to its close.
 const LAND_WITHIN: Duration = Duration::from_secs(4);
@@ -15,13 +16,29 @@ const LAND_WITHIN: Duration = Duration::from_secs(4);
 /// A session whose exclusive queues have not been deleted yet.
 pub(super) struct Closing {
     session: SessionId,
+    waiter: Waiter,
     until: Instant,
 }
 
+impl DeadLetters {
+    pub(super) fn is_closing(&self, session: SessionId) -> bool {
+        self.closing.iter().any(|closing| closing.session == session)
+    }
+
+    /// Makes all waiting letters of a group be routed again, although the metadata have not changed.
+    fn route_again(&mut self, group: GroupId, now: Instant) {
+        let Some(letters) = self.groups.get_mut(&group) else { return };
+        letters.stuck.values_mut().for_each(|metadata| *metadata = 0);
+        letters.round.begin_again();
+        letters.round.hurry(now);
+        self.due.insert(group);
+    }
+}
+
 impl Member {
-    /// Deletes the exclusive queues of a client that has closed its connection, once their dead letters are stored.
-    pub(crate) fn session_closed(&mut self, session: SessionId) {
-        self.end_or_wait(Closing { session, until: self.cx.now + LAND_WITHIN });
+    /// Deletes the exclusive queues of a connection that has ended, once their dead letters have left.
+    pub(crate) fn session_closed(&mut self, session: SessionId, waiter: Waiter) {
+        self.end_or_wait(Closing { session, waiter, until: self.cx.now + LAND_WITHIN });
     }
 
     pub(crate) fn tick_closing_sessions(&mut self) {
@@ -34,6 +51,7 @@ impl Member {
         let session = closing.session;
         let letters = self.letters_of(session);
         if letters > 0 && self.cx.now < closing.until {
+            self.leaders.dead_letters.route_again(self.cluster.transient_group(), self.cx.now);
             return self.leaders.dead_letters.closing.push(closing);
         }
         if letters > 0 {
@@ -44,7 +62,7 @@ impl Member {
             );
             self.cx.event(Severity::Warning, text);
         }
-        self.cluster.ask_metadata(MetaCommand::SessionEnded { session }, Waiter::Closing(ConnId(session.conn)));
+        self.cluster.ask_metadata(MetaCommand::SessionEnded { session }, closing.waiter);
     }
 
     /// The dead letters of a session's exclusive queues; 0 if no letter of a transient queue waits for its turn.

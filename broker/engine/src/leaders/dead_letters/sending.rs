@@ -52,7 +52,7 @@ impl Member {
     ) -> Result<bool, Unread> {
         let (number, metadata) = (letter.own_number(), self.cluster.meta_applied);
         let is_parked = letter.number != number;
-        let Route { message, targets, replies, drops_refused } =
+        let Route { message, targets, replies, drops_refused, passes_limits } =
             match self.leaders.way_of(group, letter, &mut self.cluster, &mut self.cx)? {
                 Way::To(route) => route,
                 Way::Unroutable(why) => {
@@ -63,9 +63,28 @@ impl Member {
                 }
             };
         let letters = self.leaders.dead_letters.groups.entry(group).or_default();
+        let has_waited = is_parked || letters.stuck.contains_key(&number) || letters.moving.contains(&number);
+        if has_waited && targets.is_empty() && replies.is_empty() && !drops_refused {
+            // Only parking tells the next leader that the letter has waited.
+            if !is_parked {
+                if letters.moving.insert(number) {
+                    letters.told_to_park = None;
+                }
+                letters.stuck.insert(number, metadata);
+            }
+            if !std::mem::replace(&mut letters.told_lost_way, true) {
+                let source = self.cluster.metadata().and_then(|meta| meta.queue(letter.queue));
+                let (name, vhost) = source.map_or(("", ""), |info| (info.name.as_str(), info.vhost.as_str()));
+                let text =
+                    format!("dead letters wait: those of queue '{name}' in vhost '{vhost}' have no target any more");
+                self.cx.event(Severity::Warning, text);
+            }
+            return Ok(false);
+        }
         let lacks = |queue: QueueId| !letters.under_way.reaches(number, queue);
         // A queue that has lost its limit still gets its letters in order.
-        let may_wait = |to: &Target| !drops_refused && (to.most.is_some() || letters.backlogs.contains_key(&to.queue));
+        let waits_if_full = !drops_refused && !passes_limits;
+        let may_wait = |to: &Target| waits_if_full && (to.most.is_some() || letters.backlogs.contains_key(&to.queue));
         let (in_turn, at_once): (Vec<_>, Vec<_>) = targets.into_iter().filter(|to| lacks(to.queue)).partition(may_wait);
         let has_replies = !replies.is_empty() && lacks(REPLIES);
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
@@ -82,7 +101,7 @@ impl Member {
         };
         if group != self.cluster.transient_group() {
             at_once.iter().for_each(|target| self.send_at_once(&mut sending, target));
-        } else if !self.hand_over_at_once(&mut sending, at_once) {
+        } else if !self.hand_over_at_once(&mut sending, at_once, (!passes_limits).then_some(IfFull::GiveUp)) {
             return Ok(false);
         }
         in_turn.iter().for_each(|target| self.send_in_turn(&mut sending, target));
@@ -119,7 +138,7 @@ impl Member {
     }
 
     /// As [`Member::send_at_once`], for a letter of a transient queue. Returns false if it must wait.
-    fn hand_over_at_once(&mut self, sending: &mut Sending, targets: Vec<Target>) -> bool {
+    fn hand_over_at_once(&mut self, sending: &mut Sending, targets: Vec<Target>, if_full: Option<IfFull>) -> bool {
         let ended: Vec<Attempt> = targets.iter().map(|target| Attempt::ended(target.queue)).collect();
         let Some(there) = self.leaders.with_room(targets, &self.cluster, &mut self.cx) else {
             if sending.is_parked {
@@ -129,7 +148,7 @@ impl Member {
         };
         for Target { queue, group, most, .. } in there {
             let command = match most {
-                Some(_) => sending.command(queue, Some(IfFull::GiveUp)),
+                Some(_) => sending.command(queue, if_full),
                 None => QueueCommand::Publish { queue, message: sending.message.clone() },
             };
             self.hand_letter_over(group, command, sending.size);
