@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_engine::admin::{ManagementAction, PermissionRecord};
-use holdfast_queue::meta::{Limits, NewUser};
+use holdfast_queue::meta::{Limits, NewUser, Pattern};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json};
 
@@ -53,6 +53,10 @@ impl UserExtras {
             if !has_vhost(&vhost) {
                 return Err(Refusal::bad(format!("`permissions`: there is no vhost '{vhost}'")));
             }
+            // The user must not be changed if its permissions will be refused.
+            for pattern in [&configure, &write, &read] {
+                Pattern::bounded(pattern).map_err(|why| Refusal::bad(format!("`permissions`: {why}")))?;
+            }
             let user = user.to_owned();
             changes.push(ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }));
         }
@@ -78,5 +82,21 @@ impl Management {
             self.change(change).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_bad_pattern_is_refused_before_anything_changes() {
+        for (pattern, is_taken) in [("^a", true), ("", true), ("(", false), ("(.?){9000}x", false)] {
+            let body = json!({ "permissions": { "/": { "configure": "", "write": pattern, "read": "" } } });
+            let extras: UserExtras = serde_json::from_value(body).unwrap();
+            assert_eq!(extras.changes("u", None, |_| true).is_ok(), is_taken, "{pattern}");
+        }
     }
 }
