@@ -298,13 +298,18 @@ pub(super) mod tests {
     /// Answers every request to the engine with `answer`, and returns the last request.
     async fn engine(mut lanes: Lanes, answer: Result<AdminReply, AdminError>) -> Option<AdminRequest> {
         let mut last = None;
-        while let Some(held) = lanes.control.recv().await {
+        loop {
+            let held = tokio::select! {
+                Some(held) = lanes.control.recv() => held,
+                Some(held) = lanes.checks.recv() => held,
+                Some(held) = lanes.long.recv() => held,
+                else => return last,
+            };
             if let Arrival::Admin { body, reply } = held.arrival {
                 let _ = reply.send(answer.clone());
                 last = Some(body);
             }
         }
-        last
     }
 
     pub(in crate::admin) async fn call(

@@ -2,15 +2,14 @@
 //! eight times as many operations may take about eight times as long. If each operation looked at all clients, they
 //! would take 64 times as long.
 
-#![allow(clippy::disallowed_methods, reason = "it measures")]
-
 use crate::support::*;
 use bytes::Bytes;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{ConsumerId, QueueId, SessionId};
 use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, NewMember};
 use holdfast_queue::queue::{QueueCommand, QueueMachine};
-use std::time::{Duration, Instant};
+use rustix::time::{ClockId, clock_gettime};
+use std::time::Duration;
 
 const MOST: f64 = 32.0;
 
@@ -22,10 +21,12 @@ fn expect_linear(few: usize, run: impl Fn(usize) -> Duration) {
     assert!(growth < MOST, "eight times as many take {growth:.0} times as long");
 }
 
+/// Returns the processor time of this thread, which does not grow while a busy machine lets it wait.
 fn timed(work: impl FnOnce()) -> Duration {
-    let begin = Instant::now();
+    let used = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).expect("a time");
+    let begin = used();
     work();
-    begin.elapsed()
+    used() - begin
 }
 
 fn consumer_of(conn: usize) -> ConsumerId {

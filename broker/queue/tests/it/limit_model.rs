@@ -131,6 +131,7 @@ impl Run {
         let priority = priority.min(self.limits.max_priority);
         self.known.insert(self.group.index + 1, Known { due_ms, priority, returns: 0, rests_until_ms: 0 });
         let before = self.group.machine.stats(QUEUE).expect("a queue").ready;
+        let letters = self.group.machine.dead_letter_count();
         let effects = self.apply(vec![match refuses {
             true => QueueCommand::Offer { queue: QUEUE, message },
             false => QueueCommand::Publish { queue: QUEUE, message },
@@ -143,7 +144,8 @@ impl Run {
         let is_within = ready <= if refuses { most.max(before) } else { most };
         assert!(is_within || self.limits.retry.is_some(), "{ready} are ready, {most} may be");
         let is_full = effects.iter().any(|effect| matches!(effect, QueueEffect::Reply { reply: QueueReply::Full, .. }));
-        assert!(!is_full || before >= most, "refused with {before} of {most}");
+        // Nobody takes the dead letters here. They count when a client publishes.
+        assert!(!is_full || before + letters >= most, "refused with {before} and {letters} dead letters of {most}");
     }
 
     fn take(&mut self, step: &Step) {
