@@ -239,7 +239,8 @@ mod tests {
         let sent = json!({"type": "t", "delivery_mode": 2, "headers": {"n": 1}, "expiration": "1000", "timestamp": 9});
         assert_eq!(properties_json(&properties_of(&sent).unwrap()), sent);
         assert_eq!(properties_json(&properties_of(&json!([])).unwrap()), json!({}));
-        for bad in [json!("x"), json!({"priority": "high"}), json!({"colour": 1}), json!({"type": "t".repeat(256)})] {
+        assert_eq!(properties_json(&properties_of(&json!({"colour": 1})).unwrap()), json!({}), "as in RabbitMQ");
+        for bad in [json!("x"), json!({"priority": "high"}), json!({"type": "t".repeat(256)})] {
             assert!(properties_of(&bad).is_err(), "{bad}");
         }
     }
