@@ -63,7 +63,7 @@ impl Busy {
             pika::publish(&brokers.uri(pod), &format!("kept-{queue}"), MESSAGES).await?;
         }
         declare_durable_queue(&brokers.endpoints(), QUEUE, STEP).await?;
-        let load = Load::start(&brokers, QUEUE, pods.len(), u64::MAX / 2, RATE, super::LONG_CASE);
+        let load = Load::start(&brokers, QUEUE, pods.len(), u64::MAX / 2, RATE, super::LONGEST_CASE);
         load.wait_for_published(RATE, STEP).await?;
         let brokers = brokers.through_the_service().await?;
         let began = Instant::now();

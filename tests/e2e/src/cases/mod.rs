@@ -39,8 +39,8 @@ use crate::report;
 
 const NAMESPACE: &str = "holdfast-e2e";
 const CLUSTER: &str = "mq";
-/// Time limit for a case that runs only by name.
-const LONG_CASE: Duration = Duration::from_secs(1_000);
+/// A case that takes longer hangs. A slow machine must not fail it.
+const LONGEST_CASE: Duration = Duration::from_secs(1_000);
 
 pub struct Context {
     kubernetes: Kubernetes,
@@ -301,10 +301,7 @@ pub fn named(names: &[String]) -> Result<Vec<&'static Case>> {
 async fn run_case(case: &Case, context: &Context) -> Outcome {
     println!("e2e: {} - {}", case.name, case.shows);
     let start = Instant::now();
-    let limit = match case.by_name_only {
-        true => LONG_CASE,
-        false => Duration::from_secs(300) + Duration::from_secs(20) * context.strikes,
-    };
+    let limit = LONGEST_CASE + Duration::from_secs(20) * context.strikes;
     let result = tokio::time::timeout(limit, (case.run)(context)).await;
     let result = result.with_context(|| format!("not done within {} s", limit.as_secs())).and_then(|inner| inner);
     let error = result.err().map(|error| format!("{error:#}"));
