@@ -83,13 +83,13 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 # The programs of the local cluster are built beside the stages that mostly wait.
 .PHONY: test
 test: ## what CI runs
-	@echo "make test takes about 40 minutes on two cores the first time, and about 20 when everything is compiled."
+	@echo "make test takes about 55 minutes on two cores the first time, and about 30 when everything is compiled."
 	@tests/stages install-console lint compile test-rust sim "cluster-programs&" test-chart test-compat test-console \
 	  "e2e STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
-	@echo "make test-all takes about 30 minutes more than make test."
+	@echo "make test-all takes about 40 minutes more than make test."
 	@tests/stages test test-dashboards test-csi "sim-faults SEEDS=4" "e2e CASE=others" mutants
 
 .PHONY: compile
