@@ -92,10 +92,17 @@ impl Cluster {
     /// Fills the small disk until only `left_mib` are free. Deleting the returned file frees the room again.
     pub fn fill_disk(&self, left_mib: u64) -> PathBuf {
         let path = self.dir.parent().expect("a mount point above the data").join("filler");
-        let free = rustix::fs::statvfs(&self.dir).map(|stat| stat.f_bavail * stat.f_frsize).unwrap();
         let file = std::fs::File::create(&path).unwrap();
-        let taken = free.checked_sub(left_mib << 20).expect("more room than is to be left");
-        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, taken).unwrap();
+        let free_mib = || rustix::fs::statvfs(&self.dir).map(|stat| (stat.f_bavail * stat.f_frsize) >> 20).unwrap();
+        assert!(free_mib() > left_mib, "more room than is to be left");
+        // In steps, because the members take room for their next segments meanwhile.
+        while free_mib() > left_mib {
+            let end = file.metadata().unwrap().len();
+            match rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), end, 1 << 20) {
+                Ok(()) | Err(rustix::io::Errno::NOSPC) => {}
+                Err(error) => panic!("{}: {error}", path.display()),
+            }
+        }
         path
     }
 
