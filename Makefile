@@ -172,6 +172,11 @@ build: programs ## the release programs, the end-to-end tests and the test stora
 .PHONY: image
 image: images ## the broker's and the operator's images, in target/images; TAG=… names them
 
+# Without arguments, the broker's image is a single member. The operator's pods give their own command, and would
+# inherit variables, so the image sets none. Its volume is where members mount theirs.
+BROKER_IMAGE := --cmd single --volume /var/lib/holdfast $(addprefix --expose ,5672 15672 15692) \
+  $(addprefix --link ,rabbitmqctl rabbitmq-diagnostics rabbitmq-upgrade)
+
 # The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
 .PHONY: images
 images: programs
@@ -179,7 +184,7 @@ images: programs
 	for name in broker operator; do \
 	  tag="$(or $(TAG),dev-$$(sha256sum $(BIN)/holdfast-$$name | cut -c1-12))"; \
 	  tests/cluster/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t holdfast/$$name:$$tag \
-	    $$(test $$name = operator || printf -- "--link %s " rabbitmqctl rabbitmq-diagnostics rabbitmq-upgrade); \
+	    $$(test $$name = operator || echo $(BROKER_IMAGE)); \
 	  echo holdfast/$$name:$$tag >$(IMAGES)/$$name.name; \
 	done
 
