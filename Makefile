@@ -19,6 +19,10 @@ COMPILE = $(or $(COMPILE_$(BUILD)),$(error BUILD is dev or release, not $(BUILD)
 BIN = $(BIN_$(BUILD))
 PROGRAMS := holdfast-broker holdfast-operator holdfast-csi holdfast-e2e
 IMAGES := target/images
+# The one place of the version is Cargo.toml. `make crds` copies it into the chart.
+VERSION := $(shell sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
+RELEASE := target/dist/holdfast-$(VERSION)
+IMAGE_PREFIX := holdfast
 CACHE := $(or $(HOLDFAST_CACHE),$(HOME)/.cache/holdfast)
 
 CONSOLE_CHECKS := $(CACHE)/console-checks/node_modules
@@ -164,7 +168,7 @@ programs:
 	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: about 10 minutes on two cores the first time."
 	$(COMPILE) $(PROGRAMS:%=--bin %)
 
-build image bench bench-queues bench-features bench-restart bench-memory: BUILD = release
+build image release test-release bench bench-queues bench-features bench-restart bench-memory: BUILD = release
 
 .PHONY: build
 build: programs ## the release programs, the end-to-end tests and the test storage's driver
@@ -183,13 +187,26 @@ images: programs
 	mkdir -p $(IMAGES)
 	for name in broker operator; do \
 	  tag="$(or $(TAG),dev-$$(sha256sum $(BIN)/holdfast-$$name | cut -c1-12))"; \
-	  tests/cluster/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t holdfast/$$name:$$tag \
+	  tests/cluster/image $(BIN)/holdfast-$$name -o $(IMAGES)/$$name.tar -t $(IMAGE_PREFIX)/$$name:$$tag --version $(VERSION) \
 	    $$(test $$name = operator || echo $(BROKER_IMAGE)); \
-	  echo holdfast/$$name:$$tag >$(IMAGES)/$$name.name; \
+	  echo $(IMAGE_PREFIX)/$$name:$$tag >$(IMAGES)/$$name.name; \
 	done
 
+.PHONY: release
+release: ## images, chart, manifest, programs and checksums in target/dist, for REGISTRY=registry.example/holdfast
+	@grep -qxE '[a-z0-9][a-z0-9.-]*(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*/?' <<<"$$REGISTRY" || { echo "make release needs the place that you will push the images to, in lower case and without https://, such as REGISTRY=registry.example/holdfast"; exit 2; }
+	$(MAKE) images BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
+	.ci/release $(VERSION) $(BIN) target/dist/images $(RELEASE)
+release: export REGISTRY := $(REGISTRY)
+
+.PHONY: test-release
+test-release: ## make a release, and install from its folder with Helm and with kubectl (as root)
+	$(MAKE) release BUILD=$(BUILD) REGISTRY=registry.example/holdfast
+	tests/release $(RELEASE) $(VERSION) registry.example/holdfast
+
 .PHONY: crds
-crds: ## write crds/, charts/install.yaml and docs/reference.md anew from the Rust types and the chart
+crds: ## write crds/, charts/install.yaml and docs/reference.md anew from the Rust types, the chart and the version
+	sed -i -E 's/^(version|appVersion): .*/\1: $(VERSION)/' charts/holdfast/Chart.yaml
 	cargo test --locked --workspace --test crds --no-run
 	target/debug/holdfast-operator crds --output crds --chart charts/holdfast
 	HOLDFAST_REGENERATE=1 cargo test --locked --workspace --test crds the_plain_manifest_matches

@@ -34,6 +34,15 @@ fn the_chart_installs_the_same_crds() {
     assert!(read("charts/holdfast/templates/crds.yaml") == expected, "the chart's CRDs are stale; {REGENERATE}");
 }
 
+#[test]
+fn the_chart_has_the_version_of_the_programs() {
+    let chart = read("charts/holdfast/Chart.yaml");
+    for key in ["version", "appVersion"] {
+        let line = format!("{key}: {}", env!("CARGO_PKG_VERSION"));
+        assert!(chart.lines().any(|it| it == line), "Chart.yaml lacks `{line}`; {REGENERATE}");
+    }
+}
+
 /// Helm may change a CRD's metadata, but no other field. Unlike the comparison of the whole manifest, this test runs
 /// without Helm.
 #[test]

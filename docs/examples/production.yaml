@@ -5,7 +5,7 @@ kind: MessageQueueCluster
 metadata: {name: orders}
 spec:
   members: 3
-  image: registry.example/holdfast/broker:0.1.0
+  image: registry.example/holdfast/broker:0.2.0
   storage: {size: 100Gi, storageClassName: fast, deletionPolicy: Retain}
   placement:
     zones: [zone-a, zone-b, zone-c]
