@@ -190,7 +190,7 @@ impl Member {
             any |= self.limit_uses();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
             any |= self.send_dead_letters();
-            any |= self.clients.send_streams(&mut self.cluster, &mut self.cx);
+            any |= self.clients.send_sequences(&mut self.cluster, &mut self.cx);
             any |= self.cluster.send_questions(&mut self.cx);
             any |= self.take_to_self();
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
@@ -236,7 +236,7 @@ impl Member {
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
             self.take_to_self();
-            self.clients.tick_streams(&mut self.cluster, &mut self.cx);
+            self.clients.tick_sequences(&mut self.cluster, &mut self.cx);
             self.clients.drop_leftovers(&self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
             self.leaders.tick_reads(&mut self.cluster, &mut self.cx);

@@ -14,8 +14,8 @@ pub mod mutants;
 pub mod packed;
 pub mod queue;
 mod router;
+pub mod sequences;
 mod snapshot;
-pub mod streams;
 pub mod time;
 mod version;
 

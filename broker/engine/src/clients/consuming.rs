@@ -18,7 +18,7 @@ use crate::clients::ack_timeouts::AckTimeout;
 use crate::clients::sessions::Channel;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::stream::Attachment;
+use crate::cluster::sequence::Attachment;
 use crate::cx::Cx;
 use crate::seam::ConnId;
 
@@ -426,7 +426,7 @@ impl Clients {
     ) {
         // The report may come from a new leader, which has not got the last request. Forget that request, so that it is
         // repeated.
-        let attached = self.streams.get(group).is_some_and(|stream| stream.attachment() == Attachment::Attached);
+        let attached = self.sequences.get(group).is_some_and(|sequence| sequence.attachment() == Attachment::Attached);
         let Some(consumer) = self.consumer_mut(&id, cluster) else { return };
         consumer.known_last = consumer.known_last.max(last);
         if !attached {
@@ -457,7 +457,7 @@ impl Clients {
         consumer.asked = Some(now);
         let after = consumer.last;
         self.consumers.behind.insert(id);
-        let leader = self.streams.get(group).and_then(|stream| stream.leader());
+        let leader = self.sequences.get(group).and_then(|sequence| sequence.leader());
         if let Some((leader, _)) = leader {
             cluster.send_or_take(leader, PeerMessage::DeliveriesAfter { group, queue, consumer: id, after }, cx);
         }

@@ -80,7 +80,7 @@ impl Clients {
                 ));
             }
             // If a group accepts no commands, do not queue more for it.
-            let is_stuck = self.streams.get(target.group).is_some_and(|it| it.is_stuck(cx.now, COPIES_WITHIN));
+            let is_stuck = self.sequences.get(target.group).is_some_and(|it| it.is_stuck(cx.now, COPIES_WITHIN));
             is_stuck.then(|| format!("has taken nothing in for {} s", COPIES_WITHIN.as_secs()))
         };
         let mut wanting = targets.iter().filter(|target| target.copies > 1);
@@ -109,10 +109,10 @@ impl Clients {
             }
             is_told
         };
-        self.streams.visit_busy(|_, stream| {
-            failed.extend(stream.take_unconfirmed(now, COPIES_WITHIN, &hears));
-            if stream.waits_for_copies() {
-                failed.extend(stream.take_overdue_copies(now, COPIES_WITHIN, &mut is_told));
+        self.sequences.visit_busy(|_, sequence| {
+            failed.extend(sequence.take_unconfirmed(now, COPIES_WITHIN, &hears));
+            if sequence.waits_for_copies() {
+                failed.extend(sequence.take_overdue_copies(now, COPIES_WITHIN, &mut is_told));
             }
         });
         for (conn, size) in stored {

@@ -226,10 +226,10 @@ impl Clients {
             }
             _ => false,
         };
-        let stream = self.streams.get(group);
-        let to_delete = stream.and_then(|stream| stream.find_waiting(is_it));
+        let sequence = self.sequences.get(group);
+        let to_delete = sequence.and_then(|sequence| sequence.find_waiting(is_it));
         let is_counting = self.deletions.counting.contains(&(conn, channel));
-        let asked = to_delete.or(stream.filter(|_| is_counting).and_then(|stream| stream.find_waiting(is_count)));
+        let asked = to_delete.or(sequence.filter(|_| is_counting).and_then(|sequence| sequence.find_waiting(is_count)));
         let delayed = self.connected.get_mut(&conn).and_then(|client| client.take_delayed_deletion(channel));
         if let Some(call) = delayed {
             // The delete was still waiting for earlier settlements of the channel. They may be for other queues, so do
@@ -244,13 +244,13 @@ impl Clients {
         if !has_condition {
             let text = format!("{named} is deleted through the metadata: its group does not answer");
             cx.event_about(group, Severity::Warning, text);
-            // This also ends the stream to the group, and the client's request with it. The client gets a delete-ok, as
-            // for any queue that does not exist.
+            // This also ends the sequence to the group, and the client's request with it. The client gets a delete-ok,
+            // as for any queue that does not exist.
             return cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, Waiter::Nobody);
         }
         self.deletions.counting.remove(&(conn, channel));
-        let was_sent = match (asked, self.streams.get_mut(group)) {
-            (Some(seq), Some(stream)) => !stream.give_up(seq, QueueCommand::Stat { queue }) && to_delete.is_some(),
+        let was_sent = match (asked, self.sequences.get_mut(group)) {
+            (Some(seq), Some(sequence)) => !sequence.give_up(seq, QueueCommand::Stat { queue }) && to_delete.is_some(),
             _ => false,
         };
         let but = if was_sent { "; it may still be deleted once they answer" } else { "" };

@@ -134,10 +134,10 @@ impl Clients {
         closed.queues.into_values().collect()
     }
 
-    /// Tells a group that a channel or session has ended. Does nothing without a stream to the group, because the group
-    /// then no longer exists.
+    /// Tells a group that a channel or session has ended. Does nothing without a sequence to the group, because the
+    /// group then no longer exists.
     pub(crate) fn tell_of_end(&mut self, group: GroupId, command: QueueCommand, end: Tracked, cluster: &mut Cluster) {
-        if self.streams.contains(group) {
+        if self.sequences.contains(group) {
             self.track(group, command, 64, end, 0, cluster);
         }
     }
@@ -254,7 +254,7 @@ impl Clients {
     pub(crate) fn end_boot_of_clients(&mut self, cx: &mut Cx) {
         self.close_clients("the cluster has lost touch with this member", cx);
         self.clients_of_old_run(cx);
-        self.streams.clear();
+        self.sequences.clear();
         self.commits.clear();
         self.deletions = Default::default();
     }

@@ -24,10 +24,10 @@ impl Clients {
         let (now, clients) = (cx.now, &self.connected);
         let kept_for = if self.flow.is_over() { KEPT_FOR_UNDER_PRESSURE } else { KEPT_FOR };
         let is_over = |conn: &ConnId| clients.get(conn).is_none_or(Client::has_ended);
-        self.streams.visit_busy(|_, stream| {
-            if stream.held_back(now) >= kept_for {
-                let last_sent = stream.last_sent();
-                stream.withdraw(|command, tracked, waiter| match (tracked, waiter) {
+        self.sequences.visit_busy(|_, sequence| {
+            if sequence.held_back(now) >= kept_for {
+                let last_sent = sequence.last_sent();
+                sequence.withdraw(|command, tracked, waiter| match (tracked, waiter) {
                     (Some(tracked), _) => is_tracked_in_vain(tracked, last_sent, is_over),
                     // Deletes have a time limit of their own, and are carried out even if the client no longer waits.
                     (None, Some(Waiter::Call { then: Then::Delete { .. } | Then::DeleteOnceStored(_), .. })) => false,

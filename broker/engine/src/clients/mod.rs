@@ -17,7 +17,7 @@
 //! | `use_limits` | how many connections and channels a user or a virtual host may have |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `endings`, `deletions` | ends of channels and connections; deletes of queues, which wait for dead letters |
-//! | `requests`, `streams`, `leftovers` | commands that this member, as a gateway, sends to groups; their answers |
+//! | `requests`, `sequences`, `leftovers` | commands that this member, as a gateway, sends to groups; their answers |
 //! | `flow` | byte budgets that all connections share |
 //! | `pacing` | the budget under which the copies of a message leave |
 //! | `short_lived` | the limit for a connection's consumers, and its queues, exchanges and bindings that end by themselves |
@@ -44,11 +44,11 @@ pub(crate) mod publishing;
 pub(crate) mod queue_limits;
 pub(crate) mod refused_log_ins;
 pub(crate) mod requests;
+mod sequences;
 pub(crate) mod sessions;
 mod settling;
 mod shared_prefetch;
 mod short_lived;
-mod streams;
 pub(crate) mod traffic;
 mod transactions;
 pub(crate) mod use_limits;
@@ -66,8 +66,8 @@ use deletions::Deletions;
 use direct_replies::{AskedReply, OfferedReplies};
 use flow::Flow;
 use refused_log_ins::RefusedLogIns;
+use sequences::Sequences;
 use sessions::{Client, LogIn};
-use streams::Streams;
 use traffic::Exchanges;
 
 #[derive(Default)]
@@ -82,8 +82,8 @@ pub(crate) struct Clients {
     /// The target queues of the present publish. They are kept here to reuse the memory.
     routed: Vec<Target>,
     /// The commands that this member, as a gateway, sends to groups.
-    streams: Streams,
-    dirty_streams: BTreeSet<GroupId>,
+    sequences: Sequences,
+    dirty_sequences: BTreeSet<GroupId>,
     /// The last report of each group's leader on its voters in sync: the leader's term, their number, and when the
     /// report arrived.
     in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,

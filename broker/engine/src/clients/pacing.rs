@@ -1,8 +1,8 @@
-//! The copies of a message for several queues leave under a budget. While they wait in their streams, they share one
-//! body. Each copy that leaves is encoded, proposed and replicated, and then takes several times its size on this member
-//! and on others.
+//! The copies of a message for several queues leave under a budget. While they wait in their sequences, they share one
+//! body. Each copy that leaves is encoded, proposed and replicated, and then takes several times its size on this
+//! member and on others.
 //!
-//! Streams take turns, a batch at a time. Later commands to a group wait behind its copy, so the order is kept.
+//! Sequences take turns, a batch at a time. Later commands to a group wait behind its copy, so the order is kept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +10,7 @@ use holdfast_queue::ids::GroupId;
 
 use crate::clients::Clients;
 use crate::clients::flow::Budgets;
-use crate::clients::requests::QueueStream;
+use crate::clients::requests::QueueSequence;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 
@@ -25,8 +25,8 @@ pub(crate) struct Pacing {
     under_way: BTreeMap<GroupId, usize>,
     /// The sum of `under_way`.
     bytes: usize,
-    /// What has left in this round. The transient queues of this member confirm at once, so without a limit for this all
-    /// their copies would be made in one round.
+    /// What has left in this round. The transient queues of this member confirm at once, so without a limit for this
+    /// all their copies would be made in one round.
     round_bytes: usize,
     /// The groups whose next batch waits, in the order of their turns.
     turns: VecDeque<GroupId>,
@@ -43,10 +43,10 @@ impl Pacing {
         self.bytes <= UNDER_WAY_BYTES.min(budgets.unconfirmed_bytes / 4)
     }
 
-    /// Tells whether the stream's next batch may leave now. If not, the group gets a turn later.
-    pub(super) fn admits(&mut self, group: GroupId, stream: &QueueStream, budgets: &Budgets) -> bool {
+    /// Tells whether the sequence's next batch may leave now. If not, the group gets a turn later.
+    pub(super) fn admits(&mut self, group: GroupId, sequence: &QueueSequence, budgets: &Budgets) -> bool {
         let admits = (self.turns.is_empty() && self.has_room(budgets))
-            || !stream.next_paces_more_than(UNHINDERED_BYTES.saturating_sub(stream.paced_under_way()));
+            || !sequence.next_paces_more_than(UNHINDERED_BYTES.saturating_sub(sequence.paced_under_way()));
         if !admits && self.waiting.insert(group) {
             self.turns.push_back(group);
         }
@@ -60,9 +60,9 @@ impl Pacing {
         Some(group)
     }
 
-    /// Called when a stream has sent a batch or got a confirm.
-    pub(super) fn count(&mut self, group: GroupId, stream: &QueueStream) {
-        let bytes = stream.paced_under_way();
+    /// Called when a sequence has sent a batch or got a confirm.
+    pub(super) fn count(&mut self, group: GroupId, sequence: &QueueSequence) {
+        let bytes = sequence.paced_under_way();
         let before = if bytes > 0 { self.under_way.insert(group, bytes) } else { self.under_way.remove(&group) };
         self.bytes = self.bytes + bytes - before.unwrap_or(0);
         self.round_bytes += bytes.saturating_sub(before.unwrap_or(0));
@@ -82,17 +82,17 @@ impl Clients {
         has_turn || self.has_commit_step(cluster, cx)
     }
 
-    /// Frees the budget of streams that have ended or must attach again.
+    /// Frees the budget of sequences that have ended or must attach again.
     pub(super) fn tick_pacing(&mut self) {
-        let (pacing, streams) = (&mut self.pacing, &mut self.streams);
+        let (pacing, sequences) = (&mut self.pacing, &mut self.sequences);
         pacing.under_way.retain(|group, bytes| {
-            *bytes = streams.get(*group).map_or(0, QueueStream::paced_under_way);
+            *bytes = sequences.get(*group).map_or(0, QueueSequence::paced_under_way);
             *bytes > 0
         });
         pacing.bytes = pacing.under_way.values().sum();
         for group in &pacing.turns {
-            if let Some(stream) = streams.get_mut(*group) {
-                stream.waits_for_turn();
+            if let Some(sequence) = sequences.get_mut(*group) {
+                sequence.waits_for_turn();
             }
         }
     }

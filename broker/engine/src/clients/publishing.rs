@@ -215,8 +215,8 @@ impl Clients {
         } else {
             self.track(group, QueueCommand::Publish { queue, message }, size, tracked, copies, cluster);
         }
-        if is_paced && let Some(stream) = self.streams.get_mut(group) {
-            stream.pace_last();
+        if is_paced && let Some(sequence) = self.sequences.get_mut(group) {
+            sequence.pace_last();
         }
         self.published_to_transient(conn, group, cluster);
     }

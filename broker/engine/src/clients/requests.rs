@@ -14,7 +14,7 @@ use crate::clients::Clients;
 use crate::clients::deletions::PendingDelete;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::stream::{Attachment, GatewayStream};
+use crate::cluster::sequence::{Attachment, GatewaySequence};
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::placement::in_place;
@@ -166,41 +166,42 @@ impl Then {
     }
 }
 
-pub(crate) type QueueStream = GatewayStream<QueueCommand, Tracked, Waiter>;
-pub(crate) type MetaStream = GatewayStream<MetaCommand, Tracked, Waiter>;
+pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
+pub(crate) type MetaSequence = GatewaySequence<MetaCommand, Tracked, Waiter>;
 
 impl Clients {
-    fn stream(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueStream {
-        self.dirty_streams.insert(group);
+    fn sequence(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueSequence {
+        self.dirty_sequences.insert(group);
         let announced = cluster.announced.get(&group).copied();
-        let leader = match self.streams.contains(group) {
+        let leader = match self.sequences.contains(group) {
             true => None,
             false => cluster.transient_owner(group).map(|owner| (owner, 0)).or(announced),
         };
-        self.streams.entry(group, || {
-            let mut stream = QueueStream::default();
+        self.sequences.entry(group, || {
+            let mut sequence = QueueSequence::default();
             if let Some((leader, term)) = leader {
-                stream.led_by(leader, term);
+                sequence.led_by(leader, term);
             }
-            stream
+            sequence
         })
     }
 
     /// Tells whether commands cannot be sent to the group now, because its leader is unknown or does not answer.
     pub(crate) fn waits_for_leader(&self, group: GroupId, cluster: &Cluster) -> bool {
-        let Some(stream) = self.streams.get(group) else { return false };
+        let Some(sequence) = self.sequences.get(group) else { return false };
         let is_reachable = |leader| leader == cluster.me() || cluster.peers.is_reachable(leader);
-        stream.attachment() != Attachment::Attached || !stream.leader().is_some_and(|(leader, _)| is_reachable(leader))
+        sequence.attachment() != Attachment::Attached
+            || !sequence.leader().is_some_and(|(leader, _)| is_reachable(leader))
     }
 
     /// Sends a command whose answer nobody needs.
     pub(crate) fn tell(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster) {
-        self.stream(group, cluster).push(command, 64, None);
+        self.sequence(group, cluster).push(command, 64, None);
     }
 
     /// As [`Clients::tell`], for a command that carries a message.
     pub(crate) fn tell_sized(&mut self, group: GroupId, command: QueueCommand, size: usize, cluster: &mut Cluster) {
-        self.stream(group, cluster).push(command, size, None);
+        self.sequence(group, cluster).push(command, size, None);
     }
 
     /// Sends a command. `tracked` is reported once a majority of the group, and at least `copies` disks, have the
@@ -214,10 +215,10 @@ impl Clients {
         copies: u8,
         cluster: &mut Cluster,
     ) {
-        let stream = self.stream(group, cluster);
-        stream.push_tracked(command, size, tracked, copies);
+        let sequence = self.sequence(group, cluster);
+        sequence.push_tracked(command, size, tracked, copies);
         if tracked.is_paced() {
-            stream.pace_last();
+            sequence.pace_last();
         }
     }
 
@@ -231,57 +232,57 @@ impl Clients {
         copies: u8,
         cluster: &mut Cluster,
     ) {
-        let stream = self.stream(group, cluster);
-        let seq = stream.push_tracked(command, size, tracked, copies);
-        stream.expect_answer(seq, waiter);
+        let sequence = self.sequence(group, cluster);
+        let seq = sequence.push_tracked(command, size, tracked, copies);
+        sequence.expect_answer(seq, waiter);
         if tracked.is_paced() {
-            stream.pace_last();
+            sequence.pace_last();
         }
     }
 
     /// The number that the next command to a group gets.
     pub(crate) fn next_command(&mut self, group: GroupId, cluster: &mut Cluster) -> u64 {
-        self.stream(group, cluster).next_seq()
+        self.sequence(group, cluster).next_seq()
     }
 
     /// Makes the group apply all commands from number `from` to the newest one, or none of them.
     pub(crate) fn keep_together(&mut self, group: GroupId, from: u64, cluster: &mut Cluster) {
-        self.stream(group, cluster).keep_together(from);
+        self.sequence(group, cluster).keep_together(from);
     }
 
     pub(crate) fn ask(&mut self, group: GroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
-        self.stream(group, cluster).push(command, 128, Some(waiter));
+        self.sequence(group, cluster).push(command, 128, Some(waiter));
     }
 
-    /// Sends the commands that wait in the streams. Returns true if there were any.
-    pub(crate) fn send_streams(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let dirty = std::mem::take(&mut self.dirty_streams);
+    /// Sends the commands that wait in the sequences. Returns true if there were any.
+    pub(crate) fn send_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let dirty = std::mem::take(&mut self.dirty_sequences);
         let mut any = !dirty.is_empty();
         for group in dirty {
-            self.send_stream(group, false, cluster, cx);
+            self.send_sequence(group, false, cluster, cx);
         }
         while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
-            self.send_stream(group, true, cluster, cx);
+            self.send_sequence(group, true, cluster, cx);
             any = true;
         }
         any
     }
 
     /// With `has_turn`, the first batch leaves without asking for the budget.
-    fn send_stream(&mut self, group: GroupId, mut has_turn: bool, cluster: &mut Cluster, cx: &mut Cx) {
+    fn send_sequence(&mut self, group: GroupId, mut has_turn: bool, cluster: &mut Cluster, cx: &mut Cx) {
         let (boot, now, me) = (cluster.boot, cx.now, cluster.me());
         let has_consumers = self.consumes_from(group);
-        let Some(stream) = self.streams.get_mut(group) else { return };
-        let Some((leader, _)) = stream.leader() else { return };
+        let Some(sequence) = self.sequences.get_mut(group) else { return };
+        let Some((leader, _)) = sequence.leader() else { return };
         if leader != me && !cluster.peers.is_reachable(leader) {
             return;
         }
-        if stream.begin_attach(has_consumers, now) {
+        if sequence.begin_attach(has_consumers, now) {
             return cluster.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
         }
-        while std::mem::take(&mut has_turn) || self.pacing.admits(group, stream, &cx.config.budgets) {
-            let Some(batch) = stream.next_batch(boot, now) else { return };
-            self.pacing.count(group, stream);
+        while std::mem::take(&mut has_turn) || self.pacing.admits(group, sequence, &cx.config.budgets) {
+            let Some(batch) = sequence.next_batch(boot, now) else { return };
+            self.pacing.count(group, sequence);
             cx.metrics.commands += batch.commands.len() as u64;
             if leader == me {
                 cluster.to_self.push_back(ToSelf::Commands(group, batch));
@@ -308,10 +309,10 @@ impl Clients {
             }
             cluster.detach_from_metadata();
         } else {
-            let Some(stream) = self.streams.get_mut(group).filter(|stream| was_asked(stream.leader())) else {
+            let Some(sequence) = self.sequences.get_mut(group).filter(|sequence| was_asked(sequence.leader())) else {
                 return;
             };
-            stream.detach();
+            sequence.detach();
         }
         if let Some(leader) = leader.filter(|leader| *leader != from && *leader != cluster.me()) {
             let boot = cluster.boot;
@@ -319,14 +320,14 @@ impl Clients {
         }
     }
 
-    /// Detaches the streams to all groups that a member leads, because messages from it may have been lost. The streams
-    /// attach again before they send anything.
+    /// Detaches the sequences to all groups that a member leads, because messages from it may have been lost. The
+    /// sequences attach again before they send anything.
     pub(crate) fn detach_from(&mut self, member: MemberId, cluster: &mut Cluster) {
-        let dirty = &mut self.dirty_streams;
-        self.streams.wake(|group, stream| {
-            let concerned = stream.leader().is_some_and(|(leader, _)| leader == member);
+        let dirty = &mut self.dirty_sequences;
+        self.sequences.wake(|group, sequence| {
+            let concerned = sequence.leader().is_some_and(|(leader, _)| leader == member);
             if concerned {
-                stream.detach();
+                sequence.detach();
                 dirty.insert(group);
             }
             concerned
@@ -335,14 +336,14 @@ impl Clients {
     }
 
     /// Attaches again to groups whose answers are overdue.
-    pub(crate) fn tick_streams(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn tick_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, lease, applied) = (cx.now, &cluster.lease, cluster.meta_applied);
-        let (metrics, dirty) = (&mut cx.metrics, &mut self.dirty_streams);
-        self.streams.visit_busy(|group, stream| {
-            if stream.check_overdue(now) || (lease.fresh_for(group, now, applied) && stream.ask_for_missed()) {
+        let (metrics, dirty) = (&mut cx.metrics, &mut self.dirty_sequences);
+        self.sequences.visit_busy(|group, sequence| {
+            if sequence.check_overdue(now) || (lease.fresh_for(group, now, applied) && sequence.ask_for_missed()) {
                 metrics.resent += 1;
             }
-            if stream.attachment() == Attachment::Detached || stream.offer_again(now) {
+            if sequence.attachment() == Attachment::Detached || sequence.offer_again(now) {
                 dirty.insert(group);
             }
         });
@@ -363,7 +364,7 @@ impl Clients {
 
     /// The bytes of commands that groups have not accepted yet.
     pub(crate) fn retained_bytes(&self) -> usize {
-        self.streams.busy().map(|(_, stream)| stream.retained_bytes()).sum()
+        self.sequences.busy().map(|(_, sequence)| sequence.retained_bytes()).sum()
     }
 
     /// Called when a group has a new incarnation, and an earlier one has accepted commands of this gateway. Sends the
@@ -382,7 +383,7 @@ impl Clients {
     /// group has a new incarnation in the metadata, and `from` is not known to lead that incarnation. Confirms of the
     /// earlier incarnation prove nothing about the new one.
     pub(crate) fn is_of_an_incarnation_that_is_over(&self, group: GroupId, from: MemberId, cluster: &Cluster) -> bool {
-        let leader = self.streams.get(group).and_then(|stream| stream.leader());
+        let leader = self.sequences.get(group).and_then(|sequence| sequence.leader());
         // Read the metadata only if needed, because this check is done for every message.
         let begun = cluster.has_new_incarnation(group);
         let info = cluster.metadata().filter(|_| begun).and_then(|meta| meta.group(group));
@@ -402,30 +403,30 @@ impl Clients {
             | QueueEffect::Reply { reply: QueueReply::Got { .. } | QueueReply::Taken | QueueReply::Full, .. }
                 if !cluster.lease_fresh_for(group, cx) =>
             {
-                if let Some(stream) = self.streams.get_mut(group) {
-                    stream.missed();
+                if let Some(sequence) = self.sequences.get_mut(group) {
+                    sequence.missed();
                 }
             }
             QueueEffect::Confirm { seq, .. } => {
                 let copies = cluster.copies_that_count(group, effect.copies);
-                let Some(stream) = self.streams.get_mut(group) else { return };
-                let ended = stream.confirmed(seq, copies, now);
-                self.pacing.count(group, stream);
+                let Some(sequence) = self.sequences.get_mut(group) else { return };
+                let ended = sequence.confirmed(seq, copies, now);
+                self.pacing.count(group, sequence);
                 for tracked in ended {
                     self.tracked_ended(tracked, cluster, cx);
                 }
             }
             QueueEffect::SequenceGap { expected, .. } => {
-                let Some(stream) = self.streams.get_mut(group) else { return };
+                let Some(sequence) = self.sequences.get_mut(group) else { return };
                 cx.metrics.resent += 1;
-                if !stream.gap(expected, now) {
-                    cluster.lost_stream(group, expected, cx);
+                if !sequence.gap(expected, now) {
+                    cluster.lost_sequence(group, expected, cx);
                 }
-                self.dirty_streams.insert(group);
+                self.dirty_sequences.insert(group);
             }
             QueueEffect::Ended { boot } => cluster.to_self.push_back(ToSelf::BootIsOver(boot)),
             QueueEffect::Reply { seq, reply, .. } => {
-                let waiter = self.streams.get_mut(group).and_then(|stream| stream.replied(seq, now));
+                let waiter = self.sequences.get_mut(group).and_then(|sequence| sequence.replied(seq, now));
                 if let Some(waiter) = waiter {
                     self.replied(waiter, reply, effect.content, cluster, cx);
                 }
@@ -468,10 +469,10 @@ impl Clients {
 
     /// Called when a group is gone with all its queues. Publishes to it end as if they were stored. Requests get the
     /// answer that the queue does not exist.
-    pub(crate) fn end_stream(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn end_sequence(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         cluster.announced.remove(&group);
-        let Some(stream) = self.streams.remove(group) else { return };
-        let (tracked, waiters) = stream.into_unfinished();
+        let Some(sequence) = self.sequences.remove(group) else { return };
+        let (tracked, waiters) = sequence.into_unfinished();
         for tracked in tracked {
             match tracked {
                 // No queue has stored the dead letter, so it is routed again.
@@ -510,7 +511,7 @@ impl Clients {
         }
     }
 
-    pub(crate) fn stream_led_by(
+    pub(crate) fn sequence_led_by(
         &mut self,
         group: GroupId,
         leader: MemberId,
@@ -518,11 +519,11 @@ impl Clients {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let Some(stream) = self.streams.get_mut(group) else { return };
-        let before = stream.leader();
-        if stream.led_by(leader, term) {
-            let is_confirmed = stream.has_confirmed();
-            self.dirty_streams.insert(group);
+        let Some(sequence) = self.sequences.get_mut(group) else { return };
+        let before = sequence.leader();
+        if sequence.led_by(leader, term) {
+            let is_confirmed = sequence.has_confirmed();
+            self.dirty_sequences.insert(group);
             if is_confirmed && before.is_some_and(|(_, before)| incarnation_of_term(before) < incarnation_of_term(term))
             {
                 self.greet_next_incarnation(group, cluster);
@@ -534,28 +535,28 @@ impl Clients {
     }
 
     /// Called when the group's leader accepts commands of this gateway.
-    pub(crate) fn stream_attached(&mut self, group: GroupId, from: MemberId, term: u64, cx: &Cx) {
-        let stream = self.streams.get_mut(group).filter(|stream| stream.leader() == Some((from, term)));
-        if let Some(stream) = stream {
-            stream.attached(term, cx.now);
-            self.dirty_streams.insert(group);
+    pub(crate) fn sequence_attached(&mut self, group: GroupId, from: MemberId, term: u64, cx: &Cx) {
+        let sequence = self.sequences.get_mut(group).filter(|sequence| sequence.leader() == Some((from, term)));
+        if let Some(sequence) = sequence {
+            sequence.attached(term, cx.now);
+            self.dirty_sequences.insert(group);
         }
     }
 
-    /// Ends the streams to all groups that are not in `kept`, because these groups no longer exist.
-    pub(crate) fn keep_streams(&mut self, kept: &BTreeSet<GroupId>, cluster: &mut Cluster, cx: &mut Cx) {
-        let ended: Vec<GroupId> = self.streams.groups().filter(|group| !kept.contains(group)).collect();
+    /// Ends the sequences to all groups that are not in `kept`, because these groups no longer exist.
+    pub(crate) fn keep_sequences(&mut self, kept: &BTreeSet<GroupId>, cluster: &mut Cluster, cx: &mut Cx) {
+        let ended: Vec<GroupId> = self.sequences.groups().filter(|group| !kept.contains(group)).collect();
         for group in ended {
-            self.end_stream(group, cluster, cx);
+            self.end_sequence(group, cluster, cx);
         }
     }
 
     /// Drops the tracked commands selected by `is_it`, unless they were sent.
     pub(crate) fn withdraw_tracked(&mut self, is_it: impl Fn(&Tracked) -> bool) {
-        self.streams.visit_busy(|_, stream| stream.withdraw(|_, tracked, _| tracked.is_some_and(&is_it)));
+        self.sequences.visit_busy(|_, sequence| sequence.withdraw(|_, tracked, _| tracked.is_some_and(&is_it)));
     }
 
     pub(crate) fn groups_told(&self) -> impl Iterator<Item = GroupId> {
-        self.streams.groups()
+        self.sequences.groups()
     }
 }

@@ -107,9 +107,9 @@ impl Clients {
         }
         let span = Span { first: settle.first, last: settle.last };
         let merged = self
-            .streams
+            .sequences
             .get_mut(group)
-            .is_some_and(|stream| stream.merge(|command| join_settles(command, queue, consumer, outcome, span)));
+            .is_some_and(|sequence| sequence.merge(|command| join_settles(command, queue, consumer, outcome, span)));
         if merged {
             return;
         }

@@ -1,7 +1,7 @@
 //! Transactions of a channel. The session keeps publishes and settlements until the client commits them.
 //!
 //! A queue stores either all messages of a commit or none, because they arrive in one batch and become one part of a
-//! log entry. This holds for up to [`crate::cluster::stream::TOGETHER_BYTES`]. As in RabbitMQ, a commit to several
+//! log entry. This holds for up to [`crate::cluster::sequence::TOGETHER_BYTES`]. As in RabbitMQ, a commit to several
 //! queues is not atomic.
 //!
 //! The settlements are sent once all publishes are durable. If the commit fails before that, the acknowledged messages
@@ -50,7 +50,8 @@ impl Commit {
 /// A publish of a transaction with its target queues.
 type Routed = (Publish, Properties, Vec<Target>);
 
-/// A commit whose publishes have not all reached their streams. Each publish passes through the fields in their order.
+/// A commit whose publishes have not all reached their sequences. Each publish passes through the fields in their
+/// order.
 #[derive(Debug)]
 pub(super) struct Committing {
     conn: ConnId,
@@ -235,7 +236,7 @@ impl Clients {
         }
     }
 
-    /// Called when all publishes of a commit are in their streams.
+    /// Called when all publishes of a commit are in their sequences.
     fn settle_committed(
         &mut self,
         (conn, channel): (ConnId, ChannelId),

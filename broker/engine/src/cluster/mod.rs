@@ -8,7 +8,7 @@
 //! | `metadata`, `leases`, `own_metadata` | the view of the metadata; the proof that it is fresh; the replica of group 0 |
 //! | `lease_facts` | what the simulator needs to check leases |
 //! | `peers`, `links`, `hello`, `peer_message`, `to_self` | links, heartbeats, suspicion, relays; the peer protocol |
-//! | `stream`, `questions` | numbered commands to a group's leader, repeated until confirmed; the same for the metadata |
+//! | `sequence`, `questions` | numbered commands to a leader, repeated until confirmed; the same for the metadata |
 //! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
 //! | `alarms` | memory and disk alarms of this and other members |
 //! | `gate` | holds back the effects of the groups led here during a backup's barrier |
@@ -30,7 +30,7 @@ mod own_metadata;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
 mod questions;
-pub(crate) mod stream;
+pub(crate) mod sequence;
 mod timekeeping;
 pub(crate) mod to_self;
 mod versions;
@@ -43,7 +43,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::MetaEffect;
 use holdfast_queue::time::Instant;
 
-use crate::clients::requests::MetaStream;
+use crate::clients::requests::MetaSequence;
 use alarms::AlarmState;
 use clocks::Clocks;
 use gate::Gate;
@@ -93,7 +93,7 @@ pub(crate) struct Cluster {
     begun: BTreeSet<GroupId>,
     pub(crate) gate: Gate,
 
-    meta_stream: MetaStream,
+    meta_sequence: MetaSequence,
     meta_dirty: bool,
     early_meta_effects: Vec<(u64, MetaEffect)>,
 
@@ -135,7 +135,7 @@ impl Cluster {
             was_ready: false,
             begun: BTreeSet::new(),
             gate: Gate::default(),
-            meta_stream: MetaStream::default(),
+            meta_sequence: MetaSequence::default(),
             meta_dirty: false,
             early_meta_effects: Vec::new(),
             own_batches: 0,

@@ -5,7 +5,7 @@ use holdfast_queue::queue::{Delivery, Outstanding, QueueEffect};
 
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::stream::MAX_BATCH_BYTES;
+use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::Unread;

@@ -13,7 +13,7 @@ use holdfast_replica::ProposeError;
 
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::stream::MAX_BATCH_BYTES;
+use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;

@@ -57,7 +57,7 @@ impl Member {
         if group == GroupId::META {
             self.cluster.metadata_led_by(leader, term);
         } else {
-            self.clients.stream_led_by(group, leader, term, &mut self.cluster, &mut self.cx);
+            self.clients.sequence_led_by(group, leader, term, &mut self.cluster, &mut self.cx);
         }
     }
 
@@ -71,7 +71,7 @@ impl Member {
         if group == GroupId::META {
             self.cluster.attached_to_metadata(from, term, now);
         } else {
-            self.clients.stream_attached(group, from, term, &self.cx);
+            self.clients.sequence_attached(group, from, term, &self.cx);
         }
     }
 

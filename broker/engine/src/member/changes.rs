@@ -54,7 +54,7 @@ impl Member {
                     return self.declared_dead();
                 }
                 self.leaders.propose_boot_ended(boot, &mut self.cluster, &mut self.cx);
-                self.clients.end_stream(transient_group_of(boot), &mut self.cluster, &mut self.cx);
+                self.clients.end_sequence(transient_group_of(boot), &mut self.cluster, &mut self.cx);
             }
             Change::GroupCreated { group } => self.placement.tend_replica(group, &mut self.cluster, &mut self.cx),
             Change::GroupChanged { group } => {
@@ -84,7 +84,7 @@ impl Member {
                 self.leaders.no_longer_leads(group, &mut self.cluster);
                 self.clients.forget_in_sync(group);
                 self.cluster.forget_incarnation(group);
-                self.clients.end_stream(group, &mut self.cluster, &mut self.cx);
+                self.clients.end_sequence(group, &mut self.cluster, &mut self.cx);
             }
             Change::QueueCreated { queue } => self.leaders.queue_created(queue, &mut self.cluster, &mut self.cx),
             Change::QueueDeleted { queue, owner } => {
@@ -117,7 +117,7 @@ impl Member {
         for queue in deleted {
             self.clients.cancel_consumers_of(queue, &self.cluster, &mut self.cx);
         }
-        self.clients.keep_streams(&kept, &mut self.cluster, &mut self.cx);
+        self.clients.keep_sequences(&kept, &mut self.cluster, &mut self.cx);
         for group in groups {
             self.placement.tend_replica(group, &mut self.cluster, &mut self.cx);
         }

@@ -6,7 +6,7 @@ use holdfast_queue::time::Duration;
 use holdfast_wire::Method;
 
 #[test]
-fn deleted_queues_leave_no_streams_behind() {
+fn deleted_queues_leave_no_sequences_behind() {
     let mut cluster = Cluster::ready(3);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "stays");

@@ -555,7 +555,7 @@ fn a_pending_consume_of_an_ended_boot_leaves_no_consumer() {
 }
 
 #[test]
-fn a_gateway_keeps_its_stream_to_a_member_without_transient_queues() {
+fn a_gateway_keeps_its_sequence_to_a_member_without_transient_queues() {
     let mut cluster = Cluster::ready(3);
     let (owner, gateway) = (1, 2);
     cluster.lead(GroupId::META, 0);

@@ -97,7 +97,7 @@ impl MetaMachine {
 
     pub(super) fn add_member(&mut self, new: NewMember, changes: &mut Vec<Change>) -> Outcome {
         // A refused command does not undo its changes, so everything that can be refused is checked first.
-        if new.boot.is_some_and(|boot| self.streams.has_ended(boot)) {
+        if new.boot.is_some_and(|boot| self.sequences.has_ended(boot)) {
             return Err(run_is_over());
         }
         let known = self.member_by_uuid(&new.uuid);
@@ -146,7 +146,7 @@ impl MetaMachine {
         if before == Some(boot) {
             return Ok(MetaReply::Done);
         }
-        if self.streams.has_ended(boot) {
+        if self.sequences.has_ended(boot) {
             return Err(run_is_over());
         }
         if let Some(before) = before {
@@ -160,7 +160,7 @@ impl MetaMachine {
     }
 
     pub(super) fn boot_ended(&mut self, boot: BootId, changes: &mut Vec<Change>) -> Outcome {
-        self.streams.end(boot);
+        self.sequences.end(boot);
         for queue in self.transients.of_boot(boot) {
             self.drop_queue(queue, changes);
         }

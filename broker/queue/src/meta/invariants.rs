@@ -31,7 +31,7 @@ impl MetaMachine {
         }
         let last_member = self.members.keys().next_back().map_or(0, |id| id.0);
         ensure(last_member <= self.last_member, || format!("member {last_member} has an unassigned id"))?;
-        let ended = self.members.values().filter_map(|member| member.boot).find(|boot| self.streams.has_ended(*boot));
+        let ended = self.members.values().filter_map(|member| member.boot).find(|boot| self.sequences.has_ended(*boot));
         ensure(ended.is_none(), || format!("{ended:?} has ended, but a member shows it as running"))?;
         let unknown = self.undeclared.keys().find(|id| !self.queues.contains_key(id));
         ensure(unknown.is_none(), || format!("{unknown:?} is recorded as undeclared but does not exist"))?;

@@ -15,8 +15,8 @@ use crate::ids::{BootId, GroupId, MemberId, QueueId};
 use crate::machine::{ApplyMeta, Machine};
 use crate::queue::QueueSettings;
 use crate::router::Router;
+use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
-use crate::streams::{Admission, Streams};
 use crate::version::MachineVersion;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,7 +49,7 @@ pub struct MetaMachine {
     pub(super) last_member: u64,
     pub(super) last_queue: u64,
     pub(super) last_group: u64,
-    pub(super) streams: Streams<MetaReply>,
+    pub(super) sequences: Sequences<MetaReply>,
     /// Restores in place, by virtual host and queue. An empty queue name stands for the virtual host itself.
     pub(super) restores: BTreeMap<String, BTreeMap<String, Restoring>>,
     /// Queues that a forced recovery has added without their declarations. Their own machines know only these settings.
@@ -95,18 +95,18 @@ impl MetaMachine {
 
     /// The highest command number applied from a gateway; 0 if none was.
     pub fn last_seq(&self, boot: BootId) -> u64 {
-        self.streams.last(boot)
+        self.sequences.last(boot)
     }
 
     pub fn has_ended(&self, boot: BootId) -> bool {
-        self.streams.has_ended(boot)
+        self.sequences.has_ended(boot)
     }
 
     /// Effects that a new leader must send after it has applied the first entry of its term. The previous leader may
     /// not have sent them (docs/decisions.md, "Consumers are replicated state").
     pub fn state_enter(&self) -> Vec<MetaEffect> {
-        let confirms = self.streams.boots().map(|(boot, seq)| MetaEffect::Confirm { boot, seq });
-        let replies = self.streams.unanswered();
+        let confirms = self.sequences.boots().map(|(boot, seq)| MetaEffect::Confirm { boot, seq });
+        let replies = self.sequences.unanswered();
         confirms
             .chain(replies.map(|(boot, seq, reply)| MetaEffect::Reply { boot, seq, reply: reply.clone() }))
             .collect()
@@ -120,17 +120,17 @@ impl MetaMachine {
             return;
         };
         let boot = origin.boot;
-        let skip = match self.streams.admit(&origin, batch.commands.len()) {
+        let skip = match self.sequences.admit(&origin, batch.commands.len()) {
             Admission::Apply { skip } => skip as u64,
             Admission::Gap { expected } => return effects.push(MetaEffect::SequenceGap { boot, expected }),
             Admission::Ended => return effects.push(MetaEffect::Ended { boot }),
         };
         for (seq, one) in (origin.first..).zip(batch.commands) {
             let reply = if seq - origin.first < skip {
-                self.streams.remembered(boot, seq).cloned()
+                self.sequences.remembered(boot, seq).cloned()
             } else {
                 let reply = self.apply_command(meta, one.command, effects);
-                self.streams.remember(boot, seq, reply.clone());
+                self.sequences.remember(boot, seq, reply.clone());
                 Some(reply)
             };
             effects.extend(reply.map(|reply| MetaEffect::Reply { boot, seq, reply }));
@@ -279,7 +279,8 @@ impl Machine for MetaMachine {
         for batch in entry.batches {
             self.apply_batch(meta, batch, effects);
         }
-        for (boot, seq) in gateways.into_iter().map(|boot| (boot, self.streams.last(boot))).filter(|(_, seq)| *seq > 0)
+        for (boot, seq) in
+            gateways.into_iter().map(|boot| (boot, self.sequences.last(boot))).filter(|(_, seq)| *seq > 0)
         {
             effects.push(MetaEffect::Confirm { boot, seq });
         }
@@ -363,7 +364,7 @@ impl MetaMachine {
         self.last_member.encode(out);
         self.last_queue.encode(out);
         self.last_group.encode(out);
-        self.streams.encode(out);
+        self.sequences.encode(out);
         self.restores.encode(out);
     }
 
@@ -379,7 +380,7 @@ impl MetaMachine {
             last_member: Codec::decode(input)?,
             last_queue: Codec::decode(input)?,
             last_group: Codec::decode(input)?,
-            streams: Codec::decode(input)?,
+            sequences: Codec::decode(input)?,
             restores: Codec::decode(input)?,
             ..MetaMachine::default()
         };

@@ -16,7 +16,7 @@ use super::effect::Refusal;
 use super::machine::MetaMachine;
 use super::recovery::Reborn;
 use crate::ids::{BootId, GroupId, Incarnation, MemberId, QueueId};
-use crate::streams::Streams;
+use crate::sequences::Sequences;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The parameters of a cluster that is founded from a backup.
@@ -112,8 +112,8 @@ impl MetaMachine {
             self.drop_queue(id, &mut changes);
         }
         self.groups.retain(|id, _| groups.contains_key(id));
-        // No boot of the old cluster can send commands to the new one, so the command streams are not needed.
-        self.streams = Streams::default();
+        // No boot of the old cluster can send commands to the new one, so the command sequences are not needed.
+        self.sequences = Sequences::default();
         let dropped = before.into_iter().filter(|(id, _)| !self.queues.contains_key(id)).map(|(_, name)| name);
         (dropped.collect(), abandoned)
     }

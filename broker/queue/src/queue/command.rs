@@ -121,7 +121,7 @@ pub enum QueueCommand {
         /// The closed connection.
         session: SessionId,
     },
-    /// Ends the stream of commands and the consumers of a member's boot. The group's leader proposes it, without a
+    /// Ends the sequence of commands and the consumers of a member's boot. The group's leader proposes it, without a
     /// command number, when the boot has ended in the metadata.
     BootEnded {
         /// The boot that has ended.

@@ -31,7 +31,8 @@ impl QueueMachine {
             if self.deleted.recent().any(|deleted| deleted == *id) {
                 return Err(format!("queue {id} exists, but is recorded as deleted"));
             }
-            if let Some((consumer, _)) = queue.positions().find(|(consumer, _)| self.streams.has_ended(consumer.boot()))
+            if let Some((consumer, _)) =
+                queue.positions().find(|(consumer, _)| self.sequences.has_ended(consumer.boot()))
             {
                 return Err(format!("queue {id}: {consumer:?} has outlived its boot"));
             }

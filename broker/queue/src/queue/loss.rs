@@ -26,7 +26,7 @@ impl QueueMachine {
     /// no client has seen. Messages that were delivered and settled after the gap therefore stay in their queues. The
     /// queues deliver again when the recovered member starts, because it restores the machine from a snapshot.
     pub fn go_on_after_loss(&mut self) {
-        self.streams.take_gaps();
+        self.sequences.take_gaps();
         if !std::mem::replace(&mut self.has_gap, true) {
             self.dead_letters.leave_out_numbers();
         }

@@ -16,8 +16,8 @@ use super::users::Users;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
 use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, SessionId};
 use crate::machine::{ApplyMeta, Machine};
+use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
-use crate::streams::{Admission, Streams};
 use crate::time::Stamp;
 use crate::version::MachineVersion;
 use bytes::Bytes;
@@ -43,7 +43,7 @@ pub struct QueueMachine {
     /// Deleted queues. A late `CreateQueue` does not create them again, and other commands for them are confirmed
     /// without an effect.
     pub(super) deleted: Deleted,
-    pub(super) streams: Streams<QueueReply>,
+    pub(super) sequences: Sequences<QueueReply>,
     pub(super) time_ms: u64,
     /// While the group is adrift: the index of the first entry without an agreed stamp.
     pub(super) adrift_since: Option<u64>,
@@ -154,33 +154,36 @@ impl QueueMachine {
         self.queues.get(&queue).map(|queue| queue.settings)
     }
 
-    /// Boots that have a stream of commands or consumers here. A new leader proposes [`QueueCommand::BootEnded`] for
+    /// Boots that have a sequence of commands or consumers here. A new leader proposes [`QueueCommand::BootEnded`] for
     /// those that are not running according to the metadata.
     pub fn boots(&self) -> BTreeSet<BootId> {
         let consumers = self.queues.values().flat_map(|queue| queue.positions()).map(|(id, _)| id.boot());
-        self.streams.boots().map(|(boot, _)| boot).chain(consumers).collect()
+        self.sequences.boots().map(|(boot, _)| boot).chain(consumers).collect()
     }
 
     /// Forgets all gateways, for a group that continues in another cluster. Unsettled messages return to their places,
     /// marked as redelivered. An `auto_delete` queue stays although it has lost all its consumers, because none of them
     /// was cancelled.
     pub fn forget_gateways(&mut self) {
-        self.streams = Streams::default();
+        self.sequences = Sequences::default();
         self.queues.values_mut().for_each(|queue| queue.forget_consumers());
         self.users = Users::default();
     }
 
     /// The highest command number that was applied from a gateway; 0 if there was none.
     pub fn last_seq(&self, boot: BootId) -> u64 {
-        self.streams.last(boot)
+        self.sequences.last(boot)
     }
 
     /// The effects that a new leader must send again (docs/decisions.md, "Consumers are replicated state"). Call this
     /// after the leader's own no-op entry was applied.
     pub fn state_enter(&self) -> Vec<QueueEffect> {
-        let confirms = self.streams.boots().map(|(boot, seq)| QueueEffect::Confirm { boot, seq });
-        let replies =
-            self.streams.unanswered().map(|(boot, seq, reply)| QueueEffect::Reply { boot, seq, reply: reply.clone() });
+        let confirms = self.sequences.boots().map(|(boot, seq)| QueueEffect::Confirm { boot, seq });
+        let replies = self.sequences.unanswered().map(|(boot, seq, reply)| QueueEffect::Reply {
+            boot,
+            seq,
+            reply: reply.clone(),
+        });
         let positions = self.queues.iter().flat_map(|(id, queue)| {
             queue.positions().map(|(consumer, last)| QueueEffect::ConsumerAt { consumer, queue: *id, last })
         });
@@ -210,14 +213,14 @@ impl QueueMachine {
         };
         self.turns_away.clear();
         let boot = origin.boot;
-        let skip = match self.streams.admit(&origin, batch.commands.len()) {
+        let skip = match self.sequences.admit(&origin, batch.commands.len()) {
             Admission::Apply { skip } => skip,
             Admission::Gap { expected } => return effects.push(QueueEffect::SequenceGap { boot, expected }),
             Admission::Ended => return effects.push(QueueEffect::Ended { boot }),
         };
         for (seq, one) in (origin.first..).zip(batch.commands) {
             if seq - origin.first < skip as u64 {
-                if let Some(reply) = self.streams.remembered(boot, seq).cloned() {
+                if let Some(reply) = self.sequences.remembered(boot, seq).cloned() {
                     effects.push(QueueEffect::Reply { boot, seq, reply });
                 }
                 continue;
@@ -226,12 +229,12 @@ impl QueueMachine {
                 // The gateway knows the queue from newer metadata than the leader had when it proposed this entry. If
                 // the command were applied before the queue is created, it would be confirmed without an effect, and a
                 // published message would be lost. So the gateway must send it again.
-                self.streams.refuse_from(boot, seq);
+                self.sequences.refuse_from(boot, seq);
                 effects.push(QueueEffect::SequenceGap { boot, expected: seq });
                 return effects.push(QueueEffect::QueueUnknown { queue });
             }
             if let Some(reply) = self.apply_command(MessageRef { index, sub: one.sub }, one.command, effects) {
-                self.streams.remember(boot, seq, reply.clone());
+                self.sequences.remember(boot, seq, reply.clone());
                 effects.push(QueueEffect::Reply { boot, seq, reply });
             }
         }
@@ -290,7 +293,7 @@ impl QueueMachine {
                 self.close(consumers_of_session(session), EndedBy::Broker, effects);
             }
             QueueCommand::BootEnded { boot } => {
-                self.streams.end(boot);
+                self.sequences.end(boot);
                 self.close(consumers_of_boot(boot), EndedBy::Broker, effects);
             }
             QueueCommand::TakeDeadLetter { queue, from, number, stored, message } => {
@@ -566,7 +569,8 @@ impl Machine for QueueMachine {
         for batch in entry.batches {
             self.apply_batch(meta.index, batch, effects);
         }
-        for (boot, seq) in gateways.into_iter().map(|boot| (boot, self.streams.last(boot))).filter(|(_, seq)| *seq > 0)
+        for (boot, seq) in
+            gateways.into_iter().map(|boot| (boot, self.sequences.last(boot))).filter(|(_, seq)| *seq > 0)
         {
             effects.push(QueueEffect::Confirm { boot, seq });
         }
@@ -595,7 +599,7 @@ impl Machine for QueueMachine {
             self.encode_time(out);
             self.queues.encode(out);
             self.deleted.encode(out);
-            self.streams.encode(out);
+            self.sequences.encode(out);
             self.live.encode(out);
             self.dead_letters.encode(out);
             if has_limits {
@@ -619,7 +623,7 @@ impl Machine for QueueMachine {
                 adrift_since,
                 queues: Codec::decode(input)?,
                 deleted: Codec::decode(input)?,
-                streams: Codec::decode(input)?,
+                sequences: Codec::decode(input)?,
                 live: Codec::decode(input)?,
                 dead_letters: Codec::decode(input)?,
                 ..QueueMachine::default()

@@ -1,4 +1,4 @@
-//! The machine of a queue group: its queues, and the command streams of the gateways that use them.
+//! The machine of a queue group: its queues, and the command sequences of the gateways that use them.
 
 mod activity;
 mod command;

@@ -1,8 +1,9 @@
-//! Publishes the dead letters of transient queues. A letter leaves its queue as soon as it is in the stream of commands
-//! to its target group. Only a letter that may have to wait for a full queue is sent as those of durable queues are.
+//! Publishes the dead letters of transient queues. A letter leaves its queue as soon as it is in the sequence of
+//! commands to its target group. Only a letter that may have to wait for a full queue is sent as those of durable
+//! queues are.
 //!
-//! The stream delivers it exactly once, unless this member's boot ends. The transient queues then end too. No record of
-//! these letters is therefore needed, and they may arrive in any order. All transient queues of a member share one
+//! The sequence delivers it exactly once, unless this member's boot ends. The transient queues then end too. No record
+//! of these letters is therefore needed, and they may arrive in any order. All transient queues of a member share one
 //! machine, so a target queue that accepts nothing must not stop the letters to other queues.
 
 use std::collections::BTreeMap;

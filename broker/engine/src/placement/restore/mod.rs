@@ -17,7 +17,7 @@
 //! 3. *A disk of the old cluster comes back under a name of the new one.* It belongs to another cluster, and is
 //!    refused.
 //! 4. *Sessions of the old cluster continue.* The restored metadata and queues contain no boot, session, consumer or
-//!    stream of numbered commands.
+//!    sequence of numbered commands.
 //!
 //! A restore is all or nothing. It fails, and names the missing files and queues, unless it can restore every message
 //! that the manifest counts. Groups that the manifest itself lists as missing are an exception: their queues are

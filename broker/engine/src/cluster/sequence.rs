@@ -1,4 +1,4 @@
-//! The stream of commands from this gateway to one group (docs/decisions.md, "Numbered commands from the gateway").
+//! The sequence of commands from this gateway to one group (docs/decisions.md, "Numbered commands from the gateway").
 //!
 //! Each boot numbers its commands to each group 1, 2, 3 … and keeps them until the group has them. The group accepts
 //! each number once and in order. Commands may therefore be sent again at any time, also to another leader.
@@ -23,8 +23,8 @@ pub(crate) const ASK_AGAIN: Duration = Duration::from_secs(2);
 /// The assumed speed of a slow link, in bytes per second. The gateway waits longer for the confirm of a large command,
 /// because a second copy would only delay the first one.
 const SLOW_LINE_BYTES: u64 = 4 << 20;
-/// A stream with unconfirmed commands is checked at every tick. After a longer pause, the stream was idle, and earlier
-/// checks say nothing about the present commands.
+/// A sequence with unconfirmed commands is checked at every tick. After a longer pause, the sequence was idle, and
+/// earlier checks say nothing about the present commands.
 const LOOKED_AT_WITHIN: Duration = Duration::from_secs(1);
 /// The delay before an unanswered attach is repeated.
 const ATTACH_AGAIN: Duration = Duration::from_millis(500);
@@ -33,7 +33,7 @@ const ATTACH_AGAIN: Duration = Duration::from_millis(500);
 const OFFER_AGAIN: Duration = Duration::from_millis(100);
 /// The approximate size of a batch.
 pub(crate) const MAX_BATCH_BYTES: usize = 256 << 10;
-/// [`GatewayStream::keep_together`] works for at most this many bytes of commands.
+/// [`GatewaySequence::keep_together`] works for at most this many bytes of commands.
 pub(crate) const TOGETHER_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -83,13 +83,13 @@ struct Gap {
 struct Stuck {
     first: u64,
     since: Instant,
-    /// The last check. After a long time without checks, the stream was idle, and `since` no longer counts.
+    /// The last check. After a long time without checks, the sequence was idle, and `since` no longer counts.
     seen: Instant,
 }
 
-/// The stream of commands `C` to one group. `P` identifies a publish, and `W` a request that waits for its reply.
+/// The sequence of commands `C` to one group. `P` identifies a publish, and `W` a request that waits for its reply.
 #[derive(Debug)]
-pub(crate) struct GatewayStream<C, P, W> {
+pub(crate) struct GatewaySequence<C, P, W> {
     /// The number of the first retained command.
     first: u64,
     retained: VecDeque<Retained<C, P>>,
@@ -100,14 +100,14 @@ pub(crate) struct GatewayStream<C, P, W> {
     /// The highest number that was ever sent. The group may have this command, so it must never change.
     ever_sent: u64,
     last_sent: Instant,
-    /// When [`GatewayStream::held_back`] first found unsent commands since the last batch.
+    /// When [`GatewaySequence::held_back`] first found unsent commands since the last batch.
     held_since: Option<Instant>,
     /// Requests without a reply, by number.
     waiting: BTreeMap<u64, W>,
     /// The group's leader and its term.
     leader: Option<(MemberId, u64)>,
     attachment: Attachment,
-    /// When the group last accepted a command or answered, or when the stream was last idle.
+    /// When the group last accepted a command or answered, or when the sequence was last idle.
     progress: Instant,
     /// The first request that was confirmed but not answered, and when this was noticed. A group answers before it
     /// confirms, so the answer is lost.
@@ -122,7 +122,7 @@ pub(crate) struct GatewayStream<C, P, W> {
     paced: paced::UnderWay,
 }
 
-impl<C, P, W> Default for GatewayStream<C, P, W> {
+impl<C, P, W> Default for GatewaySequence<C, P, W> {
     fn default() -> Self {
         Self {
             first: 1,
@@ -147,8 +147,8 @@ impl<C, P, W> Default for GatewayStream<C, P, W> {
     }
 }
 
-impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
-    /// Appends a command of about `size` bytes. [`GatewayStream::replied`] returns `waiter` when the group has
+impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
+    /// Appends a command of about `size` bytes. [`GatewaySequence::replied`] returns `waiter` when the group has
     /// answered.
     pub(crate) fn push(&mut self, command: C, size: usize, waiter: Option<W>) -> u64 {
         let seq = self.retain(Retained { command, publish: None, size, copies: 0, with_next: false, is_paced: false });
@@ -158,7 +158,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         seq
     }
 
-    /// Appends a command of about `size` bytes. [`GatewayStream::confirmed`] returns `publish` once a majority and at
+    /// Appends a command of about `size` bytes. [`GatewaySequence::confirmed`] returns `publish` once a majority and at
     /// least `copies` disks have the command.
     pub(crate) fn push_tracked(&mut self, command: C, size: usize, publish: P, copies: u8) -> u64 {
         self.retain(Retained { command, publish: Some(publish), size, copies, with_next: false, is_paced: false })
@@ -224,7 +224,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         self.retained_bytes
     }
 
-    /// Returns true if the leader or its term is new. The stream must then attach again.
+    /// Returns true if the leader or its term is new. The sequence must then attach again.
     pub(crate) fn led_by(&mut self, leader: MemberId, term: u64) -> bool {
         if self.leader.is_some_and(|(known, at)| at > term || (at == term && known == leader)) {
             return false;
@@ -239,8 +239,8 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         self.attachment = Attachment::Detached;
     }
 
-    /// Returns true if an attach must be sent now. If neither side can have missed anything, the stream is attached at
-    /// once.
+    /// Returns true if an attach must be sent now. If neither side can have missed anything, the sequence is attached
+    /// at once.
     pub(crate) fn begin_attach(&mut self, has_consumers: bool, now: Instant) -> bool {
         if self.leader.is_none() || self.attachment != Attachment::Detached {
             return false;
@@ -286,7 +286,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         })
     }
 
-    /// The next commands to send, if the stream is attached.
+    /// The next commands to send, if the sequence is attached.
     pub(crate) fn next_batch(&mut self, boot: BootId, now: Instant) -> Option<Batch<C>> {
         if self.attachment != Attachment::Attached {
             return None;
@@ -344,7 +344,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         publishes
     }
 
-    /// Returns true if the stream is idle: attached, with nothing outstanding. It then needs no ticks, and frees its
+    /// Returns true if the sequence is idle: attached, with nothing outstanding. It then needs no ticks, and frees its
     /// memory.
     pub(crate) fn rest(&mut self) -> bool {
         let rests = self.attachment == Attachment::Attached
@@ -384,7 +384,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
     }
 
     /// Gives up publishes that require a number of copies, if the group has accepted nothing for `within` and `may`
-    /// allows it. Their commands stay in the stream, and may still be accepted.
+    /// allows it. Their commands stay in the sequence, and may still be accepted.
     pub(crate) fn take_unconfirmed(&mut self, now: Instant, within: Duration, may: &dyn Fn(&P) -> bool) -> Vec<P> {
         let since = self.still_stuck(now).map_or(now, |stuck| stuck.since);
         self.stuck = (!self.retained.is_empty()).then_some(Stuck { first: self.first, since, seen: now });
@@ -401,9 +401,9 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         self.waiting.remove(&seq)
     }
 
-    /// Sends commands again that the group reports as missing, from `expected` on. Returns false if the stream cannot
-    /// continue, because this gateway no longer keeps a missing command. An outdated report looks the same. The stream
-    /// therefore attaches first, and ends only if the group repeats the report.
+    /// Sends commands again that the group reports as missing, from `expected` on. Returns false if the sequence cannot
+    /// continue, because this gateway no longer keeps a missing command. An outdated report looks the same. The
+    /// sequence therefore attaches first, and ends only if the group repeats the report.
     pub(crate) fn gap(&mut self, expected: u64, now: Instant) -> bool {
         if expected < self.first {
             let is_sure = self.doubted && self.attachment == Attachment::Attached;
@@ -437,7 +437,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
     }
 
     /// Called when this gateway ignores a confirm or an answer, because it has no fresh lease for the group.
-    /// [`GatewayStream::ask_for_missed`] requests it again later.
+    /// [`GatewaySequence::ask_for_missed`] requests it again later.
     pub(crate) fn missed(&mut self) {
         self.missed = true;
     }
@@ -499,7 +499,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
         overdue
     }
 
-    /// Ends the stream. Returns the publishes without a confirm and the waiters without a reply.
+    /// Ends the sequence. Returns the publishes without a confirm and the waiters without a reply.
     pub(crate) fn into_unfinished(self) -> (Vec<P>, Vec<W>) {
         let uncopied = self.uncopied.into_iter().map(|waiting| waiting.publish);
         let publishes = uncopied.chain(self.retained.into_iter().filter_map(|retained| retained.publish)).collect();

@@ -1,13 +1,13 @@
 //! Commands that leave under the budget of [`crate::clients::pacing`].
 //!
-//! A command counts from when it is first sent until it is confirmed, or until the stream must attach again. A group
+//! A command counts from when it is first sent until it is confirmed, or until the sequence must attach again. A group
 //! that does not answer therefore cannot keep the budget.
 
 use std::collections::VecDeque;
 
 use holdfast_queue::codec::Codec;
 
-use super::{Attachment, GatewayStream, Retained};
+use super::{Attachment, GatewaySequence, Retained};
 
 #[derive(Debug, Default)]
 pub(super) struct UnderWay {
@@ -32,7 +32,7 @@ impl UnderWay {
     }
 }
 
-impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
+impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
     /// Makes the newest command a paced one.
     pub(crate) fn pace_last(&mut self) {
         if let Some(last) = self.retained.back_mut() {

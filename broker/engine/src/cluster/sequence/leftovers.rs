@@ -3,9 +3,9 @@
 use holdfast_queue::codec::Codec;
 use holdfast_queue::time::{Duration, Instant};
 
-use super::GatewayStream;
+use super::GatewaySequence;
 
-impl<C: Codec + Clone, P: Copy, W> GatewayStream<C, P, W> {
+impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
     /// When commands were last sent. Commands that were added later are still unsent.
     pub(crate) fn last_sent(&self) -> Instant {
         self.last_sent
@@ -56,32 +56,32 @@ mod tests {
 
     #[test]
     fn only_commands_that_were_never_sent_are_withdrawn() {
-        let mut stream: GatewayStream<QueueCommand, u32, char> = GatewayStream::default();
-        stream.led_by(MemberId(1), 4);
-        assert!(!stream.begin_attach(false, NOW));
-        stream.push(purge(1), 10, Some('a'));
-        stream.push_tracked(purge(2), 10, 2, 0);
-        stream.next_batch(BOOT, NOW).expect("two");
-        assert!(stream.confirmed(1, 0, NOW).is_empty());
-        assert_eq!(stream.held_back(NOW), Duration::ZERO, "all have left");
-        stream.detach();
-        stream.push_tracked(purge(3), 10, 3, 0);
-        stream.push(purge(4), 10, Some('b'));
-        stream.push(purge(5), 10, Some('c'));
-        stream.push_tracked(purge(6), 10, 6, 0);
-        assert_eq!(stream.held_back(NOW), Duration::ZERO);
-        assert_eq!(stream.held_back(NOW + Duration::from_secs(3)), Duration::from_secs(3));
+        let mut sequence: GatewaySequence<QueueCommand, u32, char> = GatewaySequence::default();
+        sequence.led_by(MemberId(1), 4);
+        assert!(!sequence.begin_attach(false, NOW));
+        sequence.push(purge(1), 10, Some('a'));
+        sequence.push_tracked(purge(2), 10, 2, 0);
+        sequence.next_batch(BOOT, NOW).expect("two");
+        assert!(sequence.confirmed(1, 0, NOW).is_empty());
+        assert_eq!(sequence.held_back(NOW), Duration::ZERO, "all have left");
+        sequence.detach();
+        sequence.push_tracked(purge(3), 10, 3, 0);
+        sequence.push(purge(4), 10, Some('b'));
+        sequence.push(purge(5), 10, Some('c'));
+        sequence.push_tracked(purge(6), 10, 6, 0);
+        assert_eq!(sequence.held_back(NOW), Duration::ZERO);
+        assert_eq!(sequence.held_back(NOW + Duration::from_secs(3)), Duration::from_secs(3));
 
         let idle = [purge(1), purge(2), purge(3), purge(4)];
-        stream.withdraw(|command, _, _| idle.contains(command));
-        assert_eq!(stream.find_waiting(|waiter| *waiter == 'b'), None);
-        assert_eq!(stream.retained_bytes(), 30);
-        assert!(stream.begin_attach(false, NOW));
-        stream.attached(4, NOW);
-        let batch = stream.next_batch(BOOT, NOW).expect("the rest");
+        sequence.withdraw(|command, _, _| idle.contains(command));
+        assert_eq!(sequence.find_waiting(|waiter| *waiter == 'b'), None);
+        assert_eq!(sequence.retained_bytes(), 30);
+        assert!(sequence.begin_attach(false, NOW));
+        sequence.attached(4, NOW);
+        let batch = sequence.next_batch(BOOT, NOW).expect("the rest");
         assert_eq!((batch.origin.expect("numbered").first, batch.commands), (2, vec![purge(2), purge(5), purge(6)]));
-        assert_eq!((stream.replied(3, NOW), stream.replied(1, NOW)), (Some('c'), Some('a')));
-        assert_eq!(stream.confirmed(4, 0, NOW), [2, 6]);
-        assert_eq!(stream.retained_bytes(), 0);
+        assert_eq!((sequence.replied(3, NOW), sequence.replied(1, NOW)), (Some('c'), Some('a')));
+        assert_eq!(sequence.confirmed(4, 0, NOW), [2, 6]);
+        assert_eq!(sequence.retained_bytes(), 0);
     }
 }
