@@ -10,7 +10,8 @@
 //! | `cluster` | this member among the others: identity, replicas, links, the metadata and their leases |
 //! | `clients` | AMQP sessions: calls, routes, confirms, deliveries; commands to groups and their answers |
 //! | `leaders` | what the leader of a queue does: entries, effects, copies, dead letters, reads |
-//! | `placement` | where replicas and leaders are: moves, repair, recovery, backups |
+//! | `placement` | where replicas and leaders are: moves, repair |
+//! | `safekeeping` | backups, restores and forced recovery |
 //! | `admin` | the requests of the admin API, and the reports |
 //!
 //! Each folder's `mod.rs` lists its files. `Clients`, `Leaders` and `Placer` never see each other's state. Code that
@@ -34,6 +35,7 @@ mod cx;
 mod leaders;
 pub mod member;
 mod placement;
+mod safekeeping;
 pub mod seam;
 mod subject;
 
@@ -55,7 +57,7 @@ pub use cx::metrics::{Metrics, Sizes};
 pub use holdfast_replica::{Encoded, Encoding, is_guarded};
 pub use leaders::reads::{PayloadsRead, Reading};
 pub use member::{Member, Start};
-pub use placement::{backup, queue_recovery, recovery, restore};
+pub use safekeeping::{backup, queue_recovery, recovery, restore};
 pub use seam::{
     AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,

@@ -4,6 +4,7 @@ mod answers;
 mod changes;
 mod host_outputs;
 mod messages;
+mod replicas;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::ids::{BootId, GroupId};
@@ -21,6 +22,7 @@ use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
 use crate::placement::Placer;
+use crate::safekeeping::Safekeeping;
 use crate::seam::{Input, Output};
 
 const TICK: Duration = Duration::from_millis(50);
@@ -70,6 +72,7 @@ pub struct Member {
     pub(crate) clients: Clients,
     pub(crate) leaders: Leaders,
     pub(crate) placement: Placer,
+    pub(crate) safekeeping: Safekeeping,
     next_tick: Instant,
     stopping: Option<Stopping>,
 }
@@ -96,7 +99,8 @@ impl Member {
             cluster: Cluster::new(identity, boot, reader, now),
             clients: Clients::default(),
             leaders: Leaders::default(),
-            placement: Placer::of(boot),
+            placement: Placer::default(),
+            safekeeping: Safekeeping::of(boot),
             next_tick: now,
             stopping: None,
         };
@@ -153,7 +157,7 @@ impl Member {
                     .push_back(Output::Exit { clean: false, reason: format!("the journal failed: {error}") });
                 self.stopping = Some(Stopping::Done);
             }
-            Input::Hold(news) => self.placement.hold_news(news, &mut self.cluster, &mut self.cx),
+            Input::Hold(news) => self.safekeeping.backup.hold_news(news, &mut self.cluster, &mut self.cx),
             Input::Encoded(encoded) => {
                 if let Some(host) = self.cluster.host.as_mut() {
                     host.handle_encoded(encoded, self.cx.now);
@@ -250,7 +254,7 @@ impl Member {
             self.clients.tick_timeouts(&self.cluster, &self.cx);
             self.clients.tick_replies(&self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
-            self.placement.tick_queue_recovery(&mut self.cluster, &mut self.cx);
+            self.safekeeping.queue_recovery.tick(&mut self.placement, &mut self.cluster, &mut self.cx);
             self.cluster.look_at_alarms(&mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
@@ -264,13 +268,13 @@ impl Member {
             self.placement.tick_admin(&mut self.cluster, &mut self.cx);
             self.clients.release_held(&mut self.cluster, &mut self.cx);
             self.cluster.destroy_unknown_groups(&mut self.cx);
-            self.placement.tend_deferred_replicas(&mut self.cluster, &mut self.cx);
-            self.placement.tend_damaged(&mut self.cluster, &mut self.cx);
+            self.tend_deferred_replicas();
+            self.tend_damaged();
             self.placement.tick_mover(&mut self.cluster, &self.cx);
             self.placement.tick_synchronising(&mut self.cluster, &self.cx);
             self.leaders.tick_versions(&mut self.cluster, &mut self.cx);
-            self.placement.drive_barrier(&mut self.cluster, &mut self.cx);
-            self.placement.drive_sealing(&mut self.cluster, &mut self.cx);
+            self.safekeeping.backup.drive_barrier(&mut self.cluster, &mut self.cx);
+            self.safekeeping.backup.drive_sealing(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.tick_shutdown();
         }

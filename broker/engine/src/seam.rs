@@ -18,7 +18,7 @@ use holdfast_replica::{Encoded, Encoding};
 
 use crate::admin::{AdminError, AdminReply, AdminRequest, SocketDetails};
 use crate::leaders::reads::{PayloadsRead, Reading};
-use crate::placement::backup::{HoldNews, HoldOrder};
+use crate::safekeeping::backup::{HoldNews, HoldOrder};
 use crate::subject::Subject;
 
 /// A frame to another member may be this much longer than the largest message body. The room is for the names and

@@ -3,9 +3,9 @@
 //! cluster. `management` contains the types of the management API, and `access` carries out its requests. `gathering`
 //! asks the other members for data that only they have; `member_report` and `details` describe these data, and
 //! `last_known` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults`
-//! puts this into words. `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes a
-//! queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions. `effort` tells the
-//! driver which requests are much work.
+//! puts this into words. `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes
+//! a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions. `effort` tells
+//! the driver which requests are much work.
 
 mod access;
 mod access_reports;
@@ -33,8 +33,8 @@ use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 
 use crate::cluster::alarms::Alarms;
 use crate::cluster::identity::MemberUuid;
-use crate::placement::backup::{BarrierReport, BarrierRequest};
-use crate::placement::queue_recovery::{QueuePlan, QueueScope};
+use crate::safekeeping::backup::{BarrierReport, BarrierRequest};
+use crate::safekeeping::queue_recovery::{QueuePlan, QueueScope};
 
 pub use access_reports::Which;
 pub use details::{

@@ -446,11 +446,13 @@ impl Member {
                 Ok(None)
             }
             AdminAction::Barrier(wanted) => {
-                self.placement.begin_barrier(request, wanted, &mut self.cluster, &mut self.cx).map(|()| None)
+                self.safekeeping.backup.begin_barrier(request, wanted, &mut self.cluster, &mut self.cx).map(|()| None)
             }
-            AdminAction::RecoverQueues { scope, plan_hash } => {
-                self.placement.recover_queues(request, scope, plan_hash, &mut self.cluster, &mut self.cx).map(|()| None)
-            }
+            AdminAction::RecoverQueues { scope, plan_hash } => self
+                .safekeeping
+                .queue_recovery
+                .recover_queues(request, scope, plan_hash, &mut self.placement, &mut self.cluster, &mut self.cx)
+                .map(|()| None),
             AdminAction::DeleteQueue { vhost, name } => {
                 self.placement.delete_queue_by_admin(request, &vhost, &name, &mut self.cluster, &self.cx).map(|()| None)
             }

@@ -17,8 +17,8 @@ use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::{Attachment, GatewaySequence};
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
-use crate::placement::in_place;
-use crate::placement::next_incarnation::{FIRST_LATER_TERM, incarnation_of_term};
+use crate::safekeeping::in_place;
+use crate::safekeeping::next_incarnation::{FIRST_LATER_TERM, incarnation_of_term};
 use crate::seam::{AdminRequestId, ConnId, LinkId};
 
 /// A command whose sender must be told when it is durable.

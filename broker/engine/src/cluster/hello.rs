@@ -26,7 +26,7 @@ pub(crate) struct Hello {
     /// The disks that the last forced recovery relies on and that have not joined its epoch yet.
     pub awaits: Vec<u128>,
     /// Whether the sender's build understands a lease that lists fenced groups. The lease does not count for these
-    /// groups, because they may be about to continue from a single copy (`placement/queue_recovery/decision.rs`).
+    /// groups, because they may be about to continue from a single copy (`safekeeping/queue_recovery/decision.rs`).
     pub knows_fences: bool,
 }
 

@@ -17,8 +17,8 @@ use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
 use crate::cluster::timekeeping::ClockQuestion;
 use crate::leaders::dead_letters::room::RoomWanted;
-use crate::placement::backup::BarrierMessage;
-use crate::placement::queue_recovery::{CopyReport, put_lacking, put_reports, reports, with_lacking};
+use crate::safekeeping::backup::BarrierMessage;
+use crate::safekeeping::queue_recovery::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]

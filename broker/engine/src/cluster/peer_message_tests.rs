@@ -152,7 +152,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::AskReport { number: 3, question: Question::Counters },
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
-    samples.extend(crate::placement::backup::samples().into_iter().map(PeerMessage::Barrier));
+    samples.extend(crate::safekeeping::backup::samples().into_iter().map(PeerMessage::Barrier));
     samples
 }
 

@@ -363,7 +363,7 @@ impl Member {
             return self.leaders.transient_encoded(batch, &mut self.cx);
         }
         if group == GroupId::META && origin.is_none() {
-            return self.placement.decide_about(from, batch, &mut self.cluster, &self.cx);
+            return self.safekeeping.queue_recovery.decide_about(from, batch, &mut self.cluster, &self.cx);
         }
         if self.leaders.takes_no_more(group) {
             return;

@@ -48,12 +48,12 @@ impl Member {
         }
         if self.cluster.announced.insert(group, (leader, term)) != Some((leader, term)) {
             self.placement.leader_announced(&self.cx);
-            self.placement.queue_recovery.led(group);
+            self.safekeeping.queue_recovery.led(group);
         }
         if let Some((before, _)) = known.filter(|(before, _)| *before != leader) {
             self.placement.leader_replaced(group, before, &mut self.cluster, &self.cx);
         }
-        self.placement.later_incarnation_led(group, term, &mut self.cluster, &mut self.cx);
+        self.later_incarnation_led(group, term);
         if group == GroupId::META {
             self.cluster.metadata_led_by(leader, term);
         } else {
@@ -78,9 +78,7 @@ impl Member {
     /// Handles a group's answer to a request that this member made itself, not for a client.
     pub(crate) fn answered(&mut self, waiter: Waiter, reply: QueueReply) {
         match waiter {
-            Waiter::InPlace { request, then } => {
-                self.placement.restore_answered(request, then, reply, &mut self.cluster, &mut self.cx)
-            }
+            Waiter::InPlace { request, then } => self.restore_answered(request, then, reply),
             Waiter::DeadLetter { group, number, attempt } => {
                 self.leaders.dead_letters.replied(group, number, attempt, &reply)
             }

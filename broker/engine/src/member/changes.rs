@@ -9,7 +9,7 @@ use holdfast_queue::queue::QueueCommand;
 
 use crate::leaders::transient::transient_group_of;
 use crate::member::Member;
-use crate::placement::next_incarnation::incarnation_of;
+use crate::safekeeping::next_incarnation::incarnation_of;
 
 impl Member {
     pub(crate) fn after_replay(&mut self) {
@@ -56,9 +56,9 @@ impl Member {
                 self.leaders.propose_boot_ended(boot, &mut self.cluster, &mut self.cx);
                 self.clients.end_sequence(transient_group_of(boot), &mut self.cluster, &mut self.cx);
             }
-            Change::GroupCreated { group } => self.placement.tend_replica(group, &mut self.cluster, &mut self.cx),
+            Change::GroupCreated { group } => self.tend_replica(group),
             Change::GroupChanged { group } => {
-                self.placement.tend_replica(group, &mut self.cluster, &mut self.cx);
+                self.tend_replica(group);
                 self.leaders.watch_copies(group, &mut self.cluster, &mut self.cx);
             }
             Change::Replication => {
@@ -119,7 +119,7 @@ impl Member {
         }
         self.clients.keep_sequences(&kept, &mut self.cluster, &mut self.cx);
         for group in groups {
-            self.placement.tend_replica(group, &mut self.cluster, &mut self.cx);
+            self.tend_replica(group);
         }
         self.cluster.fence_outdated(&mut self.cx);
         self.leaders.adopt_again(&mut self.cluster, &mut self.cx);

@@ -10,6 +10,7 @@ use crate::cluster::peer_message::{Frame, PeerMessage};
 use crate::cluster::peers::Lane;
 use crate::cluster::to_self::ToSelf;
 use crate::member::Member;
+use crate::safekeeping::queue_recovery::QueueRecovery;
 use crate::seam::{ConnId, LinkId, Severity};
 
 impl Member {
@@ -115,7 +116,7 @@ impl Member {
             }
             PeerMessage::LeaseProbe { round } => self.cluster.lease_probe(from, round, &mut self.cx),
             PeerMessage::LeaseProbeAck { round, term } => {
-                let fenced = self.placement.queue_recovery.fenced(term);
+                let fenced = self.safekeeping.queue_recovery.fenced(term);
                 self.cluster.lease_probe_ack(from, round, term, &fenced, &mut self.cx);
             }
             PeerMessage::LeaseGrant { round, commit, fenced } => self.cluster.lease_granted(round, commit, fenced),
@@ -131,11 +132,16 @@ impl Member {
                 self.placement.rejoin_metadata(generation, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::AskCopies { round } => {
-                self.placement.copies_asked(from, round, &mut self.cluster, &mut self.cx)
+                QueueRecovery::copies_asked(from, round, &self.placement, &mut self.cluster, &mut self.cx)
             }
-            PeerMessage::Copies { round, copies } => {
-                self.placement.copies_told(from, round, copies, &mut self.cluster, &mut self.cx)
-            }
+            PeerMessage::Copies { round, copies } => self.safekeeping.queue_recovery.copies_told(
+                from,
+                round,
+                copies,
+                &mut self.placement,
+                &mut self.cluster,
+                &mut self.cx,
+            ),
             PeerMessage::DirectReply { address, message } => {
                 self.clients.take_reply(address, message, &self.cluster, &mut self.cx);
             }
@@ -163,9 +169,11 @@ impl Member {
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);
             }
-            PeerMessage::LeftAlone { nonce, groups } => self.placement.left_alone(nonce, &groups, &mut self.cx),
+            PeerMessage::LeftAlone { nonce, groups } => {
+                self.safekeeping.queue_recovery.left_alone(nonce, &groups, &mut self.placement, &mut self.cx)
+            }
             PeerMessage::Barrier(message) => {
-                self.placement.barrier_message(from, message, &mut self.cluster, &mut self.cx)
+                self.safekeeping.backup.barrier_message(from, message, &mut self.cluster, &mut self.cx)
             }
         }
     }

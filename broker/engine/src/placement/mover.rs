@@ -118,7 +118,7 @@ pub(crate) fn next_step(
 
 /// Tells whether the present learners will give the group a majority of its target voters. [`next_step`] then adds no
 /// other replica, so that the group soon has this majority. Until then, other members keep their copies of an earlier
-/// incarnation (see [`crate::placement::next_incarnation`]).
+/// incarnation (see [`crate::safekeeping::next_incarnation`]).
 fn is_majority_coming(info: &GroupInfo, status: &GroupStatus, live: &dyn Fn(MemberId) -> bool) -> bool {
     let (wanted, voters) = (&info.target.voters, status.voters.len());
     let joining = status.learners.iter().filter(|learner| wanted.contains(learner) && live(learner.member)).count();

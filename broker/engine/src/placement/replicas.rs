@@ -60,16 +60,17 @@ fn replica_to_make(info: &GroupInfo, me: MemberId) -> Option<ReplicaId> {
     }
 }
 
+/// Tells whether the replica's own member found it damaged beyond repair and asked for a successor.
+pub(crate) fn is_given_up(info: &GroupInfo, replica: &ReplicaId) -> bool {
+    info.target.replica_on(replica.member).is_some_and(|next| next.generation > replica.generation)
+}
+
 impl Placer {
     /// Creates or destroys this member's replica of a group, as the metadata require. The metadata must first be proven
     /// fresh. According to old metadata, this member may still have a replica that was destroyed here. Created again,
     /// that replica might lead the first term a second time. Old metadata may also lack a replica that was created
     /// here, and this member would destroy that replica.
     pub(crate) fn tend_replica(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        cluster.note_incarnation(group);
-        if self.tend_next_incarnation(group, cluster, cx) {
-            return;
-        }
         let me = cluster.me();
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)) else { return };
         let Some(host) = cluster.host.as_ref() else { return };
@@ -111,7 +112,7 @@ impl Placer {
     }
 
     /// Finds all replicas that a disk with unknown losses may have lost. Such a replica may have voted and acknowledged
-    /// entries, so it is not created again under the same generation. [`Placer::tend_damaged`] requests a successor.
+    /// entries, so it is not created again under the same generation. [`Placer::renew_replica`] requests a successor.
     pub(crate) fn recall(&mut self, cluster: &Cluster) {
         if !cluster.identity.forgetful || self.repairs.recalled {
             return;
@@ -207,17 +208,13 @@ impl Placer {
         }
     }
 
-    /// Creates and destroys the replicas that have waited for fresh metadata.
-    pub(crate) fn tend_deferred_replicas(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    /// Returns the groups whose replicas may have waited for fresh metadata, once the metadata are fresh.
+    pub(crate) fn take_deferred(&mut self, cluster: &Cluster, cx: &Cx) -> Vec<GroupId> {
         if !self.births_deferred || cluster.is_replaying() || !cluster.lease_fresh(cx) {
-            return;
+            return Vec::new();
         }
         self.births_deferred = false;
-        let groups: Vec<GroupId> =
-            cluster.metadata().map(|meta| meta.groups().map(|(group, _)| group).collect()).unwrap_or_default();
-        for group in groups {
-            self.tend_replica(group, cluster, cx);
-        }
+        cluster.metadata().map(|meta| meta.groups().map(|(group, _)| group).collect()).unwrap_or_default()
     }
 
     pub(crate) fn destroy_replica(&mut self, group: GroupId, incarnation: Incarnation, cluster: &mut Cluster) {
@@ -237,10 +234,10 @@ impl Placer {
         self.repairs.floors.keys().copied().filter(move |group| !is_here(group))
     }
 
-    /// Requests successors for damaged replicas.
-    pub(crate) fn tend_damaged(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    /// Returns the groups whose replicas here are damaged or lost, if it is time to look for them.
+    pub(crate) fn look_for_damaged(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> Vec<GroupId> {
         if cx.now < self.repairs.next || cluster.host.is_none() {
-            return;
+            return Vec::new();
         }
         self.repairs.next = cx.now + REPAIR_EVERY;
         if cluster.lease_fresh(cx) {
@@ -251,20 +248,14 @@ impl Placer {
             }
         }
         cluster.remind_of_metadata(cx);
-        let Some(host) = cluster.host.as_ref() else { return };
+        let Some(host) = cluster.host.as_ref() else { return Vec::new() };
         // Replicas in a format that is too new for this build stay unchanged until a newer build runs.
         let mut damaged: Vec<GroupId> = host.quarantined_groups().filter(|group| !host.is_outdated(*group)).collect();
         damaged.extend(self.repairs.floors.keys().filter(|group| host.key(**group).is_none()));
         if cluster.is_metadata_lost() && host.key(GroupId::META).is_none() {
             damaged.push(GroupId::META);
         }
-        for group in damaged {
-            if group == GroupId::META {
-                cluster.report_damaged_metadata(cx);
-            } else {
-                self.renew_replica(group, cluster, cx);
-            }
-        }
+        damaged
     }
 
     /// Ends the special treatment of a disk with unknown losses, once no group needs a replica that it may have lost.
@@ -279,12 +270,14 @@ impl Placer {
         }
     }
 
-    fn renew_replica(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+    /// Requests a successor for a damaged replica. Returns true if there is nothing to request now, and the replica
+    /// must be compared with the metadata instead.
+    pub(crate) fn renew_replica(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let (now, me) = (cx.now, cluster.me());
         if !cluster.lease_fresh(cx) {
-            return;
+            return false;
         }
-        let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)).cloned() else { return };
+        let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)).cloned() else { return false };
         let known = cluster.host.as_ref().and_then(|host| host.generation(group)).flatten();
         let damaged = match known {
             Some(generation) => ReplicaId { member: me, generation },
@@ -292,7 +285,7 @@ impl Placer {
                 let floor = *self.repairs.floors.entry(group).or_insert(info.last_generation);
                 match info.target.replica_on(me).filter(|replica| replica.generation <= floor) {
                     Some(replica) => replica,
-                    None => return self.tend_replica(group, cluster, cx),
+                    None => return true,
                 }
             }
         };
@@ -305,9 +298,9 @@ impl Placer {
             let text = format!("replica {damaged} is damaged: it asks to be replaced");
             cx.event_about(group, Severity::Warning, text);
             cluster.ask_metadata(MetaCommand::RenewReplica { group, replica: damaged }, Waiter::Nobody);
-        } else {
-            self.tend_replica(group, cluster, cx);
+            return false;
         }
+        true
     }
 
     /// Called on the leader of group 0 when a member's replica of group 0 is damaged.

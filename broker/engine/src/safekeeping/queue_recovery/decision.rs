@@ -114,35 +114,35 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl QueueRecovery {
     /// On the leader of the metadata: begins to decide whether these groups continue from one copy each.
     pub(crate) fn decide_about(&mut self, asked_by: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &Cx) {
         let Some(term) = cluster.led.get(&GroupId::META).copied() else { return };
         let Ok(Batch { commands, .. }) = Batch::<MetaCommand>::from_bytes(batch) else { return };
-        let fenced = self.queue_recovery.fenced(term);
+        let fenced = self.fenced(term);
         for command in commands {
             let MetaCommand::BeginNextIncarnations { incarnations } = command else { continue };
             let Some(nonce) = incarnations.first().map(|incarnation| incarnation.nonce) else { continue };
             // The decision about some of the groups may already be under way. Its result answers this request too.
             let (decided, incarnations): (Vec<NextIncarnation>, Vec<NextIncarnation>) =
                 incarnations.into_iter().partition(|it| fenced.binary_search(&it.group).is_ok());
-            self.queue_recovery.ask_too(term, &Asker::new(asked_by, nonce, &decided));
+            self.ask_too(term, &Asker::new(asked_by, nonce, &decided));
             if incarnations.is_empty() {
                 continue;
             }
             let askers = vec![Asker::new(asked_by, nonce, &incarnations)];
             let decision = Decision { incarnations, askers, term, fenced_at: cx.now, step: Step::Fenced };
-            self.queue_recovery.decisions.insert(nonce, decision);
+            self.decisions.insert(nonce, decision);
         }
     }
 
     /// Continues the decisions whose groups have no valid lease any more. Forgets decisions that were applied or belong
     /// to an earlier term.
-    pub(super) fn tick_decisions(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn tick_decisions(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, applied) = (cx.now, cluster.meta_applied);
         let term = cluster.led.get(&GroupId::META).copied();
         let is_open = |step: Step| !matches!(step, Step::Proposed(index) if index <= applied);
-        let decisions = &mut self.queue_recovery.decisions;
+        let decisions = &mut self.decisions;
         decisions.retain(|_, it| Some(it.term) == term && is_open(it.step));
         let mut due = Vec::new();
         for (nonce, decision) in decisions {
@@ -152,17 +152,17 @@ impl Placer {
             }
         }
         for nonce in due {
-            self.begin_survey(Purpose::Decision(nonce), cluster, cx);
+            self.begin_survey(Purpose::Decision(nonce), placement, cluster, cx);
         }
     }
 
     /// Decides, after all members have reported their copies while the groups were fenced.
     pub(super) fn decide(&mut self, nonce: u64, survey: &Survey, cluster: &mut Cluster, cx: &mut Cx) {
         let silent = cluster.silent_in(survey).is_some();
-        let Some(mut decision) = self.queue_recovery.decisions.remove(&nonce) else { return };
+        let Some(mut decision) = self.decisions.remove(&nonce) else { return };
         if silent && cx.now.since(decision.fenced_at) < ASK_FOR {
             decision.step = Step::Fenced;
-            self.queue_recovery.decisions.insert(nonce, decision);
+            self.decisions.insert(nonce, decision);
             return;
         }
         if silent {
@@ -201,6 +201,6 @@ impl Placer {
         };
         cx.metrics.proposals += 1;
         let decision = Decision { step, ..decision };
-        self.queue_recovery.decisions.insert(nonce, decision);
+        self.decisions.insert(nonce, decision);
     }
 }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use holdfast_journal::FileSystem;
 
-use crate::placement::backup::files::{Problem, damage_in};
-use crate::placement::backup::{GroupEntry, Manifest, MemberEntry};
+use crate::safekeeping::backup::files::{Problem, damage_in};
+use crate::safekeeping::backup::{GroupEntry, Manifest, MemberEntry};
 
 /// A copy of one member's hold.
 #[derive(Clone, Debug)]

@@ -35,9 +35,11 @@ use crate::seam::Severity;
 /// [`first_term_of`]). All other incarnations have lower terms.
 pub(crate) const FIRST_LATER_TERM: u64 = 1 << 32;
 
-/// Incarnations that were to continue from an unusable copy of this member. Each case is reported only once.
 #[derive(Default)]
-pub(crate) struct UselessCopies(BTreeMap<GroupId, Incarnation>);
+pub(crate) struct NextIncarnations {
+    /// Incarnations that were to continue from an unusable copy of this member. Each case is reported only once.
+    useless_copies: BTreeMap<GroupId, Incarnation>,
+}
 
 /// The counter of the incarnation to which a term belongs, or 0 if it did not begin while the cluster ran.
 pub(crate) fn incarnation_of_term(term: u64) -> u64 {
@@ -99,10 +101,10 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl NextIncarnations {
     /// Does this member's part for a new incarnation of the group. Returns true if nothing else must be done for its
     /// replica.
-    pub(crate) fn tend_next_incarnation(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+    pub(crate) fn tend(&mut self, group: GroupId, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let me = cluster.me();
         let old = cluster.earlier_incarnation(group);
         let is_here = cluster.host.as_ref().is_some_and(|host| host.key(group).is_some());
@@ -118,16 +120,18 @@ impl Placer {
             cluster.stop_leading(group);
         }
         if !cluster.lease_fresh(cx) {
-            self.births_deferred = true;
+            placement.defer_births();
             return true;
         }
         match old {
-            _ if begins_here && begun_as == Some(FROM_A_COPY) => self.go_on_from_copy(group, &info, cluster, cx),
+            _ if begins_here && begun_as == Some(FROM_A_COPY) => {
+                self.go_on_from_copy(group, &info, placement, cluster, cx)
+            }
             Some(old) if begins_here => {
-                self.destroy_replica(group, old, cluster);
+                placement.destroy_replica(group, old, cluster);
                 cluster.begin_with_nothing(group, &info, cx);
             }
-            None if self.has_begun_before(group, &info, cluster) => return false,
+            None if Self::has_begun_before(group, &info, placement, cluster) => return false,
             None => cluster.begin_with_nothing(group, &info, cx),
             Some(old) if cluster.is_next_incarnation_led(group, &info) && !cluster.is_old_copy_needed(&info) => {
                 cx.event_about(
@@ -135,7 +139,7 @@ impl Placer {
                     Severity::Info,
                     "the group has a later incarnation: destroying its old replica on this member",
                 );
-                self.destroy_replica(group, old, cluster);
+                placement.destroy_replica(group, old, cluster);
                 return false;
             }
             Some(_) => {}
@@ -145,20 +149,19 @@ impl Placer {
 
     /// Tells whether this disk may have had the new incarnation's first replica before it lost unknown records. That
     /// replica may have confirmed messages, and only a person may decide to give these up.
-    fn has_begun_before(&mut self, group: GroupId, info: &GroupInfo, cluster: &Cluster) -> bool {
-        self.recall(cluster);
-        info.voters.first().is_some_and(|first| self.may_be_lost(group, *first))
+    fn has_begun_before(group: GroupId, info: &GroupInfo, placement: &mut Placer, cluster: &Cluster) -> bool {
+        placement.recall(cluster);
+        info.voters.first().is_some_and(|first| placement.may_be_lost(group, *first))
     }
 
-    /// Called when a group has a leader in `term`. If that leader is of a later incarnation than this member's replica,
-    /// the replica is perhaps no longer needed.
-    pub(crate) fn later_incarnation_led(&mut self, group: GroupId, term: u64, cluster: &mut Cluster, cx: &mut Cx) {
-        if term >= FIRST_LATER_TERM && cluster.is_of_earlier_incarnation(group) {
-            self.tend_replica(group, cluster, cx);
-        }
-    }
-
-    fn go_on_from_copy(&mut self, group: GroupId, info: &GroupInfo, cluster: &mut Cluster, cx: &mut Cx) {
+    fn go_on_from_copy(
+        &mut self,
+        group: GroupId,
+        info: &GroupInfo,
+        placement: &mut Placer,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         let (incarnation, counter, now) = (cluster.next_incarnation(group, info), info.incarnation.counter, cx.now);
         let Some(host) = cluster.host.as_mut() else { return };
         let mut lost = 0;
@@ -174,7 +177,7 @@ impl Placer {
         };
         match host.begin_next_incarnation(incarnation, renew, now) {
             Ok(()) => {
-                self.useless_copies.0.remove(&group);
+                self.useless_copies.remove(&group);
                 let without = match lost {
                     0 => String::new(),
                     _ => format!(", without {lost} messages from before it came"),
@@ -182,12 +185,12 @@ impl Placer {
                 let text = format!("the group continues as incarnation {counter} from the replica here{without}");
                 cx.event_about(group, Severity::Warning, text);
             }
-            Err(SuccessionError::Busy) => self.births_deferred = true,
+            Err(SuccessionError::Busy) => placement.defer_births(),
             Err(error) => {
                 if error == SuccessionError::NoCopy {
-                    self.note_lost(group, info);
+                    placement.note_lost(group, info);
                 }
-                if self.useless_copies.0.insert(group, info.incarnation) != Some(info.incarnation) {
+                if self.useless_copies.insert(group, info.incarnation) != Some(info.incarnation) {
                     let text =
                         format!("the group cannot continue from the replica here: {error}; recover it from another");
                     cx.event_about(group, Severity::Error, text);

@@ -36,7 +36,7 @@ pub use cover::{Coverage, HoldCopy};
 pub use in_place::{OpenCopy, OpenQueue, some_queues};
 
 use crate::cluster::identity::MemberUuid;
-use crate::placement::backup::Manifest;
+use crate::safekeeping::backup::Manifest;
 
 #[derive(Clone, Debug)]
 pub struct NewCluster {
@@ -87,12 +87,12 @@ fn listed(all: &[String]) -> String {
 }
 
 /// Describes groups by their queues.
-fn queues_of(groups: &[&crate::placement::backup::GroupEntry]) -> String {
-    let names = |group: &&crate::placement::backup::GroupEntry| match group.state.queues.as_slice() {
+fn queues_of(groups: &[&crate::safekeeping::backup::GroupEntry]) -> String {
+    let names = |group: &&crate::safekeeping::backup::GroupEntry| match group.state.queues.as_slice() {
         _ if group.place.group == 0 => vec!["the metadata (group 0)".to_owned()],
         [] => vec![format!("group {}, which has no queue", group.place.group)],
         queues => {
-            let name = |queue: &crate::placement::backup::QueueEntry| {
+            let name = |queue: &crate::safekeeping::backup::QueueEntry| {
                 format!("queue '{}' in vhost '{}'", queue.name, queue.vhost)
             };
             queues.iter().map(name).collect()

@@ -7,15 +7,15 @@ use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
-use super::BarrierReport;
 use super::attempt::{Attempt, Step, View};
 use super::manifest::{Cut, Manifest, MemberPart, MissingGroup};
 use super::message::{BarrierMessage, Led, Place};
+use super::{Backup, BarrierReport};
+use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind, AdminReply};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::placement::Placer;
 use crate::seam::{AdminRequestId, Severity};
 
 /// After this many attempts, the caller gets an error. An attempt fails if a group has no leader with a majority in
@@ -99,10 +99,6 @@ pub fn is_hold_name(name: &str) -> bool {
         && name.bytes().next().is_some_and(|first| first.is_ascii_alphanumeric())
 }
 
-fn refused(kind: AdminErrorKind, error: impl Into<String>, hint: &str) -> AdminError {
-    AdminError { kind, error: error.into(), hint: hint.to_owned() }
-}
-
 impl Cluster {
     fn name_or_number(&self, member: MemberId) -> String {
         self.name_of(member).unwrap_or_else(|| member.to_string())
@@ -144,7 +140,7 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl Backup {
     /// The request is answered when the barrier has ended.
     pub(crate) fn begin_barrier(
         &mut self,
@@ -168,12 +164,12 @@ impl Placer {
             let error = "this member's metadata are not known to be fresh";
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon, or another member"));
         }
-        if let Some(other) = &self.backup.coordination {
+        if let Some(other) = &self.coordination {
             let error = format!("the barrier '{}' is under way", other.id);
             return Err(refused(AdminErrorKind::Conflict, error, "wait until it is done"));
         }
         let phase = Phase::Cutting(Attempt::new(cx.rng.next_u64(), allow_partial, cx.now));
-        self.backup.coordination = Some(Coordination { request, id, hold, allow_partial, attempts: 1, phase });
+        self.coordination = Some(Coordination { request, id, hold, allow_partial, attempts: 1, phase });
         self.drive_barrier(cluster, cx);
         Ok(())
     }
@@ -212,7 +208,7 @@ impl Placer {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let Some(Coordination { phase: Phase::Cutting(attempt), .. }) = self.backup.coordination.as_mut() else {
+        let Some(Coordination { phase: Phase::Cutting(attempt), .. }) = self.coordination.as_mut() else {
             return;
         };
         if attempt.barrier != barrier {
@@ -229,7 +225,7 @@ impl Placer {
 
     /// Continues the barrier that this member coordinates.
     pub(crate) fn drive_barrier(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        match self.backup.coordination.as_ref().map(|own| &own.phase) {
+        match self.coordination.as_ref().map(|own| &own.phase) {
             None => {}
             Some(Phase::Cutting(_)) => self.drive_attempt(cluster, cx),
             Some(Phase::Sealing(_) | Phase::Storing(..)) => self.drive_seals(cluster, cx),
@@ -245,7 +241,7 @@ impl Placer {
             meta.groups().map(|(group, _)| group).filter(|group| *group != GroupId::META).collect();
         let live = cluster.live_members();
         let (now, applied, taken_at_ms) = (cx.now, cluster.meta_applied, cx.wall_ms);
-        let Some(own) = self.backup.coordination.as_mut() else { return };
+        let Some(own) = self.coordination.as_mut() else { return };
         let Phase::Cutting(attempt) = &mut own.phase else { return };
         match attempt.next(now, &View { groups: &groups, applied, live: &live }) {
             Step::Wait => {}
@@ -277,7 +273,7 @@ impl Placer {
     fn give_attempt_up(&mut self, why: &str, groups: &[GroupId], cluster: &mut Cluster, cx: &mut Cx) {
         let groups = cluster.groups_in_words(groups);
         let now = cx.now;
-        let Some(own) = self.backup.coordination.as_ref() else { return };
+        let Some(own) = self.coordination.as_ref() else { return };
         let (tried, allow_partial, end) = (own.attempts, own.allow_partial, own.end(Vec::new()));
         let text = format!("the barrier '{}' has no place in {groups}: {why}", own.id);
         cx.event(Severity::Warning, text.clone());
@@ -287,7 +283,7 @@ impl Placer {
         }
         cluster.tell_all(&end, cx);
         let barrier = cx.rng.next_u64();
-        if let Some(own) = self.backup.coordination.as_mut() {
+        if let Some(own) = self.coordination.as_mut() {
             own.attempts += 1;
             own.phase = Phase::Cutting(Attempt::new(barrier, allow_partial, now));
         }
@@ -303,7 +299,7 @@ impl Placer {
         cx: &mut Cx,
     ) {
         let name = cluster.name_or_number(from);
-        let (seals, is_open) = match self.backup.coordination.as_mut().map(|own| &mut own.phase) {
+        let (seals, is_open) = match self.coordination.as_mut().map(|own| &mut own.phase) {
             Some(Phase::Sealing(seals)) => (Some(seals), true),
             Some(Phase::Storing(seals, ..)) => (Some(seals), false),
             _ => (None, false),
@@ -340,7 +336,7 @@ impl Placer {
         cx: &mut Cx,
     ) {
         let name = cluster.name_or_number(from);
-        let Some(Coordination { phase: Phase::Storing(seals, ..), .. }) = self.backup.coordination.as_mut() else {
+        let Some(Coordination { phase: Phase::Storing(seals, ..), .. }) = self.coordination.as_mut() else {
             return;
         };
         if seals.barrier != barrier {
@@ -364,7 +360,7 @@ impl Placer {
     /// manifest. Until then, repeats the message.
     fn drive_seals(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, live) = (cx.now, cluster.live_members());
-        let Some(own) = self.backup.coordination.as_mut() else { return };
+        let Some(own) = self.coordination.as_mut() else { return };
         let hold = own.hold;
         match &mut own.phase {
             Phase::Cutting(_) => {}
@@ -391,8 +387,8 @@ impl Placer {
             Phase::Storing(seals, report, manifest) => {
                 if seals.waiting.is_empty() {
                     let report = std::mem::take(report);
-                    if let Some(own) = self.backup.coordination.take() {
-                        self.admin_reply(own.request, Ok(AdminReply::Barrier(report)), cx);
+                    if let Some(own) = self.coordination.take() {
+                        cx.admin_reply(own.request, Ok(AdminReply::Barrier(report)));
                     }
                     return;
                 }
@@ -412,7 +408,7 @@ impl Placer {
 
     fn make_manifest(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
-        let Some(mut own) = self.backup.coordination.take() else { return };
+        let Some(mut own) = self.coordination.take() else { return };
         let Phase::Sealing(mut seals) = own.phase else { return };
         let copies_of = |place: &Place| {
             let voters =
@@ -444,7 +440,7 @@ impl Placer {
                 let text =
                     format!("the backup '{}' lacks {}: {why}{failed}", own.id, cluster.groups_in_words(&[group]));
                 own.phase = Phase::Sealing(seals);
-                self.backup.coordination = Some(own);
+                self.coordination = Some(own);
                 return self.fail_barrier(
                     refused(AdminErrorKind::Unavailable, text, "try again once its members are up"),
                     cluster,
@@ -458,17 +454,17 @@ impl Placer {
         (seals.since, seals.told_at) = (now, now);
         let (holders, hold) = (seals.waiting.clone(), own.id.clone());
         own.phase = Phase::Storing(seals, Box::new(report), file.clone());
-        self.backup.coordination = Some(own);
+        self.coordination = Some(own);
         cluster.say_to(holders, &BarrierMessage::Manifest { barrier, hold, manifest: file }, cx);
     }
 
     /// Ends the barrier with an error. The members open their gates and release their files.
     fn fail_barrier(&mut self, error: AdminError, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(own) = self.backup.coordination.take() else { return };
+        let Some(own) = self.coordination.take() else { return };
         cluster.tell_all(&own.end(Vec::new()), cx);
         if !matches!(own.phase, Phase::Cutting(_)) {
             cluster.tell_all(&BarrierMessage::Release { barrier: own.barrier(), hold: own.id.clone() }, cx);
         }
-        self.admin_reply(own.request, Err(error), cx);
+        cx.admin_reply(own.request, Err(error));
     }
 }

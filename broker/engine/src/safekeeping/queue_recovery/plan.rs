@@ -10,7 +10,8 @@ use sha2::{Digest, Sha256};
 
 use super::message::CopyReport;
 use super::voters::Memberships;
-use crate::placement::recovery::{GroupIncarnation, Outcome, Position, QueueSurvey, is_zero};
+use crate::placement::replicas::is_given_up;
+use crate::safekeeping::recovery::{GroupIncarnation, Outcome, Position, QueueSurvey, is_zero};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
@@ -233,11 +234,6 @@ impl QueueGroupPlan {
             _ => format!("{queues} goes on from the copy of {source}; what was confirmed after that is lost"),
         }
     }
-}
-
-/// Tells whether the replica's own member found it damaged beyond repair and asked for a successor.
-pub(crate) fn is_given_up(info: &GroupInfo, replica: &ReplicaId) -> bool {
-    info.target.replica_on(replica.member).is_some_and(|next| next.generation > replica.generation)
 }
 
 struct Planner<'a> {

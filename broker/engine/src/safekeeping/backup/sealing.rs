@@ -13,12 +13,11 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::group_key;
 
 use super::message::{BarrierMessage, Place};
-use super::{HoldNews, HoldOrder};
+use super::{Backup, HoldNews, HoldOrder};
 use crate::cluster::Cluster;
 use crate::cluster::gate::Engagement;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::placement::Placer;
 use crate::seam::{Output, Severity};
 
 /// The member waits at most this long until its replicas have applied their entries up to the cut. Then it makes the
@@ -81,7 +80,7 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl Backup {
     /// Answers a coordinator that asks about the groups led here.
     pub(super) fn barrier_asked(
         &self,
@@ -125,7 +124,7 @@ impl Placer {
     /// file might contain only a state from after the cut.
     pub(super) fn forget_history(&self, cluster: &mut Cluster, cx: &Cx) {
         let now = cx.now;
-        if cluster.gate.is_engaged(now) || self.backup.sealings.iter().any(Sealing::needs_history) {
+        if cluster.gate.is_engaged(now) || self.sealings.iter().any(Sealing::needs_history) {
             return;
         }
         if let Some(host) = cluster.host.as_mut() {
@@ -134,7 +133,7 @@ impl Placer {
     }
 
     fn sealing(&mut self, barrier: u64) -> Option<&mut Sealing> {
-        self.backup.sealings.iter_mut().find(|sealing| sealing.barrier == barrier)
+        self.sealings.iter_mut().find(|sealing| sealing.barrier == barrier)
     }
 
     /// Begins to seal a cut. The coordinator repeats its message until this member has answered.
@@ -159,7 +158,7 @@ impl Placer {
         // coordinator is suspected, give up its hold now.
         let silent: Vec<MemberId> = cluster.peers.iter().filter(|(_, peer)| peer.suspected).map(|(id, _)| id).collect();
         self.let_go(|it| it.coordinator == from || (it.hold == hold.0 && silent.contains(&it.coordinator)), cx);
-        self.backup.sealings.push(Sealing {
+        self.sealings.push(Sealing {
             barrier,
             coordinator: from,
             run: cluster.peers.get(from).map(|peer| peer.boot),
@@ -178,8 +177,8 @@ impl Placer {
 
     /// Forgets the sealings selected by `is_over`. Releases the files of incomplete backups.
     fn let_go(&mut self, is_over: impl Fn(&Sealing) -> bool, cx: &mut Cx) {
-        let (over, rest) = std::mem::take(&mut self.backup.sealings).into_iter().partition(is_over);
-        self.backup.sealings = rest;
+        let (over, rest) = std::mem::take(&mut self.sealings).into_iter().partition(is_over);
+        self.sealings = rest;
         let unfinished = Vec::into_iter(over).filter(|sealing: &Sealing| sealing.ordered && !sealing.done);
         for Sealing { barrier, hold, .. } in unfinished {
             cx.event(Severity::Warning, format!("the backup '{hold}' was not finished: releasing its files"));
@@ -190,15 +189,15 @@ impl Placer {
     /// Gives up sealings whose coordinators have failed. Orders the files to be held once all replicas here have
     /// applied their entries up to the cut.
     pub(crate) fn drive_sealing(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        if self.backup.sealings.is_empty() {
+        if self.sealings.is_empty() {
             return;
         }
         let ended: Vec<u64> =
-            self.backup.sealings.iter().filter(|it| cluster.has_ended(it, cx)).map(|it| it.barrier).collect();
+            self.sealings.iter().filter(|it| cluster.has_ended(it, cx)).map(|it| it.barrier).collect();
         if !ended.is_empty() {
             self.let_go(|sealing| ended.contains(&sealing.barrier), cx);
         }
-        let mut sealings = std::mem::take(&mut self.backup.sealings);
+        let mut sealings = std::mem::take(&mut self.sealings);
         for sealing in sealings.iter_mut().filter(|sealing| !sealing.ordered) {
             if cx.now < sealing.until && sealing.places.iter().any(|place| cluster.is_behind(place)) {
                 continue;
@@ -217,7 +216,7 @@ impl Placer {
                 unheard.push((sealing.coordinator, BarrierMessage::Sealed { barrier: sealing.barrier, part }));
             }
         }
-        self.backup.sealings = sealings;
+        self.sealings = sealings;
         for (coordinator, message) in unheard {
             cluster.send_or_take(coordinator, PeerMessage::Barrier(message), cx);
         }

@@ -8,6 +8,7 @@ use holdfast_queue::codec::Batch;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::NextIncarnation;
 
+use super::QueueRecovery;
 use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind, AdminReply};
 use crate::cluster::Cluster;
@@ -65,49 +66,50 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl QueueRecovery {
     /// As `begin_incarnations`, and answers the request once the metadata show that the incarnations have begun.
     pub(super) fn begin_incarnations_for(
         &mut self,
         request: AdminRequestId,
         incarnations: Vec<NextIncarnation>,
+        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        self.expect_answer(request, cx);
+        placement.expect_answer(request, cx);
         let told = cluster.metadata_leader();
-        self.queue_recovery.awaited.push(Awaited { request, incarnations: incarnations.clone(), told });
+        self.awaited.push(Awaited { request, incarnations: incarnations.clone(), told });
         cluster.begin_incarnations(incarnations, cx);
     }
 
     /// Answers the requests whose incarnations have begun, or can no longer begin.
-    pub(super) fn answer_awaited(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        for mut awaited in std::mem::take(&mut self.queue_recovery.awaited) {
-            if !self.is_expected(awaited.request) {
+    pub(super) fn answer_awaited(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+        for mut awaited in std::mem::take(&mut self.awaited) {
+            if !placement.is_expected(awaited.request) {
                 continue; // The request was already answered with a time-out error.
             }
             match cluster.have_begun(&awaited.incarnations) {
                 Ok(false) => {
                     cluster.tell_next_leader(&mut awaited, cx);
-                    self.queue_recovery.awaited.push(awaited);
+                    self.awaited.push(awaited);
                 }
-                Ok(true) => self.admin_reply(awaited.request, Ok(AdminReply::Done), cx),
-                Err(error) => self.admin_reply(awaited.request, Err(error), cx),
+                Ok(true) => placement.admin_reply(awaited.request, Ok(AdminReply::Done), cx),
+                Err(error) => placement.admin_reply(awaited.request, Err(error), cx),
             }
         }
     }
 
     /// Called when the leader of the metadata has decided against the recovery of these groups.
-    pub(crate) fn left_alone(&mut self, nonce: u64, groups: &[GroupId], cx: &mut Cx) {
+    pub(crate) fn left_alone(&mut self, nonce: u64, groups: &[GroupId], placement: &mut Placer, cx: &mut Cx) {
         let is_it = |awaited: &Awaited| awaited.incarnations.iter().any(|incarnation| incarnation.nonce == nonce);
-        let Some(at) = self.queue_recovery.awaited.iter().position(is_it) else { return };
-        let Awaited { request, incarnations, .. } = self.queue_recovery.awaited.remove(at);
+        let Some(at) = self.awaited.iter().position(is_it) else { return };
+        let Awaited { request, incarnations, .. } = self.awaited.remove(at);
         let error = match groups.len() == incarnations.len() {
             true => "the queues have changed since the plan was made: nothing was done".to_owned(),
             false => {
                 format!("{} of the queues have changed since the plan was made: only the others go on", groups.len())
             }
         };
-        self.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
+        placement.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
     }
 }

@@ -15,7 +15,7 @@ use holdfast_replica::{GroupCopy, group_key};
 use super::cover::damages;
 use super::{Coverage, HoldCopy, NewCluster, RestoreError, listed, queues_of, usable};
 use crate::cluster::identity::{Identity, Membership};
-use crate::placement::backup::{FileEntry, GroupEntry, Manifest, MemberEntry};
+use crate::safekeeping::backup::{FileEntry, GroupEntry, Manifest, MemberEntry};
 
 /// The approximate size of a batch of message contents. Small groups share a batch, because each batch is synced.
 const BATCH_BYTES: usize = 8 << 20;
@@ -63,7 +63,7 @@ pub fn build<T: FileSystem, F: FileSystem>(
 ) -> Result<Restored, RestoreError> {
     usable(manifest)?;
     let damages = damages(manifest, copies);
-    let words = |(member, problems): &(String, Vec<crate::placement::backup::files::Problem>)| {
+    let words = |(member, problems): &(String, Vec<crate::safekeeping::backup::files::Problem>)| {
         problems.iter().map(|problem| format!("{member}: {problem}")).collect::<Vec<_>>()
     };
     let damaged: Vec<String> = damages.iter().flat_map(words).collect();

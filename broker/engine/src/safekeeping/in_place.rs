@@ -14,9 +14,7 @@ use crate::admin::{AdminError, AdminErrorKind, AdminReply};
 use crate::clients::publishing::{OVERHEAD_BYTES, group_of};
 use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
-use crate::cx::Cx;
 use crate::member::Member;
-use crate::placement::Placer;
 use crate::seam::AdminRequestId;
 
 /// What this member does when the queue's group has answered.
@@ -55,16 +53,9 @@ impl Cluster {
     }
 }
 
-impl Placer {
-    pub(crate) fn restore_answered(
-        &mut self,
-        request: AdminRequestId,
-        then: Then,
-        reply: QueueReply,
-        cluster: &mut Cluster,
-        cx: &mut Cx,
-    ) {
-        if !self.is_expected(request) {
+impl Member {
+    pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: Then, reply: QueueReply) {
+        if !self.placement.is_expected(request) {
             return; // The request was already answered with a time-out error.
         }
         let gone = || refused(AdminErrorKind::NotFound, "the queue is not there any more", "begin again");
@@ -74,7 +65,7 @@ impl Placer {
             }
             (Then::Complete { target: RestoreTarget { vhost, name, id }, .. }, QueueReply::RestoreEnded) => {
                 let command = MetaCommand::CompleteQueueRestore { vhost, name, id };
-                return cluster.ask_metadata(command, Waiter::Admin(request));
+                return self.cluster.ask_metadata(command, Waiter::Admin(request));
             }
             (Then::Complete { messages, .. }, QueueReply::Stats { stats }) => {
                 let error = format!("the queue holds {} messages, and should hold {messages}", stats.ready);
@@ -82,11 +73,9 @@ impl Placer {
             }
             _ => Err(gone()),
         };
-        self.admin_reply(request, reply, cx);
+        self.placement.admin_reply(request, reply, &mut self.cx);
     }
-}
 
-impl Member {
     /// Returns the answer to a step, or `None` if the answer is sent later.
     pub(crate) fn restore_step(&mut self, request: AdminRequestId, step: RestoreStep) -> Stepped {
         self.cluster.need_metadata()?;

@@ -12,8 +12,8 @@
 //!
 //! No member is stopped for this recovery. A group without a majority makes no progress anyway. Group 0 accepts a plan
 //! only if the queue's group has not begun another incarnation since. What members do about a new incarnation is in
-//! [`crate::placement::next_incarnation`]. The recovery of a whole cluster, whose metadata have no majority, is in
-//! [`crate::placement::recovery`].
+//! [`crate::safekeeping::next_incarnation`]. The recovery of a whole cluster, whose metadata have no majority, is in
+//! [`crate::safekeeping::recovery`].
 //!
 //! The leader of group 0 recovers two kinds of queues without a request. The first kind are queues whose policies say
 //! `ha-promote-on-failure: always`, once they have had no majority for [`crate::MemberConfig::recover_after`]. The
@@ -41,11 +41,11 @@ use crate::cluster::leases::first_round;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
-use crate::placement::recovery::GroupIncarnation;
+use crate::placement::replicas::is_given_up;
+use crate::safekeeping::recovery::GroupIncarnation;
 use crate::seam::{AdminRequestId, Severity};
 
 pub(crate) use message::{CopyReport, put_lacking, put_reports, reports, with_lacking};
-pub(crate) use plan::is_given_up;
 pub use plan::{DamagedQueue, Held, KnownCopy, QueueGroupPlan, QueuePlan, QueueScope};
 
 /// All running members must report their copies within this time. Otherwise, the survey ends without a result.
@@ -128,7 +128,7 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl QueueRecovery {
     /// Plans the recovery of queues, or carries a plan out. The answer is sent when all members have reported their
     /// copies.
     pub(crate) fn recover_queues(
@@ -136,6 +136,7 @@ impl Placer {
         request: AdminRequestId,
         scope: QueueScope,
         plan_hash: Option<String>,
+        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
@@ -145,26 +146,26 @@ impl Placer {
             let error = "this member is not in touch with a majority of the metadata's members";
             return Err(refused(AdminErrorKind::Unavailable, error, hint));
         }
-        self.expect_answer(request, cx);
-        self.begin_survey(Purpose::Asked { request, scope, plan_hash }, cluster, cx);
+        placement.expect_answer(request, cx);
+        self.begin_survey(Purpose::Asked { request, scope, plan_hash }, placement, cluster, cx);
         Ok(())
     }
 
-    fn begin_survey(&mut self, purpose: Purpose, cluster: &mut Cluster, cx: &mut Cx) {
-        self.queue_recovery.last_round += 1;
-        let (round, me) = (self.queue_recovery.last_round, cluster.me());
+    fn begin_survey(&mut self, purpose: Purpose, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+        self.last_round += 1;
+        let (round, me) = (self.last_round, cluster.me());
         let waiting: BTreeSet<MemberId> = cluster.others_up().collect();
         for member in &waiting {
             cluster.send(*member, PeerMessage::AskCopies { round }, cx);
         }
-        let found = BTreeMap::from([(me, self.copies_standing_still(cluster))]);
+        let found = BTreeMap::from([(me, Self::copies_standing_still(placement, cluster))]);
         let survey = Survey { purpose, due: cx.now + ANSWER_WITHIN, waiting, found, led: BTreeSet::new() };
-        self.queue_recovery.surveys.insert(round, survey);
-        self.end_surveys(cluster, cx);
+        self.surveys.insert(round, survey);
+        self.end_surveys(placement, cluster, cx);
     }
 
-    pub(crate) fn copies_asked(&self, from: MemberId, round: u64, cluster: &mut Cluster, cx: &mut Cx) {
-        let copies = self.copies_standing_still(cluster);
+    pub(crate) fn copies_asked(from: MemberId, round: u64, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
+        let copies = Self::copies_standing_still(placement, cluster);
         cluster.send(from, PeerMessage::Copies { round, copies }, cx);
     }
 
@@ -173,18 +174,19 @@ impl Placer {
         from: MemberId,
         round: u64,
         copies: Vec<CopyReport>,
+        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let Some(survey) = self.queue_recovery.surveys.get_mut(&round) else { return };
+        let Some(survey) = self.surveys.get_mut(&round) else { return };
         if survey.waiting.remove(&from) {
             survey.found.insert(from, copies);
-            self.end_surveys(cluster, cx);
+            self.end_surveys(placement, cluster, cx);
         }
     }
 
     /// Reports on this member's copies of groups that seem to have no majority, and on its unusable copies.
-    fn copies_standing_still(&self, cluster: &Cluster) -> Vec<CopyReport> {
+    fn copies_standing_still(placement: &Placer, cluster: &Cluster) -> Vec<CopyReport> {
         let Some(host) = cluster.host.as_ref() else { return Vec::new() };
         let me = cluster.me();
         let is_up = |member: MemberId| member == me || cluster.peers.get(member).is_some_and(|peer| !peer.suspected);
@@ -222,7 +224,7 @@ impl Placer {
                 damage: status.quarantined.clone(),
             })
         };
-        let lost = self.lost_replicas(cluster).map(|group| CopyReport {
+        let lost = placement.lost_replicas(cluster).map(|group| CopyReport {
             group,
             damage: Some("the disk has lost it".into()),
             ..CopyReport::default()
@@ -231,17 +233,19 @@ impl Placer {
     }
 
     /// Ends the surveys for which all members have reported, or whose time is up.
-    fn end_surveys(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    fn end_surveys(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let done =
             |(round, survey): (&u64, &Survey)| (survey.waiting.is_empty() || now >= survey.due).then_some(*round);
-        let done: Vec<u64> = self.queue_recovery.surveys.iter().filter_map(done).collect();
+        let done: Vec<u64> = self.surveys.iter().filter_map(done).collect();
         for round in done {
-            let Some(survey) = self.queue_recovery.surveys.remove(&round) else { continue };
+            let Some(survey) = self.surveys.remove(&round) else { continue };
             match survey.purpose.clone() {
                 Purpose::Asked { request, scope, plan_hash } => {
-                    if let Err(error) = self.surveyed(request, &scope, plan_hash.as_deref(), &survey, cluster, cx) {
-                        self.admin_reply(request, Err(error), cx);
+                    if let Err(error) =
+                        self.surveyed(request, (&scope, plan_hash.as_deref()), &survey, placement, cluster, cx)
+                    {
+                        placement.admin_reply(request, Err(error), cx);
                     }
                 }
                 Purpose::Policies => self.recover_by_policy(&survey, cluster, cx),
@@ -253,9 +257,9 @@ impl Placer {
     fn surveyed(
         &mut self,
         request: AdminRequestId,
-        scope: &QueueScope,
-        plan_hash: Option<&str>,
+        (scope, plan_hash): (&QueueScope, Option<&str>),
         survey: &Survey,
+        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
@@ -271,7 +275,7 @@ impl Placer {
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
         let Some(plan_hash) = plan_hash else {
-            self.admin_reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
+            placement.admin_reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
             return Ok(());
         };
         let hash = plan.hash();
@@ -291,44 +295,44 @@ impl Placer {
             return Err(refused(AdminErrorKind::Conflict, error, "nothing was changed"));
         }
         let incarnations = cx.incarnations_of(plan.groups.iter());
-        self.begin_incarnations_for(request, incarnations, cluster, cx);
+        self.begin_incarnations_for(request, incarnations, placement, cluster, cx);
         Ok(())
     }
 
     /// Ends surveys. On the leader of group 0, also looks for queues that it may recover by itself.
-    pub(crate) fn tick_queue_recovery(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        if !self.queue_recovery.surveys.is_empty() {
-            self.end_surveys(cluster, cx);
+    pub(crate) fn tick(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+        if !self.surveys.is_empty() {
+            self.end_surveys(placement, cluster, cx);
         }
-        if !self.queue_recovery.awaited.is_empty() {
-            self.answer_awaited(cluster, cx);
+        if !self.awaited.is_empty() {
+            self.answer_awaited(placement, cluster, cx);
         }
-        if !self.queue_recovery.decisions.is_empty() {
-            self.tick_decisions(cluster, cx);
+        if !self.decisions.is_empty() {
+            self.tick_decisions(placement, cluster, cx);
         }
-        if cx.now < self.queue_recovery.next_look {
+        if cx.now < self.next_look {
             return;
         }
-        self.queue_recovery.next_look = cx.now + LOOK_EVERY;
+        self.next_look = cx.now + LOOK_EVERY;
         let leads = cluster.led.contains_key(&GroupId::META) && cluster.lease_fresh(cx);
         let promotes =
             || cx.config.recover_after.is_some() && cluster.metadata().is_some_and(|meta| meta.promotes_any());
-        let may_be = leads && (promotes() || self.waits_for_damaged(cluster));
+        let may_be = leads && (promotes() || Self::waits_for_damaged(placement, cluster));
         if !may_be {
-            self.queue_recovery.since.clear();
+            self.since.clear();
             return;
         }
-        if self.queue_recovery.surveys.values().all(|survey| survey.purpose != Purpose::Policies) {
-            self.begin_survey(Purpose::Policies, cluster, cx);
+        if self.surveys.values().all(|survey| survey.purpose != Purpose::Policies) {
+            self.begin_survey(Purpose::Policies, placement, cluster, cx);
         }
     }
 
     /// Tells whether some group has not replaced a damaged replica yet. The group may have no majority until then.
-    fn waits_for_damaged(&self, cluster: &Cluster) -> bool {
+    fn waits_for_damaged(placement: &Placer, cluster: &Cluster) -> bool {
         let Some(meta) = cluster.metadata() else { return false };
         let waits = |group: GroupId| {
-            let info = meta.group(group).filter(|_| self.is_move_held(group));
-            info.is_some_and(|info| info.voters.iter().any(|voter| plan::is_given_up(info, voter)))
+            let info = meta.group(group).filter(|_| placement.is_move_held(group));
+            info.is_some_and(|info| info.voters.iter().any(|voter| is_given_up(info, voter)))
         };
         meta.unsettled().any(waits)
     }
@@ -346,7 +350,7 @@ impl Placer {
         let willing = plan.groups.iter().filter(stands_still);
         let willing: BTreeMap<GroupId, Duration> =
             willing.filter_map(|group| Some((GroupId(group.group), patience(group)?))).collect();
-        let since = &mut self.queue_recovery.since;
+        let since = &mut self.since;
         since.retain(|group, _| willing.contains_key(group));
         for group in willing.keys() {
             since.entry(*group).or_insert(now);

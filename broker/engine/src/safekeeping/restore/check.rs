@@ -10,8 +10,8 @@ use holdfast_replica::{GroupCopy, group_key};
 
 use super::{NewCluster, RestoreError};
 use crate::cluster::identity::Identity;
-use crate::placement::backup::files::{differs, state_of};
-use crate::placement::backup::{GroupEntry, Manifest};
+use crate::safekeeping::backup::files::{differs, state_of};
+use crate::safekeeping::backup::{GroupEntry, Manifest};
 
 /// Compares the journal in `files` with the manifest: the identity, the groups, and each queue's messages. The journal
 /// must contain nothing else, and none of the groups that [`super::build`] reported as `abandoned`.
@@ -78,7 +78,7 @@ fn founder_of(identity: Option<&[u8]>, new: &NewCluster) -> Result<MemberId, Str
     }
 }
 
-fn check_queues(group: &GroupEntry, found: &[crate::placement::backup::QueueEntry]) -> Result<(), String> {
+fn check_queues(group: &GroupEntry, found: &[crate::safekeeping::backup::QueueEntry]) -> Result<(), String> {
     let expected = &group.state.queues;
     if let Some((expected, found)) = expected.iter().zip(found).find(|(a, b)| a != b) {
         return Err(format!("queue '{}' in vhost '{}': {}", expected.name, expected.vhost, differs(expected, found)));

@@ -15,8 +15,8 @@ use holdfast_queue::meta::MetaMachine;
 use holdfast_replica::{GroupCopy, group_key};
 
 use super::{HoldCopy, NAMED, RestoreError, listed, queues_of};
-use crate::placement::backup::files::{damage_in, differs, state_of};
-use crate::placement::backup::{FileEntry, GroupEntry, Manifest, StateEntry};
+use crate::safekeeping::backup::files::{damage_in, differs, state_of};
+use crate::safekeeping::backup::{FileEntry, GroupEntry, Manifest, StateEntry};
 
 /// The approximate size of a message besides its body and properties, in bytes.
 const MESSAGE_BYTES: usize = 64;
@@ -97,7 +97,7 @@ impl<F: FileSystem> OpenCopy<F> {
         let places: BTreeMap<u64, Location> = copy.live_payloads().map_err(backup)?.into_iter().collect();
         let AnyMachine::Queue(machine) = &mut copy.machine else { return Err(backup("it is no group of queues")) };
         machine.forget_gateways();
-        let open = |queue: &crate::placement::backup::QueueEntry| OpenQueue {
+        let open = |queue: &crate::safekeeping::backup::QueueEntry| OpenQueue {
             messages: machine.waiting(QueueId(queue.id)),
             places: places.clone(),
             reader: Arc::clone(&self.reader),

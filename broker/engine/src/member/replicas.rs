@@ -1,0 +1,42 @@
+//! Keeps this member's replicas as the metadata want them. A group's new incarnation comes before all else.
+
+use holdfast_queue::ids::GroupId;
+
+use crate::member::Member;
+use crate::safekeeping::next_incarnation::FIRST_LATER_TERM;
+
+impl Member {
+    pub(super) fn tend_replica(&mut self, group: GroupId) {
+        let Self { safekeeping, placement, cluster, cx, .. } = self;
+        cluster.note_incarnation(group);
+        if !safekeeping.next_incarnations.tend(group, placement, cluster, cx) {
+            placement.tend_replica(group, cluster, cx);
+        }
+    }
+
+    /// Creates and destroys the replicas that have waited for fresh metadata.
+    pub(super) fn tend_deferred_replicas(&mut self) {
+        for group in self.placement.take_deferred(&self.cluster, &self.cx) {
+            self.tend_replica(group);
+        }
+    }
+
+    /// Requests successors for damaged replicas.
+    pub(super) fn tend_damaged(&mut self) {
+        for group in self.placement.look_for_damaged(&mut self.cluster, &mut self.cx) {
+            if group == GroupId::META {
+                self.cluster.report_damaged_metadata(&mut self.cx);
+            } else if self.placement.renew_replica(group, &mut self.cluster, &mut self.cx) {
+                self.tend_replica(group);
+            }
+        }
+    }
+
+    /// Called when a group has a leader in `term`. If that leader is of a later incarnation than this member's replica,
+    /// the replica is perhaps no longer needed.
+    pub(super) fn later_incarnation_led(&mut self, group: GroupId, term: u64) {
+        if term >= FIRST_LATER_TERM && self.cluster.is_of_earlier_incarnation(group) {
+            self.tend_replica(group);
+        }
+    }
+}
