@@ -4,7 +4,7 @@ use bytes::Bytes;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::SessionId;
-use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, PolicyKind, Vhost};
+use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, PolicyKind, QueueType, Vhost};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_session::Refusal;
@@ -320,7 +320,7 @@ impl Cluster {
                 Ok(MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments })
             }
             Declared::Queue { name, durable, auto_delete, mut arguments } => {
-                crate::clients::arguments::drop_undefined_type(&mut arguments);
+                QueueType::drop_undefined(&mut arguments);
                 let known = self.metadata().and_then(|meta| meta.vhost(&vhost)?.queues.get(&name));
                 if durable && known.is_none() {
                     self.add_default_type(&vhost, &mut arguments);

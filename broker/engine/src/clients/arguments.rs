@@ -35,8 +35,3 @@ pub(crate) fn refusal_of(refusal: holdfast_queue::meta::Refusal) -> Refusal {
     let code = ReplyCode::from_number(refusal.code).unwrap_or(ReplyCode::InternalError);
     Refusal::new(code, refusal.text)
 }
-
-/// Removes the queue type `undefined`, which some of RabbitMQ's exports have for the default type.
-pub(crate) fn drop_undefined_type(arguments: &mut Arguments) {
-    arguments.0.retain(|(name, value)| name != "x-queue-type" || value.as_text() != Some("undefined"));
-}

@@ -1,16 +1,16 @@
 //! The synchronous methods of a channel. They are checked against the local metadata, and then sent to group 0 or to
 //! the queue's group.
 
-use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, MemberId, QueueId, SessionId};
-use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, MetaReply, Permission};
+use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, MetaReply, Permission, QueueType};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
 use crate::clients::Clients;
-use crate::clients::arguments::{arguments_of, drop_undefined_type, refusal_of};
+use crate::clients::arguments::{arguments_of, refusal_of};
 use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
 use crate::clients::deletions::PendingDelete;
 use crate::clients::direct_replies::REPLY_QUEUE;
@@ -83,22 +83,19 @@ impl Cluster {
 
     /// Adds the virtual host's default queue type to a declare without a type.
     pub(crate) fn add_default_type(&self, vhost: &str, arguments: &mut Arguments) {
-        let kind = self.metadata().map(|meta| meta.vhost_details(vhost).default_queue_type).unwrap_or_default();
-        if !kind.is_empty() && arguments.get("x-queue-type").is_none() {
-            arguments.0.push(("x-queue-type".into(), Value::string(kind)));
+        if let Some(kind) = self.metadata().and_then(|meta| meta.vhost_details(vhost).default_queue_type) {
+            kind.add_as_default(arguments);
         }
+    }
+
+    fn type_of(&self, queue: QueueId) -> QueueType {
+        let info = self.metadata().and_then(|meta| meta.queue(queue));
+        info.map(|info| QueueType::of(&info.arguments)).unwrap_or_default()
     }
 
     fn has_single_active_consumer(&self, queue: QueueId) -> bool {
         let rules = self.metadata().and_then(|meta| meta.settings_of(queue));
         rules.is_some_and(|(_, limits)| limits.single_active)
-    }
-
-    /// Tells whether the queue was declared as a quorum queue. RabbitMQ answers some calls differently for these
-    /// queues.
-    fn is_quorum_queue(&self, queue: QueueId) -> bool {
-        let info = self.metadata().and_then(|meta| meta.queue(queue));
-        info.and_then(|info| info.arguments.get("x-queue-type")).and_then(Value::as_text) == Some("quorum")
     }
 
     /// Members that do not answer, although they are running according to the metadata. They get no new queues.
@@ -267,7 +264,7 @@ impl Clients {
         }
         cluster.check_room_for_queue(&caller.vhost, &name, durable && !exclusive && !auto_delete, cx)?;
         let (vhost, mut arguments, session) = (caller.vhost.clone(), arguments_of(&arguments), caller.session);
-        drop_undefined_type(&mut arguments);
+        QueueType::drop_undefined(&mut arguments);
         if !durable || exclusive || auto_delete {
             let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
             self.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
@@ -445,11 +442,13 @@ impl Clients {
         cluster.check(caller, Permission::Read, "queue", name)?;
         cluster.check_usable(caller, name)?;
         let (queue, group) = cluster.find_queue(caller, name)?;
-        if cluster.is_quorum_queue(queue) && cluster.has_single_active_consumer(queue) {
+        let kind = cluster.type_of(queue);
+        if !kind.capabilities().gets_with_single_active_consumer && cluster.has_single_active_consumer(queue) {
             let text = format!(
-                "cannot obtain access to locked queue '{name}' in vhost '{}': basic.get is not offered by quorum queues with a \
+                "cannot obtain access to locked queue '{name}' in vhost '{}': basic.get is not offered by {} queues with a \
                  single active consumer",
-                caller.vhost
+                caller.vhost,
+                kind.name()
             );
             return Err(Refusal::new(ReplyCode::ResourceLocked, text));
         }

@@ -2,7 +2,7 @@
 
 use crate::test_cluster::{Client, Cluster, bind, declare};
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
-use holdfast_queue::meta::{Limits, TopicPermission, VhostDetails};
+use holdfast_queue::meta::{Limits, QueueType, TopicPermission, VhostDetails};
 use holdfast_wire::Method;
 
 fn manage(cluster: &mut Cluster, action: ManagementAction) {
@@ -90,7 +90,7 @@ fn topic_permissions_apply_to_publishes_and_bindings() {
 #[test]
 fn a_queue_without_a_type_gets_the_default_of_its_vhost() {
     let mut cluster = Cluster::ready(1);
-    let details = VhostDetails { default_queue_type: "quorum".into(), ..VhostDetails::default() };
+    let details = VhostDetails { default_queue_type: Some(QueueType::Quorum), ..VhostDetails::default() };
     manage(&mut cluster, ManagementAction::SetVhostDetails { vhost: "/".into(), details });
     let mut client = cluster.client(0);
     for _ in 0..2 {

@@ -12,6 +12,7 @@ use holdfast_engine::admin::{
     AdminAction, AdminReply, Growth, ManagementAction, ManagementReply, MemberHealth, PathEnd, QueueAction,
     QueueDetail, QueueFigures, QueueName, QueueUsage, Rate, VhostTotals, Vhosts,
 };
+use holdfast_queue::meta::QueueType;
 use holdfast_wire::Method;
 use serde_json::{Value as Json, json};
 
@@ -128,7 +129,7 @@ fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out:
     out.add("auto_delete", || info.auto_delete);
     out.add("exclusive", || info.exclusive.is_some());
     out.add_json("arguments", || tables::to_json(&info.arguments));
-    out.add("type", || info.arguments.get("x-queue-type").and_then(|value| value.as_text()).unwrap_or("classic"));
+    out.add("type", || QueueType::of(&info.arguments).name());
     out.add_some("node", || report.leader.as_ref());
     out.add_some("leader", || report.leader.as_ref());
     out.add("members", members);

@@ -7,7 +7,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{delete, get, put};
 use holdfast_engine::admin::{ManagementAction, VhostReport, Which};
-use holdfast_queue::meta::{Limits, TopicPermission, VhostDetails};
+use holdfast_queue::meta::{Limits, QueueType, TopicPermission, VhostDetails};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
@@ -259,7 +259,7 @@ const DETAILS: [&str; 3] = ["description", "tags", "default_queue_type"];
 /// A virtual host as RabbitMQ lists and exports it.
 pub(super) fn vhost_json(vhost: &VhostReport) -> Json {
     let VhostDetails { description, tags, default_queue_type } = &vhost.details;
-    let kind = if default_queue_type.is_empty() { "undefined" } else { default_queue_type };
+    let kind = default_queue_type.map_or(QueueType::UNDEFINED, QueueType::name);
     let metadata = json!({ "description": description, "tags": tags, "default_queue_type": kind });
     json!({
         "name": vhost.name, "description": description, "tags": tags, "metadata": metadata, "tracing": vhost.is_traced,
@@ -280,13 +280,7 @@ pub(super) fn details_from(object: &Json) -> Result<Option<VhostDetails>, Refusa
         Some(Json::Array(tags)) => tags.iter().filter_map(|tag| tag.as_str().map(str::to_owned)).collect(),
         _ => Vec::new(),
     };
-    let default_queue_type = match text("default_queue_type").as_str() {
-        "" | "undefined" => String::new(),
-        kind @ ("classic" | "quorum") => kind.to_owned(),
-        "rabbit_classic_queue" => "classic".to_owned(),
-        "rabbit_quorum_queue" => "quorum".to_owned(),
-        other => return Err(Refusal::bad(format!("the default queue type must be classic or quorum, not `{other}`"))),
-    };
+    let default_queue_type = QueueType::from_default(&text("default_queue_type")).map_err(Refusal::bad)?;
     let tags = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
     Ok(Some(VhostDetails { description: text("description"), tags, default_queue_type }))
 }
@@ -335,7 +329,7 @@ mod tests {
         let details = VhostDetails {
             description: "shop".into(),
             tags: vec!["a".into(), "b".into()],
-            default_queue_type: "quorum".into(),
+            default_queue_type: Some(QueueType::Quorum),
         };
         for object in [
             json!({ "description": "shop", "tags": "a, b", "default_queue_type": "quorum" }),

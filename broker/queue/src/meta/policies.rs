@@ -5,6 +5,7 @@ use super::exchanges::ALTERNATE;
 use super::machine::{MetaMachine, Outcome};
 use super::pattern::Pattern;
 use super::policy_keys::{self, Promote, Replication};
+use super::queue_types::QueueType;
 use super::state::{QueueInfo, Vhost};
 use crate::arguments::{Arguments, Value};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
@@ -53,20 +54,6 @@ impl ApplyTo {
             format!("apply-to must be one of: {}, not '{name}'", names.join(", "))
         })
     }
-
-    fn covers_queue(self, queue: &QueueInfo) -> bool {
-        let is_quorum = queue.arguments.get("x-queue-type").and_then(|value| value.as_text()) == Some("quorum");
-        match self {
-            ApplyTo::All | ApplyTo::Queues => true,
-            ApplyTo::ClassicQueues => !is_quorum,
-            ApplyTo::QuorumQueues => is_quorum,
-            ApplyTo::Exchanges => false,
-        }
-    }
-
-    fn covers_exchanges(self) -> bool {
-        matches!(self, ApplyTo::All | ApplyTo::Exchanges)
-    }
 }
 
 /// A policy as set by [`MetaCommand::PutPolicy`](super::MetaCommand::PutPolicy).
@@ -83,6 +70,22 @@ pub struct NewPolicy {
 
 codec_struct! {
     NewPolicy { pattern, apply_to, priority, definition }
+}
+
+impl NewPolicy {
+    fn covers_queue(&self, queue: &QueueInfo) -> bool {
+        let capabilities = QueueType::of(&queue.arguments).capabilities();
+        [ApplyTo::All, ApplyTo::Queues, capabilities.apply_to].contains(&self.apply_to)
+            && !self.has_any(capabilities.foreign_policy_keys)
+    }
+
+    fn covers_exchanges(&self) -> bool {
+        matches!(self.apply_to, ApplyTo::All | ApplyTo::Exchanges) && !self.has_any(policy_keys::STREAM_KEYS)
+    }
+
+    fn has_any(&self, keys: &[&str]) -> bool {
+        keys.iter().any(|key| self.definition.get(key).is_some())
+    }
 }
 
 /// A validated policy.
@@ -106,10 +109,8 @@ impl Policy {
         Ok(Policy { pattern: Pattern::new(&asked.pattern)?, asked })
     }
 
-    fn fits(&self, name: &str, covers: impl Fn(ApplyTo) -> bool) -> bool {
-        covers(self.asked.apply_to)
-            && self.pattern.matches(name)
-            && !policy_keys::is_for_streams(&self.asked.definition)
+    fn fits(&self, name: &str, covers: impl Fn(&NewPolicy) -> bool) -> bool {
+        covers(&self.asked) && self.pattern.matches(name)
     }
 
     /// The policy as it was set.
@@ -161,7 +162,7 @@ impl Vhost {
     }
 
     /// The policy of this kind that applies to a queue or exchange: the matching one with the highest priority.
-    fn best(&self, kind: PolicyKind, name: &str, covers: impl Fn(ApplyTo) -> bool) -> Option<Named<'_>> {
+    fn best(&self, kind: PolicyKind, name: &str, covers: impl Fn(&NewPolicy) -> bool) -> Option<Named<'_>> {
         let mut best: Option<Named<'_>> = None;
         for named in self.policies_of(kind) {
             if best.is_none_or(|best| rank(named) < rank(best)) && named.1.fits(name, &covers) {
@@ -177,10 +178,10 @@ impl Vhost {
         if !self.policies.values().any(|policy| policy.asked.definition.get(key).is_some()) {
             return None;
         }
-        self.best(PolicyKind::User, exchange, ApplyTo::covers_exchanges)?.1.asked.definition.get(key)
+        self.best(PolicyKind::User, exchange, NewPolicy::covers_exchanges)?.1.asked.definition.get(key)
     }
 
-    fn effective(&self, name: &str, covers: impl Fn(ApplyTo) -> bool) -> Option<EffectivePolicy> {
+    fn effective(&self, name: &str, covers: impl Fn(&NewPolicy) -> bool) -> Option<EffectivePolicy> {
         EffectivePolicy::of(self.best(PolicyKind::User, name, &covers), self.best(PolicyKind::Operator, name, &covers))
     }
 }
@@ -232,7 +233,7 @@ impl<'a> Replaced<'a> {
 
     /// The policy of this kind for a queue to which `present` has applied so far.
     fn best(&self, queue: &QueueInfo, present: Option<Named<'a>>, was_this: bool) -> Option<Named<'a>> {
-        let fits = |named: &Named<'_>| named.1.fits(&queue.name, |apply_to| apply_to.covers_queue(queue));
+        let fits = |named: &Named<'_>| named.1.fits(&queue.name, |policy| policy.covers_queue(queue));
         if was_this {
             return self.successors.iter().copied().find(fits);
         }
@@ -241,7 +242,7 @@ impl<'a> Replaced<'a> {
 
     fn concerns_exchange(&self, name: &str) -> bool {
         let mut both = self.before.into_iter().chain(self.now.map(|(_, policy)| policy));
-        both.any(|policy| policy.fits(name, ApplyTo::covers_exchanges))
+        both.any(|policy| policy.fits(name, NewPolicy::covers_exchanges))
     }
 }
 
@@ -271,7 +272,7 @@ impl MetaMachine {
 
     /// The effective policy of an exchange, if a policy matches it.
     pub fn policy_of_exchange(&self, vhost: &str, name: &str) -> Option<EffectivePolicy> {
-        self.vhost(vhost)?.effective(name, ApplyTo::covers_exchanges)
+        self.vhost(vhost)?.effective(name, NewPolicy::covers_exchanges)
     }
 
     pub(super) fn put_policy(
@@ -316,7 +317,7 @@ impl MetaMachine {
 
     /// Computes the effective policy of a queue from the present policies.
     pub(super) fn match_policies(&self, queue: &QueueInfo) -> Option<EffectivePolicy> {
-        self.vhost(&queue.vhost)?.effective(&queue.name, |apply_to| apply_to.covers_queue(queue))
+        self.vhost(&queue.vhost)?.effective(&queue.name, |policy| policy.covers_queue(queue))
     }
 
     /// Recomputes the effective policies of the queues that the change of one policy concerns, and moves their replicas

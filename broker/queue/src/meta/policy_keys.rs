@@ -114,11 +114,9 @@ pub(super) fn is_too_new(name: &str, value: &Value, version: MachineVersion) -> 
         || WIDENED.iter().any(permits) && !keys_of(version).any(permits)
 }
 
-/// True if a policy has a key that only streams have. As in RabbitMQ, it then applies to no other queue: its limits
+/// The keys that only streams have. As in RabbitMQ, a policy with one of them applies to no other queue: its limits
 /// would drop their messages.
-pub(super) fn is_for_streams(definition: &Arguments) -> bool {
-    ["initial-cluster-size", "max-age", "stream-max-segment-size-bytes"].iter().any(|key| definition.get(key).is_some())
-}
+pub(super) const STREAM_KEYS: &[&str] = &["initial-cluster-size", "max-age", "stream-max-segment-size-bytes"];
 
 impl Kind {
     /// Says what is wrong with a value, as the end of a sentence. `None` if it is permitted.

@@ -4,15 +4,13 @@
 
 use super::delayed;
 use super::machine::MetaMachine;
+use super::queue_types::QueueType;
 use super::queues::queue_settings;
 use super::state::QueueInfo;
 use crate::arguments::{Arguments, Value};
 use crate::ids::QueueId;
 use crate::queue::{Overflow, QueueLimits, QueueSettings, Retry};
 use crate::version::MachineVersion;
-
-/// The highest priority of a `quorum` queue without `x-max-priority`. As in RabbitMQ 4.3, there are 32: 0 to 31.
-const QUORUM_PRIORITIES: u8 = 31;
 
 /// Where the dead letters of a queue go.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,11 +65,9 @@ impl<'a> Rules<'a> {
     }
 
     fn max_priority(&self) -> u8 {
-        let is_quorum = self.arguments.get("x-queue-type").and_then(Value::as_text) == Some("quorum");
         match self.arguments.get("x-max-priority").and_then(Value::as_integer) {
             Some(most) => u8::try_from(most).unwrap_or(u8::MAX),
-            None if is_quorum => QUORUM_PRIORITIES,
-            None => 0,
+            None => QueueType::of(self.arguments).capabilities().max_priority,
         }
     }
 }

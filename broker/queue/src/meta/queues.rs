@@ -5,6 +5,7 @@ use super::delayed;
 use super::effect::{Change, MetaReply, Refusal};
 use super::machine::{MetaMachine, Outcome};
 use super::placement::{self, Wish};
+use super::queue_types::{NamedType, QueueType};
 use super::state::{GroupInfo, Owner, Placement, QueueInfo};
 use crate::arguments::{Arguments, Value};
 use crate::ids::{GroupId, Incarnation, MemberId, QueueId, SessionId};
@@ -12,8 +13,6 @@ use crate::machine::ApplyMeta;
 use crate::queue::QueueSettings;
 use crate::snapshot;
 use crate::version::MachineVersion;
-
-const QUEUE_TYPE: &str = "x-queue-type";
 
 /// Arguments that must be equal when an existing queue is declared again. Differences in other arguments are ignored,
 /// as in RabbitMQ.
@@ -31,7 +30,7 @@ const COMPARED: [&str; 18] = [
     "x-overflow",
     "x-queue-mode",
     "x-queue-version",
-    QUEUE_TYPE,
+    QueueType::ARGUMENT,
     "x-single-active-consumer",
     "x-delivery-limit",
     "x-quorum-initial-group-size",
@@ -293,7 +292,7 @@ fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVers
             return Err(inequivalent(flag, &what, &boolean(asked), &boolean(present)));
         }
     }
-    let is_compared = |name: &&str| *name != QUEUE_TYPE || !as_in_rabbitmq || !has_same_type(asked, present);
+    let is_compared = |name: &&str| *name != QueueType::ARGUMENT || !as_in_rabbitmq || !has_same_type(asked, present);
     inequivalent_arguments(&what, COMPARED.into_iter().filter(is_compared), &asked.arguments, &present.arguments)
 }
 
@@ -302,12 +301,10 @@ fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVers
 ///
 /// False if both declarations name a type, or neither does. The caller then compares the arguments.
 fn has_same_type(asked: &QueueInfo, present: &QueueInfo) -> bool {
-    match (asked.arguments.get(QUEUE_TYPE), present.arguments.get(QUEUE_TYPE)) {
-        (None, Some(named)) | (Some(named), None) => match named.as_text() {
-            Some("classic") => true,
-            Some("quorum") => matches!(present.placement, Placement::Replicated { .. }),
-            _ => false,
-        },
+    match (NamedType::in_arguments(&asked.arguments), NamedType::in_arguments(&present.arguments)) {
+        (None, Some(NamedType::Known(kind))) | (Some(NamedType::Known(kind)), None) => {
+            kind.capabilities().may_be_transient || matches!(present.placement, Placement::Replicated { .. })
+        }
         _ => false,
     }
 }
@@ -373,15 +370,13 @@ enum Rule {
     Text,
     OneOf(&'static [&'static str]),
     Boolean,
-    /// The argument is only for streams, which the broker does not have.
-    StreamsOnly,
 }
 
 /// The longest time to live, in milliseconds: ten years.
 const TEN_YEARS_MS: i64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
 /// Rules that hold from [`MachineVersion::QUEUE_LIMITS`] on.
-const LIMIT_RULES: [(&str, Rule); 12] = [
+const LIMIT_RULES: [(&str, Rule); 9] = [
     ("x-expires", Rule::AtMost(TEN_YEARS_MS)),
     ("x-message-ttl", Rule::AtMost(TEN_YEARS_MS)),
     ("x-consumer-timeout", Rule::NotNegative),
@@ -391,9 +386,6 @@ const LIMIT_RULES: [(&str, Rule); 12] = [
     ("x-message-deduplication", Rule::Boolean),
     ("x-queue-version", Rule::Positive),
     ("x-queue-version", Rule::AtMost(2)),
-    ("x-max-age", Rule::StreamsOnly),
-    ("x-stream-max-segment-size-bytes", Rule::StreamsOnly),
-    ("x-stream-filter-size-bytes", Rule::StreamsOnly),
 ];
 
 const RULES: [(&str, Rule); 15] = [
@@ -431,7 +423,6 @@ impl Rule {
                     _ => None,
                 }
             }
-            Rule::StreamsOnly => Some("only streams have it".to_owned()),
             Rule::Text => {
                 if value.as_text().is_some() {
                     None
@@ -493,42 +484,49 @@ const WITHOUT_LIMITS: [(&str, &[Plain]); 11] = [
     ("x-deduplication-header", &[]),
 ];
 
+/// Returns the type of a new queue, if the broker has this type and the queue's flags fit it.
+fn check_type(queue: &QueueInfo, version: MachineVersion) -> Result<QueueType, Refusal> {
+    let what = describe(queue);
+    let precondition = |text: String| Err(Refusal { code: 406, text });
+    match NamedType::in_arguments(&queue.arguments).unwrap_or(NamedType::Known(QueueType::default())) {
+        NamedType::Known(kind) if kind.capabilities().may_be_transient => Ok(kind),
+        NamedType::Known(_) if !queue.durable => precondition(format!("invalid property 'non-durable' for {what}")),
+        NamedType::Known(_) if queue.exclusive.is_some() => {
+            precondition(format!("invalid property 'exclusive-owner' for {what}"))
+        }
+        NamedType::Known(kind) => Ok(kind),
+        NamedType::Stream if version >= MachineVersion::COMPARED_AS_IN_RABBITMQ => precondition(format!(
+            "invalid arg 'x-queue-type' for {what}: there are no streams in this version; declare a 'quorum' queue"
+        )),
+        NamedType::Stream => {
+            Err(Refusal { code: 540, text: format!("{what}: queue type 'stream' is not implemented") })
+        }
+        NamedType::Unknown(value) => {
+            precondition(format!("invalid arg 'x-queue-type' for {what}: unsupported queue type '{value}'"))
+        }
+    }
+}
+
 fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
     let what = describe(queue);
     let precondition = |text: String| Err(Refusal { code: 406, text });
-    match queue.arguments.get(QUEUE_TYPE).map(|value| (value, value.as_text())) {
-        None | Some((_, Some("classic"))) => {}
-        Some((_, Some("quorum"))) if !queue.durable => {
-            return precondition(format!("invalid property 'non-durable' for {what}"));
-        }
-        Some((_, Some("quorum"))) if queue.exclusive.is_some() => {
-            return precondition(format!("invalid property 'exclusive-owner' for {what}"));
-        }
-        Some((_, Some("quorum"))) => {}
-        Some((_, Some("stream"))) if version >= MachineVersion::COMPARED_AS_IN_RABBITMQ => {
-            return precondition(format!(
-                "invalid arg 'x-queue-type' for {what}: there are no streams in this version; declare a 'quorum' queue"
-            ));
-        }
-        Some((_, Some("stream"))) => {
-            return Err(Refusal { code: 540, text: format!("{what}: queue type 'stream' is not implemented") });
-        }
-        Some((value, _)) => {
-            return precondition(format!("invalid arg 'x-queue-type' for {what}: unsupported queue type '{value}'"));
-        }
-    }
+    let capabilities = check_type(queue, version)?.capabilities();
     let limit_rules = LIMIT_RULES.iter().filter(|_| version >= MachineVersion::QUEUE_LIMITS);
     for (name, rule) in RULES.iter().chain(limit_rules) {
         if let Some(reason) = queue.arguments.get(name).and_then(|value| rule.broken_by(value)) {
             return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
         }
     }
-    let has = |name| queue.arguments.get(name).is_some();
+    let has = |name: &str| queue.arguments.get(name).is_some();
+    let has_limits = version >= MachineVersion::QUEUE_LIMITS;
+    let (refused, reason) = capabilities.refused_arguments;
+    if let Some(name) = refused.iter().find(|name| has_limits && has(name)) {
+        return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
+    }
     if has("x-dead-letter-routing-key") && !has("x-dead-letter-exchange") {
         let reason = "routing_key_but_no_dlx_defined";
         return precondition(format!("invalid arg 'x-dead-letter-routing-key' for {what}: {reason}"));
     }
-    let has_limits = version >= MachineVersion::QUEUE_LIMITS;
     let retries = queue.arguments.get("x-delayed-retry-type").and_then(Value::as_text);
     if has_limits && retries.is_some_and(|kind| kind != "disabled") && !has("x-delayed-retry-min") {
         return precondition(format!("invalid arg 'x-delayed-retry-type' for {what}: x-delayed-retry-min is missing"));

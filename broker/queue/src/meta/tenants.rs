@@ -5,6 +5,7 @@ use super::access::Permission;
 use super::effect::{Change, MetaReply, Refusal};
 use super::machine::{MetaMachine, Outcome};
 use super::pattern::Pattern;
+use super::queue_types::QueueType;
 use super::state::{ExchangeKind, QueueInfo};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use std::collections::BTreeMap;
@@ -26,8 +27,8 @@ pub struct VhostDetails {
     pub description: String,
     /// Tags. The broker does not interpret them.
     pub tags: Vec<String>,
-    /// The type of queues that are declared without one; empty = none is set.
-    pub default_queue_type: String,
+    /// The type of queues that are declared without one.
+    pub default_queue_type: Option<QueueType>,
 }
 
 /// Which routing keys a user may use with a topic exchange. Without a topic permission, the user may use all keys.
@@ -80,8 +81,23 @@ pub(super) struct Tenants {
 
 codec_struct! {
     Limits { connections, queues, channels }
-    VhostDetails { description, tags, default_queue_type }
     TopicPermission { vhost, user, exchange, write, read }
+}
+
+/// The default type is stored as its name, which is empty if none is set.
+impl Codec for VhostDetails {
+    fn encode(&self, out: &mut Writer) {
+        self.description.encode(out);
+        self.tags.encode(out);
+        self.default_queue_type.map_or("", QueueType::name).to_owned().encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (description, tags) = (Codec::decode(input)?, Codec::decode(input)?);
+        let default_queue_type = QueueType::from_default(&String::decode(input)?)
+            .map_err(|_| DecodeError::Invalid("the default queue type of a virtual host is unknown"))?;
+        Ok(VhostDetails { description, tags, default_queue_type })
+    }
 }
 
 impl Codec for Tenants {
