@@ -6,13 +6,17 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
-use holdfast_node::config::Config;
-use holdfast_node::failure::{ExitKind, Failure};
-use holdfast_node::journal_command::{self, JournalCommand};
-use holdfast_node::rabbitmqctl::{self, Tool};
-use holdfast_node::recover_command::{self, RecoverCommand};
-use holdfast_node::restore_command::{self, RestoreCommand};
-use holdfast_node::{descriptors, dev, logging, passwords, pre_stop, run};
+use holdfast_commands::backup::restore::{self, RestoreCommand};
+use holdfast_commands::journal::{self, JournalCommand};
+use holdfast_commands::rabbitmqctl::{self, Tool};
+use holdfast_commands::recovery::cluster::{self, RecoverCommand};
+use holdfast_commands::{dev, pre_stop};
+use holdfast_member::config::Config;
+use holdfast_member::failure::{ExitKind, Failure};
+use holdfast_member::monitoring::logging;
+use holdfast_member::network::descriptors;
+use holdfast_member::run;
+use holdfast_member::security::passwords;
 
 /// Messages are allocated by one thread and freed by another. After a minute of such load, the C library's allocator
 /// keeps more than 100 MiB for ever. jemalloc does not.
@@ -126,7 +130,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             if with_parent {
                 end_with_parent()?;
             }
-            run::run(&config.load()?)
+            run::run(&config.load()?, holdfast_management::start)
         }
         Command::Dev(args) => dev::dev(args),
         Command::PreStop { config, timeout, serve_for } => {
@@ -135,12 +139,12 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             small_runtime()?.block_on(pre_stop::pre_stop(&config, patience, serve_for))
         }
         Command::Journal { command } => {
-            return journal_command::journal(&command).map(|sound| ExitCode::from(u8::from(!sound)));
+            return journal::journal(&command).map(|sound| ExitCode::from(u8::from(!sound)));
         }
         Command::Recover { command } => {
-            return recover_command::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
+            return cluster::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
         }
-        Command::Restore { command } => restore_command::restore(&command),
+        Command::Restore { command } => restore::restore(&command),
         Command::Version => {
             println!("holdfast-broker {}", env!("CARGO_PKG_VERSION"));
             Ok(())

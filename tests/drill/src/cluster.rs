@@ -6,10 +6,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use holdfast_e2e::kubernetes::eventually;
 use holdfast_e2e::load::{Endpoints, fixed_endpoints};
-use holdfast_node::admin::client::AdminClient;
-use holdfast_node::config::TlsFiles;
-use holdfast_node::dev::certificates::Authority;
-use holdfast_node::tls::Certificates;
+use holdfast_member::admin::client::AdminClient;
+use holdfast_member::config::TlsFiles;
+use holdfast_member::security::authority::Authority;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use serde_json::{Value, json};
 

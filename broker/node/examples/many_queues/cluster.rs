@@ -7,9 +7,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use holdfast_node::admin::client::AdminClient;
-use holdfast_node::config::TlsFiles;
-use holdfast_node::tls::Certificates;
+use holdfast_member::admin::client::AdminClient;
+use holdfast_member::config::TlsFiles;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 use holdfast_e2e::ledger::Ledger;
 use holdfast_e2e::load::{Consumer, Producer, Whereabouts, declare_durable_queue, fixed_endpoints, wait_until_drained};
 use holdfast_e2e::relay::{Encryption, Relay};
-use holdfast_node::config::{Config, Listen, TlsFiles};
-use holdfast_node::dev::certificates::Authority;
-use holdfast_node::tls::Certificates;
+use holdfast_member::config::{Config, Listen, TlsFiles};
+use holdfast_member::security::authority::Authority;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use serde_json::json;
 

@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use holdfast_e2e::relay::Relay;
-use holdfast_node::config::{CertificateLogin, ClientTls, ClientsConfig, Config, Listen, LoginFrom, TlsFiles};
-use holdfast_node::dev::certificates::Authority;
-use holdfast_node::tls::Certificates;
+use holdfast_member::config::{CertificateLogin, ClientTls, ClientsConfig, Config, Listen, LoginFrom, TlsFiles};
+use holdfast_member::security::authority::Authority;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use lapin::options::QueueDeclareOptions;
 use lapin::types::FieldTable;

@@ -6,9 +6,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use holdfast_e2e::load::Endpoints;
-use holdfast_node::admin::client::{AdminClient, CallError};
-use holdfast_node::config::TlsFiles;
-use holdfast_node::tls::Certificates;
+use holdfast_member::admin::client::{AdminClient, CallError};
+use holdfast_member::config::TlsFiles;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;

@@ -5,7 +5,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use holdfast_e2e::pika;
-use holdfast_node::failure::ExitKind;
+use holdfast_member::failure::ExitKind;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::cluster::{Cluster, DevMember, PATIENCE, eventually, uri};

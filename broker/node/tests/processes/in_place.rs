@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
 use holdfast_e2e::pika;
-use holdfast_node::admin::client::CallError;
-use holdfast_node::dev::certificates::Authority;
+use holdfast_member::admin::client::CallError;
+use holdfast_member::security::authority::Authority;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget};
 use http::Method;

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_node::admin::client::AdminClient;
-use holdfast_node::config::TlsFiles;
-use holdfast_node::tls::Certificates;
+use holdfast_member::admin::client::AdminClient;
+use holdfast_member::config::TlsFiles;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use lapin::options::{BasicGetOptions, BasicPublishOptions, ConfirmSelectOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;

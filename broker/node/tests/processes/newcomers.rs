@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_node::admin::client::{AdminClient, CallError};
-use holdfast_node::config::{Advertise, Config, Limits, Listen, Listeners, MemberConfig, TlsFiles};
-use holdfast_node::dev::certificates::Authority;
-use holdfast_node::tls::Certificates;
+use holdfast_member::admin::client::{AdminClient, CallError};
+use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, MemberConfig, TlsFiles};
+use holdfast_member::security::authority::Authority;
+use holdfast_member::security::tls::Certificates;
 use http::Method;
 use serde_json::{Value, json};
 

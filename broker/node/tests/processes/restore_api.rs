@@ -6,7 +6,7 @@ use std::process::Output;
 use std::time::Duration;
 
 use holdfast_e2e::pika;
-use holdfast_node::admin::client::CallError;
+use holdfast_member::admin::client::CallError;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,0 +1,81 @@
+//! Requests to the local member.
+
+use std::time::Duration;
+
+use holdfast_member::admin::client::{AdminClient, CallError};
+use http::Method;
+use serde_json::Value as Json;
+
+use super::{FAILED, Trouble};
+
+/// The management API of the local member.
+pub struct Api {
+    pub member: AdminClient,
+    pub patience: Duration,
+}
+
+impl Api {
+    pub async fn call(&self, method: Method, path: &str, body: Option<Json>) -> Result<Json, Trouble> {
+        self.member.call(method, &format!("/api/{path}"), body.as_ref(), self.patience).await.map_err(Trouble::from)
+    }
+
+    /// As [`Api::call`], but succeeds if the object does not exist, as RabbitMQ does.
+    pub async fn unless_missing(&self, method: Method, path: &str, body: Option<Json>) -> Result<(), Trouble> {
+        match self.member.call(method, &format!("/api/{path}"), body.as_ref(), self.patience).await {
+            Ok(_) | Err(CallError::Refused { status: 404, .. }) => Ok(()),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub async fn remove_if_there(&self, path: &str) -> Result<(), Trouble> {
+        self.unless_missing(Method::DELETE, path, None).await
+    }
+
+    pub async fn exists(&self, path: &str) -> Result<bool, Trouble> {
+        match self.member.call(Method::GET, &format!("/api/{path}"), None, self.patience).await {
+            Ok(_) => Ok(true),
+            Err(CallError::Refused { status: 404, .. }) => Ok(false),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub async fn get(&self, path: &str) -> Result<Json, Trouble> {
+        self.call(Method::GET, path, None).await
+    }
+
+    pub async fn put(&self, path: &str, body: Json) -> Result<(), Trouble> {
+        self.call(Method::PUT, path, Some(body)).await.map(drop)
+    }
+
+    pub async fn remove(&self, path: &str) -> Result<(), Trouble> {
+        self.call(Method::DELETE, path, None).await.map(drop)
+    }
+
+    /// Returns the member's report about itself, which needs no majority of the cluster.
+    pub async fn health(&self) -> Result<Json, Trouble> {
+        self.member.call(Method::GET, "/v1/health", None, self.patience).await.map_err(Trouble::from)
+    }
+
+    /// Returns whether a health check has passed, and what it answered.
+    pub async fn judge(&self, path: &str) -> Result<(bool, Json), Trouble> {
+        let (status, body) = self.member.look(&format!("/api/{path}"), self.patience).await?;
+        match status {
+            200 => Ok((true, body)),
+            503 if body["status"] == "failed" => Ok((false, body)),
+            _ => {
+                let reason = body["reason"].as_str().or(body["error"].as_str());
+                Err(Trouble { code: FAILED, message: reason.unwrap_or("the member gave a wrong answer").to_owned() })
+            }
+        }
+    }
+}
+
+/// Percent-encodes a name, which may contain any character, as one segment of a path.
+pub fn segment(name: &str) -> String {
+    name.bytes()
+        .map(|byte| match byte {
+            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
+            other => format!("%{other:02X}"),
+        })
+        .collect()
+}

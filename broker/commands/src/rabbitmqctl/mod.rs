@@ -1,0 +1,140 @@
+//! The program behaves like `rabbitmqctl`, `rabbitmq-diagnostics` or `rabbitmq-upgrade` when it is called by that name.
+//! Scripts, probes, Ansible modules and test suites of client libraries do so. The requests go to the local member with
+//! the certificate from that member's configuration, so no password is needed.
+//!
+//! To add a command, begin with its row in `commands`.
+
+use std::io::Write;
+use std::time::Duration;
+
+use clap::CommandFactory;
+use holdfast_member::admin::client::CallError;
+use holdfast_member::config::Config;
+
+use crate::pre_stop::local_client;
+use api::{Api, segment};
+use commands::Kind;
+pub use options::Asked;
+
+mod api;
+mod changes;
+mod checks;
+mod closing;
+mod commands;
+mod definitions;
+mod limits;
+mod lists;
+mod members;
+mod options;
+mod tables;
+mod upgrade;
+
+/// The exit codes of RabbitMQ's `rabbitmqctl`, which are those of `sysexits.h`.
+const USAGE: u8 = 64;
+const UNAVAILABLE: u8 = 69;
+const FAILED: u8 = 70;
+
+const RETRY_AFTER: Duration = Duration::from_millis(200);
+
+/// The program that this one is called as.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Tool {
+    Ctl,
+    Diagnostics,
+    Upgrade,
+}
+
+impl Tool {
+    /// Returns the tool with this file name.
+    pub fn named(name: &str) -> Option<Self> {
+        [Self::Ctl, Self::Diagnostics, Self::Upgrade].into_iter().find(|tool| tool.name() == name)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Ctl => "rabbitmqctl",
+            Self::Diagnostics => "rabbitmq-diagnostics",
+            Self::Upgrade => "rabbitmq-upgrade",
+        }
+    }
+
+    /// Reads the command line. Ends the process if it is wrong, or asks for help.
+    pub fn read_command_line(self) -> Asked {
+        let command = |only: Option<&str>| Asked::command().name(self.name()).after_help(commands::help(self, only));
+        let asked = Asked::of(&command(None).get_matches()).unwrap_or_else(|error| error.exit());
+        if asked.command == "help" {
+            command(asked.words().first().copied()).get_matches_from([self.name(), "--help"]);
+        }
+        asked
+    }
+}
+
+/// Why a command failed, with the exit code.
+pub struct Trouble {
+    code: u8,
+    message: String,
+}
+
+impl Trouble {
+    fn usage(message: impl Into<String>) -> Self {
+        Self { code: USAGE, message: message.into() }
+    }
+
+    fn failed(message: impl Into<String>) -> Self {
+        Self { code: FAILED, message: message.into() }
+    }
+
+    /// For a command line that fits the table of commands, and none of the command's forms.
+    fn other_arguments(asked: &Asked) -> Self {
+        Self::usage(format!("{} has other arguments: see --help", asked.command))
+    }
+}
+
+impl From<CallError> for Trouble {
+    fn from(error: CallError) -> Self {
+        match error {
+            CallError::Unreachable(why) => {
+                Self { code: UNAVAILABLE, message: format!("this member does not answer: {why}") }
+            }
+            CallError::Refused { error, hint, .. } => {
+                Self::failed(if hint.is_empty() { error } else { format!("{error}: {hint}") })
+            }
+        }
+    }
+}
+
+/// Carries out a command and returns the exit code.
+pub async fn run(tool: Tool, asked: &Asked, config: &Config) -> u8 {
+    match answer(tool, asked, config).await {
+        Ok((code, text)) => {
+            // A failed write is no error: the reader of a pipe may end early, as `head` does.
+            let _ = std::io::stdout().write_all(text.as_bytes());
+            code
+        }
+        Err(Trouble { code, message }) => {
+            eprintln!("Error: {message}");
+            code
+        }
+    }
+}
+
+/// Returns the exit code and what to print.
+async fn answer(tool: Tool, asked: &Asked, config: &Config) -> Result<(u8, String), Trouble> {
+    let command = commands::find(tool, asked)?;
+    let member = local_client(config).map_err(|failure| Trouble { code: UNAVAILABLE, message: failure.to_string() })?;
+    let api = Api { member, patience: asked.patience(Duration::from_secs(60)) };
+    let own_name = config.member.name.as_str();
+    if command.is_local(asked) {
+        members::refuse_other_member(asked, &api, own_name).await?;
+    }
+    let text = match command.kind {
+        Kind::Check => return checks::check(asked, &api, config).await,
+        Kind::List => lists::show(asked, &api, own_name).await,
+        Kind::Change => changes::make(asked, &api).await,
+        Kind::Close => closing::close(asked, &api, own_name).await,
+        Kind::Definitions => definitions::carry_out(asked, &api).await,
+        Kind::Members => members::carry_out(asked, &api).await,
+        Kind::Upgrade => upgrade::make(asked, &api, config).await,
+    };
+    Ok((0, text?))
+}

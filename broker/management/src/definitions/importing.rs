@@ -1,0 +1,271 @@
+//! Carries out an import of definitions, kind by kind. What cannot be taken does not stop the rest.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::IntoResponse;
+use futures::future::join_all;
+use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts};
+use holdfast_member::admin::routes::TOKEN_HEADER;
+use holdfast_queue::meta::{Limits, PolicyKind, TopicPermission, VhostDetails};
+use serde_json::{Map, Value as Json, json};
+
+use crate::answers::lists::{Asked, flag};
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::definitions::lists::Definitions;
+use crate::definitions::objects::{declared, has_list, read, text};
+use crate::requests::caller::Caller;
+use crate::settings::global_parameters::INTERNAL_ID;
+use crate::settings::policies::PolicyBody;
+use crate::users::access::UserBody;
+use crate::users::extras::UserExtras;
+use crate::users::tenants::details_from;
+use crate::{Answer, Management, done};
+
+/// This many objects of a kind are imported at the same time, because each import waits until the change is stored.
+const AT_ONCE: usize = 100;
+/// Hashing a password takes much memory.
+const USERS_AT_ONCE: usize = 2;
+/// Further objects that were not taken are only counted.
+const MOST_LISTED: usize = 1000;
+
+/// Objects can need objects of earlier kinds: a queue needs its virtual host, for example.
+const KINDS: [&str; 10] = [
+    "vhosts",
+    "users",
+    "permissions",
+    "topic_permissions",
+    "parameters",
+    "policies",
+    "exchanges",
+    "queues",
+    "bindings",
+    "global_parameters",
+];
+/// These kinds belong to the whole cluster. An import into one virtual host skips them, since the file may be an export
+/// of a whole cluster.
+const OF_THE_CLUSTER: [&str; 5] = ["vhosts", "users", "permissions", "topic_permissions", "global_parameters"];
+
+pub(crate) struct Import {
+    pub(crate) management: Arc<Management>,
+    /// The virtual host to import everything into, whatever virtual hosts the objects name. If this is `None`, each
+    /// object must name its own.
+    pub(crate) vhost: Option<String>,
+    /// The user who gets all permissions in new virtual hosts.
+    pub(crate) importer: Option<String>,
+    /// A queue or exchange that exists with other properties always stays as it is. If this is set, it is listed as
+    /// refused.
+    pub(crate) reports_differences: bool,
+}
+
+/// The result of an import.
+#[derive(Default)]
+pub(crate) struct Imported {
+    pub(crate) taken: usize,
+    pub(crate) not_taken: usize,
+    pub(crate) refused: Vec<Json>,
+    /// Set if the cluster was not available for an object.
+    may_succeed_later: bool,
+}
+
+impl Imported {
+    /// Describes an object that was not imported, without fields that may be secret.
+    fn refuse(&mut self, kind: &str, place: &str, object: &Json, refusal: &Refusal) {
+        self.not_taken += 1;
+        self.may_succeed_later |= refusal.is_temporary();
+        if self.refused.len() == MOST_LISTED {
+            return;
+        }
+        let keys = ["vhost", "name", "user", "component", "source", "destination", "routing_key"];
+        let named = keys.iter().filter(|key| object[**key].is_string());
+        let mut refused: Map<String, Json> = named.map(|key| ((*key).to_owned(), object[*key].clone())).collect();
+        let more = [("kind", kind), ("place", place), ("reason", refusal.reason())];
+        refused.extend(more.map(|(key, text)| (key.to_owned(), json!(text))));
+        self.refused.push(Json::Object(refused));
+    }
+
+    pub(crate) fn answer(self) -> Answer {
+        let Some(first) = self.refused.first() else { return done() };
+        let [place, why] = ["place", "reason"].map(|key| first[key].as_str().unwrap_or_default());
+        let (refused, taken) = (self.not_taken, self.taken);
+        let reason = format!("{refused} objects could not be taken, {taken} were. The first is {place}: {why}");
+        let (status, error) = match self.may_succeed_later {
+            true => (StatusCode::SERVICE_UNAVAILABLE, "service_unavailable"),
+            false => (StatusCode::BAD_REQUEST, "bad_request"),
+        };
+        Ok((status, axum::Json(json!({ "error": error, "reason": reason, "refused": self.refused }))).into_response())
+    }
+}
+
+/// What the cluster had before the objects of a kind were imported. It is read once for all of them.
+#[derive(Default)]
+struct Before {
+    vhosts: BTreeMap<String, VhostReport>,
+    user_limits: BTreeMap<String, Limits>,
+}
+
+impl Import {
+    /// The import that a request asks for. The operator, whose requests have a token, is told of differences, since the
+    /// spec is not fulfilled then.
+    pub(crate) fn new(management: &Arc<Management>, caller: &Caller, asked: &Asked, headers: &HeaderMap) -> Self {
+        Self {
+            management: management.clone(),
+            vhost: None,
+            // An administrator who uses a certificate is not a user.
+            importer: Some(caller.name.clone()).filter(|name| !name.is_empty()),
+            reports_differences: flag(asked, "report_differences") || headers.contains_key(TOKEN_HEADER),
+        }
+    }
+
+    pub(crate) async fn run(&self, definitions: &Definitions) -> Result<Imported, Refusal> {
+        let mut imported = Imported::default();
+        for kind in KINDS.into_iter().filter(|kind| self.vhost.is_none() || !OF_THE_CLUSTER.contains(kind)) {
+            match has_list(definitions, kind) {
+                Ok(false) => {}
+                Ok(true) => self.take_all(kind, definitions, &mut imported).await?,
+                Err(refusal) => imported.refuse(kind, kind, &Json::Null, &refusal),
+            }
+        }
+        Ok(imported)
+    }
+
+    async fn take_all(&self, kind: &str, definitions: &Definitions, imported: &mut Imported) -> Result<(), Refusal> {
+        let before = self.before(kind).await?;
+        // It is read when the first object is refused.
+        let (mut present, mut at) = (None::<BTreeSet<(String, String)>>, 0);
+        for together in definitions.batches(kind, if kind == "users" { USERS_AT_ONCE } else { AT_ONCE }) {
+            let results = join_all(together.iter().map(|object| self.take(kind, object, &before))).await;
+            if present.is_none() && !self.reports_differences && results.iter().any(Result::is_err) {
+                present = self.present(kind).await?;
+            }
+            for (object, result) in together.iter().zip(results) {
+                let named = || Some((self.vhost_of(object).ok()?, text(object, "name").ok()?));
+                match (result, &mut present) {
+                    (Ok(()), present) => {
+                        present.iter_mut().for_each(|present| present.extend(named()));
+                        imported.taken += 1;
+                    }
+                    (Err(_), Some(present))
+                        if named().is_some_and(|it| present.contains(&it)) && declared(kind, object).is_ok() =>
+                    {
+                        imported.taken += 1;
+                    }
+                    (Err(refusal), _) => imported.refuse(kind, &format!("{kind}[{at}]"), object, &refusal),
+                }
+                at += 1;
+            }
+            // Objects that are refused here wait for nothing, and other tasks need this thread too.
+            tokio::task::yield_now().await;
+        }
+        Ok(())
+    }
+
+    async fn before(&self, kind: &str) -> Result<Before, Refusal> {
+        if !["vhosts", "users"].contains(&kind) {
+            return Ok(Before::default());
+        }
+        let access = self.management.access().await?;
+        Ok(Before {
+            vhosts: access.vhosts.into_iter().map(|vhost| (vhost.name.clone(), vhost)).collect(),
+            user_limits: access.user_limits.into_iter().collect(),
+        })
+    }
+
+    /// The virtual hosts and names of the queues or exchanges that exist; none for other kinds.
+    async fn present(&self, kind: &str) -> Result<Option<BTreeSet<(String, String)>>, Refusal> {
+        Ok(match kind {
+            "queues" => {
+                let queues = self.management.queues(Vhosts::All, None, false).await?;
+                Some(queues.into_iter().map(|queue| (queue.info.vhost, queue.info.name)).collect())
+            }
+            "exchanges" => {
+                let exchanges = self.management.exchanges(Vhosts::All, false).await?;
+                Some(exchanges.into_iter().map(|exchange| (exchange.vhost, exchange.name)).collect())
+            }
+            _ => None,
+        })
+    }
+
+    fn vhost_of(&self, object: &Json) -> Result<String, Refusal> {
+        let named = object["vhost"].as_str().map(str::to_owned);
+        self.vhost.clone().or(named).ok_or_else(|| Refusal::bad("it names no vhost"))
+    }
+
+    async fn take_policy(&self, object: &Json) -> Result<(), Refusal> {
+        let (kind, vhost, name) = (PolicyKind::User, self.vhost_of(object)?, text(object, "name")?);
+        let policy = read::<PolicyBody>(object)?.into_policy()?;
+        self.management.ask(AdminAction::PutPolicy { kind, vhost, name, policy }).await.map(|_| ())
+    }
+
+    async fn take_vhost(&self, object: &Json, before: &Before) -> Result<(), Refusal> {
+        let (vhost, details) = (text(object, "name")?, details_from(object)?);
+        let known = before.vhosts.get(&vhost);
+        let mut changes = vec![ManagementAction::PutVhost { name: vhost.clone() }];
+        if let Some(user) = self.importer.clone().filter(|_| known.is_none()) {
+            let [configure, write, read] = [".*"; 3].map(str::to_owned);
+            let vhost = vhost.clone();
+            changes.push(ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }));
+        }
+        let described = known.map_or_else(VhostDetails::default, |known| known.details.clone());
+        if let Some(details) = details.filter(|details| *details != described) {
+            changes.push(ManagementAction::SetVhostDetails { vhost: vhost.clone(), details });
+        }
+        let is_on = tables::boolean(object, "tracing")?;
+        if !object["tracing"].is_null() && is_on != known.is_some_and(|known| known.is_traced) {
+            changes.push(ManagementAction::SetTracing { vhost, is_on });
+        }
+        for change in changes {
+            self.management.change(change).await?;
+        }
+        Ok(())
+    }
+
+    async fn take_user(&self, object: &Json, before: &Before) -> Result<(), Refusal> {
+        let mut user: UserBody = read(object)?;
+        let name = std::mem::take(&mut user.name);
+        let has_vhost = |vhost: &str| before.vhosts.contains_key(vhost);
+        let extras = read::<UserExtras>(object)?.changes(&name, before.user_limits.get(&name), has_vhost)?;
+        self.management.put_user(user.into_user(name).await?, extras).await
+    }
+
+    async fn take(&self, kind: &str, object: &Json, before: &Before) -> Result<(), Refusal> {
+        let action = match kind {
+            _ if !object.is_object() => return Err(Refusal::bad("it must be an object")),
+            "vhosts" => return self.take_vhost(object, before).await,
+            "users" => return self.take_user(object, before).await,
+            "topic_permissions" => ManagementAction::SetTopicPermission(TopicPermission {
+                vhost: self.vhost_of(object)?,
+                user: text(object, "user")?,
+                exchange: text(object, "exchange")?,
+                write: text(object, "write")?,
+                read: text(object, "read")?,
+            }),
+            "permissions" => ManagementAction::SetPermissions(PermissionRecord {
+                vhost: self.vhost_of(object)?,
+                user: text(object, "user")?,
+                configure: text(object, "configure")?,
+                write: text(object, "write")?,
+                read: text(object, "read")?,
+            }),
+            "policies" => return self.take_policy(object).await,
+            "parameters" => {
+                let (vhost, component, name) =
+                    (self.vhost_of(object)?, text(object, "component")?, text(object, "name")?);
+                return self.management.set_parameter(vhost, (&component, name), &object["value"]).await;
+            }
+            "exchanges" | "queues" | "bindings" => match declared(kind, object)? {
+                Some(what) => ManagementAction::Declare { vhost: self.vhost_of(object)?, what },
+                None => return Ok(()),
+            },
+            // Older exports of RabbitMQ contain the id of the exporting cluster.
+            "global_parameters" if object["name"] == INTERNAL_ID => return Ok(()),
+            "global_parameters" => {
+                return self.management.set_global_parameter(text(object, "name")?, &object["value"]).await.map(drop);
+            }
+            _ => return Err(Refusal::bad("not supported yet")),
+        };
+        self.management.change(action).await
+    }
+}

@@ -1,0 +1,7 @@
+//! The cluster and its members, and checks for load balancers and monitoring.
+
+pub(crate) mod about;
+pub(crate) mod cluster;
+pub(crate) mod expiration;
+pub(crate) mod health;
+pub(crate) mod overview;

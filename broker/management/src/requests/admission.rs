@@ -1,0 +1,172 @@
+//! What a request that changes something goes through before its handler: the log-in, the permission, and then the
+//! limits for its body. A handler gets a body that is in memory and safe to parse.
+//!
+//! The request then runs in a task of its own, so that a move or an import does not stop halfway if its connection
+//! ends.
+
+use std::sync::Arc;
+
+use axum::body::{Body, HttpBody};
+use axum::extract::{FromRequestParts, Path, Request, State};
+use axum::http::request::Parts;
+use axum::http::{HeaderValue, Method, header};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
+use holdfast_engine::admin::{ManagementAction, ManagementReply};
+use holdfast_queue::meta::Permission;
+use tokio::sync::Semaphore;
+
+use crate::answers::refusal::Refusal;
+use crate::requests::bodies::{Bodies, Limit};
+use crate::requests::caller::{Caller, LoggedIn};
+use crate::{Answer, Management};
+
+/// Requests that are carried out at the same time, with or without their connections. More wait.
+const AT_A_TIME: usize = 512;
+
+/// What the caller of a route must be or have. Handlers check this again, and what depends on the body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Need {
+    LogIn,
+    Administrator,
+    /// To see the virtual host of the path.
+    Vhost,
+    /// To make policies in it.
+    Policies,
+    /// This permission for the queue of the path.
+    Queue(Permission),
+    Exchange(Permission),
+    /// To write to the destination of the path, and to read from its source.
+    Binding,
+}
+
+/// Returns the rules of a route. `path` is below `/api`.
+fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
+    match (method.as_str(), path) {
+        ("POST", ["definitions", ..]) => (Need::Administrator, Limit::Definitions),
+        ("POST", ["exchanges", _, _, "publish"]) => (Need::Exchange(Permission::Write), Limit::Message),
+        ("PUT", ["queues", _, _]) => (Need::Queue(Permission::Configure), Limit::Table),
+        ("PUT", ["exchanges", _, _]) => (Need::Exchange(Permission::Configure), Limit::Table),
+        ("POST", ["bindings", ..]) => (Need::Binding, Limit::Table),
+        ("POST", ["holdfast", "exchanges", _, _, "route"]) => (Need::Vhost, Limit::Table),
+        ("POST", ["users", "bulk-delete"] | ["holdfast", "close-connections"]) => (Need::Administrator, Limit::Names),
+        ("POST", ["queues", _, _, "get"] | ["holdfast", "queues", _, _, "move" | "delete-messages"]) => {
+            (Need::Queue(Permission::Read), Limit::Small)
+        }
+        ("PUT", ["policies", ..]) => (Need::Policies, Limit::Small),
+        ("PUT", ["operator-policies" | "parameters" | "global-parameters" | "cluster-name", ..])
+        | (_, ["users" | "vhosts" | "permissions" | "topic-permissions" | "vhost-limits" | "user-limits", ..])
+        | (_, ["holdfast", "authenticate"] | ["queues", _, _, "actions"]) => (Need::Administrator, Limit::Small),
+        _ => (Need::LogIn, Limit::Small),
+    }
+}
+
+/// Shared by all ports of the management API.
+pub(crate) struct Admission {
+    management: Arc<Management>,
+    running: Arc<Semaphore>,
+    bodies: Bodies,
+}
+
+impl Admission {
+    pub(crate) fn new(management: Arc<Management>) -> Arc<Self> {
+        Arc::new(Self { management, running: Arc::new(Semaphore::new(AT_A_TIME)), bodies: Bodies::new() })
+    }
+}
+
+pub(crate) async fn admit(State(admission): State<Arc<Admission>>, request: Request, next: Next) -> Response {
+    if request.method().is_safe() {
+        return next.run(request.map(|_| Body::empty())).await;
+    }
+    let has_body = !request.body().is_end_stream();
+    carry_out(admission, request, next).await.unwrap_or_else(|refusal| {
+        let mut response = refusal.into_response();
+        if has_body {
+            // The rest of the body is still on its way, so no other request can follow on this connection.
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        }
+        response
+    })
+}
+
+async fn carry_out(admission: Arc<Admission>, request: Request, next: Next) -> Answer {
+    let (mut parts, body) = request.into_parts();
+    let path: Vec<&str> = parts.uri.path().split('/').skip(1).collect();
+    let (need, limit) = rules_of(&parts.method, &path);
+    // The messages of a get are in its answer, so they must stay in their queue if nobody waits for it any more.
+    let needs_connection = matches!(path[..], ["queues", _, _, "get"]);
+    admission.management.check(need, &mut parts).await?;
+    let running = admission.running.clone().acquire_owned().await.map_err(|_| Refusal::surprise())?;
+    let work = async move {
+        let _running = running;
+        let (body, _room) = admission.bodies.read(body, limit).await?;
+        Ok(next.run(Request::from_parts(parts, body.into())).await)
+    };
+    match needs_connection {
+        true => work.await,
+        false => tokio::spawn(work).await.map_err(|_| Refusal::surprise())?,
+    }
+}
+
+impl Management {
+    async fn check(self: &Arc<Self>, need: Need, parts: &mut Parts) -> Result<(), Refusal> {
+        let user = LoggedIn::from_request_parts(parts, self).await?;
+        parts.extensions.insert(user.clone());
+        match need {
+            Need::LogIn => return Ok(()),
+            Need::Administrator => return user.need_administrator(),
+            _ => {}
+        }
+        let names = Path::<Vec<String>>::from_request_parts(parts, self).await;
+        let Path(names) = names.map_err(|rejection| Refusal::bad(rejection.body_text()))?;
+        let [vhost, name, more @ ..] = &names[..] else { return Err(Refusal::surprise()) };
+        let caller = user.in_vhost(self, vhost).await?;
+        if need == Need::Policies {
+            return caller.makes_policies_in(vhost);
+        }
+        caller.sees(vhost)?;
+        match (need, more) {
+            (Need::Queue(permission), _) => self.may(&caller, vhost, permission, ("queue", name)).await,
+            (Need::Exchange(permission), _) => self.may(&caller, vhost, permission, ("exchange", name)).await,
+            (Need::Binding, [kind, destination]) => {
+                let kind = if kind == "e" { "exchange" } else { "queue" };
+                self.may(&caller, vhost, Permission::Write, (kind, destination)).await?;
+                self.may(&caller, vhost, Permission::Read, ("exchange", name)).await
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails with the same words as the caller's AMQP session would.
+    async fn may(
+        &self,
+        caller: &Caller,
+        vhost: &str,
+        permission: Permission,
+        (kind, name): (&str, &str),
+    ) -> Result<(), Refusal> {
+        let user = &caller.name;
+        // An administrator with a certificate is no user, and has no permissions.
+        if user.is_empty() {
+            return Ok(());
+        }
+        if !caller.may_enter(vhost) {
+            let reason = format!("Access refused. access to vhost '{vhost}' refused for user '{user}'");
+            return Err(Refusal::not_authorised(reason));
+        }
+        // No object has a longer name, and patterns are not made for longer ones.
+        crate::traffic::amqp::short(name)?;
+        let may = ManagementAction::May { user: user.clone(), vhost: vhost.into(), permission, name: name.into() };
+        if self.manage(may).await? == ManagementReply::May(true) {
+            return Ok(());
+        }
+        let wish = match permission {
+            Permission::Configure => "configure",
+            Permission::Write => "write",
+            Permission::Read => "read",
+        };
+        Err(Refusal::not_authorised(format!(
+            "Access refused. {wish} access to {kind} '{name}' in vhost '{vhost}' refused for user '{user}'"
+        )))
+    }
+}

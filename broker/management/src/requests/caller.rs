@@ -1,0 +1,274 @@
+//! Who sent a request. A user needs one of RabbitMQ's tags: `management` shows the user's own virtual hosts,
+//! `policymaker` can also set policies there, `monitoring` shows everything, and `administrator` may do everything.
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::extract::FromRequestParts;
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use holdfast_engine::RefusedLogIns;
+use holdfast_engine::admin::{ManagementAction, ManagementReply, Vhosts, Which};
+use holdfast_member::clock::Clock;
+use holdfast_member::network::http_server::{ByCertificate, Visitor};
+use holdfast_member::security::passwords::Door;
+
+use crate::Management;
+use crate::answers::refusal::Refusal;
+use crate::requests::origins::check_origin;
+
+/// The console sends this header with each request.
+const CONSOLE: &str = "x-holdfast-console";
+
+const ADMINISTRATOR: &str = "administrator";
+const MONITORING: &str = "monitoring";
+const POLICYMAKER: &str = "policymaker";
+const MANAGEMENT: &str = "management";
+
+/// The user who sent a request. The password is kept for AMQP sessions that the request opens.
+#[derive(Clone)]
+pub(crate) struct Caller {
+    pub(crate) name: String,
+    pub(crate) password: String,
+    pub(crate) tags: Vec<String>,
+    /// All virtual hosts in the order of their names, and for each whether the user may enter it.
+    vhosts: Vec<(String, bool)>,
+}
+
+/// A caller whose virtual hosts were not looked up. A request about one object takes this, so that its cost does not
+/// grow with their number.
+#[derive(Clone)]
+pub(crate) struct LoggedIn(Caller);
+
+/// As [`LoggedIn`], for the routes of administrators. Other callers are refused.
+pub(crate) struct Administrator {
+    /// Empty for an administrator with a certificate.
+    pub(crate) name: String,
+}
+
+/// Logs refused log-ins.
+pub struct RefusedCallers {
+    clock: Clock,
+    counted: Mutex<RefusedLogIns>,
+}
+
+impl RefusedCallers {
+    pub fn new(clock: Clock) -> Self {
+        Self { clock, counted: Mutex::default() }
+    }
+
+    fn log(&self, user: &str, visitor: Option<&Visitor>) {
+        let from = visitor.map(|visitor| visitor.from.to_string()).unwrap_or_default();
+        let now_ms = self.clock.now().0 / 1000;
+        let line = self.counted.lock().unwrap_or_else(PoisonError::into_inner).line(user, &from, now_ms);
+        if let Some(line) = line {
+            tracing::warn!("the management API {line}");
+        }
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for LoggedIn {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        if let Some(admitted) = parts.extensions.get::<Self>() {
+            return Ok(admitted.clone());
+        }
+        check_origin(&parts.headers)?;
+        let refused = || match parts.headers.contains_key(CONSOLE) {
+            // The console shows its own log-in form, so the browser must not ask for the password.
+            true => Refusal::not_authorised("Not_Authorized"),
+            false => Refusal::not_authenticated(),
+        };
+        if parts.extensions.get::<ByCertificate>().is_some() && !parts.headers.contains_key(AUTHORIZATION) {
+            // This caller is not a user, so requests that need a user's AMQP session are refused.
+            let tags = vec![ADMINISTRATOR.into()];
+            return Ok(Self(Caller { name: String::new(), password: String::new(), tags, vhosts: Vec::new() }));
+        }
+        let header = parts.headers.get(AUTHORIZATION).and_then(|value| value.to_str().ok());
+        let (name, password) = header.and_then(credentials).ok_or_else(refused)?;
+        let visitor = parts.extensions.get::<Visitor>();
+        let (hash, tags) = management.user(&name).await?.map(|user| (user.hash, user.tags)).unwrap_or_default();
+        let logins = &management.clients.metrics().http_logins;
+        // The line is logged before the delay, which a stranger need not wait for.
+        let log = || {
+            logins.count(false);
+            management.refused.log(&name, visitor);
+        };
+        if !management.passwords.check(Door::Http, hash, password.clone().into_bytes(), log).await {
+            return Err(refused());
+        }
+        logins.count(true);
+        let caller = Caller { name, password, tags, vhosts: Vec::new() };
+        if !caller.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER, MANAGEMENT]) {
+            return Err(Refusal::not_authorised("Not management user"));
+        }
+        if let Some(visitor) = visitor {
+            visitor.has_logged_in();
+        }
+        Ok(Self(caller))
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for Administrator {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        let LoggedIn(caller) = LoggedIn::from_request_parts(parts, management).await?;
+        caller.need_administrator().map(|()| Self { name: caller.name })
+    }
+}
+
+impl FromRequestParts<Arc<Management>> for Caller {
+    type Rejection = Refusal;
+
+    async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
+        let user = LoggedIn::from_request_parts(parts, management).await?;
+        match management.manage(ManagementAction::Caller { name: user.0.name.clone() }).await? {
+            ManagementReply::Caller(found) => Ok(user.with(found.vhosts)),
+            _ => Err(Refusal::surprise()),
+        }
+    }
+}
+
+impl LoggedIn {
+    pub(crate) fn need_administrator(&self) -> Result<(), Refusal> {
+        self.0.need_administrator()
+    }
+
+    /// Returns a caller that knows of no other virtual host than this one.
+    pub(crate) async fn in_vhost(self, management: &Management, vhost: &str) -> Result<Caller, Refusal> {
+        let found = management.access_of(Which::named(&self.0.name), Which::named(vhost)).await?;
+        let may_enter = !found.permissions.is_empty();
+        Ok(self.with(found.vhosts.into_iter().map(|vhost| (vhost.name, may_enter)).collect()))
+    }
+
+    fn with(self, mut vhosts: Vec<(String, bool)>) -> Caller {
+        // An administrator with a certificate may enter all.
+        if self.0.name.is_empty() {
+            vhosts.iter_mut().for_each(|(_, may_enter)| *may_enter = true);
+        }
+        Caller { vhosts, ..self.0 }
+    }
+}
+
+/// Reads the value of an `Authorization` header: `Basic` and the base64 of `name:password`.
+fn credentials(header: &str) -> Option<(String, String)> {
+    let (scheme, encoded) = header.split_once(' ')?;
+    let decoded = String::from_utf8(STANDARD.decode(encoded.trim()).ok()?).ok()?;
+    let (name, password) = decoded.split_once(':').filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    Some((name.to_owned(), password.to_owned()))
+}
+
+impl Caller {
+    fn has_any(&self, tags: &[&str]) -> bool {
+        self.tags.iter().any(|tag| tags.contains(&tag.as_str()))
+    }
+
+    pub(crate) fn is_administrator(&self) -> bool {
+        self.has_any(&[ADMINISTRATOR])
+    }
+
+    pub(crate) fn is_monitor(&self) -> bool {
+        self.has_any(&[ADMINISTRATOR, MONITORING])
+    }
+
+    pub(crate) fn need_administrator(&self) -> Result<(), Refusal> {
+        self.is_administrator().then_some(()).ok_or_else(|| Refusal::not_authorised("Not administrator user"))
+    }
+
+    pub(crate) fn need_monitor(&self) -> Result<(), Refusal> {
+        self.is_monitor().then_some(()).ok_or_else(|| Refusal::not_authorised("Not monitor user"))
+    }
+
+    /// Fails unless the user may read global parameters, which can hold anything.
+    pub(crate) fn reads_global_parameters(&self) -> Result<(), Refusal> {
+        let may = self.has_any(&[ADMINISTRATOR, MONITORING, POLICYMAKER]);
+        may.then_some(()).ok_or_else(|| Refusal::not_authorised("User not authorised to access object"))
+    }
+
+    fn vhost(&self, name: &str) -> Option<&(String, bool)> {
+        self.vhosts.binary_search_by(|(vhost, _)| vhost.as_str().cmp(name)).ok().map(|at| &self.vhosts[at])
+    }
+
+    pub(crate) fn has_vhost(&self, name: &str) -> bool {
+        self.vhost(name).is_some()
+    }
+
+    pub(crate) fn may_enter(&self, name: &str) -> bool {
+        self.vhost(name).is_some_and(|(_, may_enter)| *may_enter)
+    }
+
+    /// The virtual hosts that the user sees.
+    pub(crate) fn visible(&self) -> Vhosts {
+        match self.is_monitor() {
+            true => Vhosts::All,
+            false => {
+                Vhosts::Named(self.vhosts.iter().filter(|(_, enters)| *enters).map(|(it, _)| it.clone()).collect())
+            }
+        }
+    }
+
+    /// Returns this virtual host, if it exists and the user may see it.
+    pub(crate) fn sees(&self, vhost: &str) -> Result<Vhosts, Refusal> {
+        if !self.has_vhost(vhost) {
+            return Err(Refusal::missing());
+        }
+        match self.is_monitor() || self.may_enter(vhost) {
+            true => Ok(Vhosts::Named(vec![vhost.to_owned()])),
+            false => Err(Refusal::not_authorised("User not authorised to access virtual host")),
+        }
+    }
+
+    /// Fails unless the user may change policies in this virtual host.
+    pub(crate) fn makes_policies_in(&self, vhost: &str) -> Result<(), Refusal> {
+        if !self.has_vhost(vhost) {
+            return Err(Refusal::missing());
+        }
+        match self.is_administrator() || self.has_any(&[POLICYMAKER]) && self.may_enter(vhost) {
+            true => Ok(()),
+            false => Err(Refusal::not_authorised("User not authorised to access object")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_basic_credentials_are_read_and_passwords_may_have_colons() {
+        let header = format!("basic {}", STANDARD.encode("user:a:b"));
+        assert_eq!(credentials(&header), Some(("user".into(), "a:b".into())));
+        for bad in ["", "Basic", "Basic ###", "Bearer dXNlcjpw", "Basic dXNlcg=="] {
+            assert_eq!(credentials(bad), None, "{bad}");
+        }
+    }
+
+    #[test]
+    fn tags_decide_what_a_user_may_see_and_change() {
+        let vhosts = vec![("/".to_owned(), true), ("other".to_owned(), false)];
+        let caller = |tag: &str| Caller {
+            name: "u".into(),
+            password: String::new(),
+            tags: vec![tag.into()],
+            vhosts: vhosts.clone(),
+        };
+        // Each case: the user's tag, whether the user sees the other virtual host, and where the user may change
+        // policies: in the user's own virtual host, and in the other one.
+        let cases = [
+            (ADMINISTRATOR, true, true, true),
+            (MONITORING, true, false, false),
+            (POLICYMAKER, false, true, false),
+            (MANAGEMENT, false, false, false),
+        ];
+        for (tag, sees, own, other) in cases {
+            let caller = caller(tag);
+            let seen = (caller.sees("other").is_ok(), caller.makes_policies_in("/").is_ok());
+            assert_eq!((seen.0, seen.1, caller.makes_policies_in("other").is_ok()), (sees, own, other), "{tag}");
+            assert!(caller.sees("/").is_ok() && caller.sees("none").is_err());
+            assert_eq!(caller.reads_global_parameters().is_ok(), tag != MANAGEMENT);
+        }
+    }
+}

@@ -1,0 +1,6 @@
+//! Policies, parameters and feature flags.
+
+pub(crate) mod feature_flags;
+pub(crate) mod global_parameters;
+pub(crate) mod parameters;
+pub(crate) mod policies;

@@ -1,0 +1,5 @@
+//! Users and virtual hosts, with their permissions and limits.
+
+pub(crate) mod access;
+pub(crate) mod extras;
+pub(crate) mod tenants;

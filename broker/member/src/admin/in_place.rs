@@ -1,0 +1,72 @@
+//! Restores a queue or a virtual host from a backup into this cluster, under a new name.
+//!
+//! `POST /v1/restore-in-place`: the body is a [`RestoreStep`], as sent by `holdfast-broker restore queue` and `restore
+//! vhost`. The answer comes when the step is durable on a majority. Any step can be repeated, on any member.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, State};
+use axum::http::HeaderMap;
+use axum::response::IntoResponse;
+use axum::routing::post;
+use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
+use holdfast_queue::in_place::RestoreStep;
+use serde_json::json;
+
+use super::routes::{Admin, Answer, Refusal, Shared, done, surprise};
+use crate::threads::inbox::Inbox;
+
+/// The longest message body (RabbitMQ's `max_message_size`, 128 MiB), and some space for the rest.
+const STEP_LIMIT: usize = 144 << 20;
+
+/// The longest short string in AMQP.
+const LONGEST_NAME: usize = 255;
+
+/// The route, for a server that has verified the caller's certificate.
+pub fn router(inbox: Inbox, data_dir: PathBuf) -> Router {
+    Router::new()
+        .route("/v1/restore-in-place", post(step).layer(DefaultBodyLimit::max(STEP_LIMIT)))
+        .with_state(Arc::new(Admin::new(inbox, data_dir)))
+}
+
+/// Returns why AMQP does not allow this name for a queue or virtual host. Clients could neither use nor delete it.
+pub fn name_trouble(name: &str) -> Option<String> {
+    let length = name.len();
+    match length {
+        0 => Some("the name is empty".into()),
+        1..=LONGEST_NAME => None,
+        _ => Some(format!("the name takes {length} bytes as UTF-8, and AMQP allows {LONGEST_NAME}")),
+    }
+}
+
+/// Refuses to create something with an invalid name. Later steps are allowed, so that a restore under such a name can
+/// still be finished or abandoned.
+fn check_names(step: &RestoreStep) -> Result<(), Refusal> {
+    let names = match step {
+        RestoreStep::BeginVhost { target, .. } => vec![&target.vhost],
+        RestoreStep::BeginQueue { target, .. } => vec![&target.vhost, &target.name],
+        _ => Vec::new(),
+    };
+    match names.into_iter().find_map(|name| name_trouble(name)) {
+        Some(why) => Err(Refusal::new(AdminErrorKind::BadRequest, why, "give another name")),
+        None => Ok(()),
+    }
+}
+
+async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
+    let step = RestoreStep::from_bytes(&body).map_err(|error| {
+        let error = format!("the body is no step of a restore: {error}");
+        Refusal::new(AdminErrorKind::BadRequest, error, "use `holdfast-broker restore queue` of the same version")
+    })?;
+    check_names(&step)?;
+    match admin.ask(&headers, AdminAction::RestoreStep(Box::new(step))).await? {
+        AdminReply::Done => done(),
+        AdminReply::InPlace { messages, complete } => {
+            Ok(axum::Json(json!({ "messages": messages, "complete": complete })).into_response())
+        }
+        _ => Err(surprise()),
+    }
+}

@@ -1,0 +1,29 @@
+//! The running member: sockets, TLS, timers, files, admin HTTP and metrics around [`holdfast_engine::Member`].
+//!
+//! ```text
+//!   AMQP sockets ──┐                        ┌── bytes ──► sockets, links
+//!   peer links ────┼─► lanes ─► core thread ┼── batches ► journal thread ─► fdatasync ─► Written ─┐
+//!   admin HTTP ────┘   (bounded)  (Member)  └── checks ─► password threads                        │
+//!                          ▲──────────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! Sockets use small tokio runtimes. The member has its own thread (`threads::core`), which passes its Raft groups to
+//! worker threads (`threads::crew`), and the journal has another one (`storage::journal_thread`). Everything that a
+//! client or a peer can fill is bounded: the lanes (`threads::inbox`), and the bytes that wait for a client's socket
+//! (`network::clients`), for a link (`network::peers`) or for the disk (`threads::core`). [`run`] starts all of it.
+
+pub mod admin;
+pub mod backup;
+pub mod clock;
+pub mod config;
+pub mod failure;
+pub mod monitoring;
+pub mod network;
+pub mod recovery;
+pub mod run;
+pub mod security;
+pub mod storage;
+pub mod threads;
+
+/// The version of RabbitMQ whose APIs a member offers. Tools use this version to decide how they behave.
+pub const RABBITMQ_VERSION: &str = "3.13.0";

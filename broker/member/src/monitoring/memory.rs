@@ -1,0 +1,139 @@
+//! The memory that this process uses, and its limit.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use holdfast_engine::{Input, Memory};
+
+use crate::monitoring::metrics::resident_bytes;
+use crate::threads::inbox::{Arrival, Inbox};
+
+/// How often the memory use is reported to the engine.
+const EVERY: Duration = Duration::from_secs(1);
+/// Where control groups are mounted.
+const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
+/// A limit of at least this means no limit (version 1 of control groups writes a huge number).
+const UNLIMITED_BYTES: u64 = 1 << 60;
+
+/// The memory that this process may use: the lowest of the machine's memory and the limits of its control groups. None
+/// if neither can be read.
+pub fn limit_bytes() -> Option<u64> {
+    let groups = std::fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
+    let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    machine_bytes(&machine).into_iter().chain(group_limit_bytes(Path::new(CONTROL_GROUPS), &groups)).min()
+}
+
+/// The default watermark: 0.6 of the limit, as in RabbitMQ (`vm_memory_high_watermark.relative`). If the limit is
+/// unknown, returns 0, which means that there is no watermark.
+pub fn default_high_watermark_bytes(limit_bytes: Option<u64>) -> u64 {
+    limit_bytes.map_or(0, |limit| limit / 10 * 6)
+}
+
+/// `MemTotal` of `/proc/meminfo`.
+fn machine_bytes(meminfo: &str) -> Option<u64> {
+    let line = meminfo.lines().find_map(|line| line.strip_prefix("MemTotal:"))?;
+    line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok().map(|kib| kib << 10)
+}
+
+/// The lowest limit of the groups in `/proc/self/cgroup` and their parents, as mounted at `root`.
+fn group_limit_bytes(root: &Path, groups: &str) -> Option<u64> {
+    let limits = groups.lines().flat_map(|line| {
+        let mut fields = line.splitn(3, ':').skip(1);
+        let (controllers, path) = (fields.next().unwrap_or_default(), fields.next().unwrap_or_default());
+        let (folder, file) = match controllers {
+            "" => (root.to_path_buf(), "memory.max"),
+            "memory" => (root.join("memory"), "memory.limit_in_bytes"),
+            _ => return Vec::new(),
+        };
+        // In a cgroup namespace the mounted root is the process's own group, whatever the path says.
+        Path::new(path.trim_start_matches('/')).ancestors().map(|group| folder.join(group).join(file)).collect()
+    });
+    let read = |file: std::path::PathBuf| std::fs::read_to_string(file).ok()?.trim().parse::<u64>().ok();
+    limits.filter_map(read).filter(|limit| *limit < UNLIMITED_BYTES).min()
+}
+
+/// The memory use above which publishers wait. It can be changed while the process runs. 0 = there is no watermark.
+#[derive(Clone)]
+pub struct Watermark {
+    bytes: Arc<AtomicU64>,
+    limit_bytes: Option<u64>,
+    inbox: Inbox,
+}
+
+impl Watermark {
+    pub fn new(bytes: u64, inbox: Inbox) -> Self {
+        Self { bytes: Arc::new(AtomicU64::new(bytes)), limit_bytes: limit_bytes(), inbox }
+    }
+
+    /// The memory that this process may use; see [`limit_bytes`].
+    pub fn limit_bytes(&self) -> Option<u64> {
+        self.limit_bytes
+    }
+
+    /// Changes the watermark until the process ends, and sends it to the engine at once.
+    pub async fn set(&self, bytes: u64) {
+        self.bytes.store(bytes, Ordering::Relaxed);
+        self.report().await;
+    }
+
+    /// Reports the memory use to the engine until the engine ends.
+    pub async fn watch(self) {
+        while self.report().await {
+            tokio::time::sleep(EVERY).await;
+        }
+    }
+
+    /// Returns false if the engine has ended.
+    async fn report(&self) -> bool {
+        let high_watermark_bytes = self.bytes.load(Ordering::Relaxed);
+        let limit_bytes = self.limit_bytes.unwrap_or_default();
+        let memory = Memory { used_bytes: resident_bytes(), high_watermark_bytes, limit_bytes };
+        self.inbox.control.send(Arrival::Input(Input::Memory(memory)), 0).await.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn write(root: &Path, file: &str, text: &str) {
+        let path = root.join(file);
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        std::fs::write(path, text).unwrap();
+    }
+
+    #[test]
+    fn the_smallest_memory_limit_of_nested_control_groups_counts() {
+        let root = tempfile::tempdir().unwrap();
+        write(root.path(), "a/memory.max", "2000\n");
+        write(root.path(), "a/b/memory.max", "max\n");
+        assert_eq!(group_limit_bytes(root.path(), "0::/a/b\n"), Some(2000));
+        write(root.path(), "a/b/memory.max", "1500\n");
+        assert_eq!(group_limit_bytes(root.path(), "0::/a/b\n"), Some(1500));
+        assert_eq!(group_limit_bytes(root.path(), "0::/elsewhere\n"), None);
+    }
+
+    #[test]
+    fn a_container_finds_its_memory_limit_in_cgroup_v1_and_v2() {
+        let root = tempfile::tempdir().unwrap();
+        write(root.path(), "memory.max", "700\n");
+        assert_eq!(group_limit_bytes(root.path(), "0::/kubepods/pod7/c\n"), Some(700));
+        let root = tempfile::tempdir().unwrap();
+        write(root.path(), "memory/memory.limit_in_bytes", "9223372036854771712\n");
+        let groups = "5:cpu,cpuacct:/docker/x\n4:memory:/docker/x\n";
+        assert_eq!(group_limit_bytes(root.path(), groups), None, "that number stands for no limit");
+        write(root.path(), "memory/memory.limit_in_bytes", "800\n");
+        assert_eq!(group_limit_bytes(root.path(), groups), Some(800));
+    }
+
+    #[test]
+    fn the_default_watermark_is_a_part_of_the_memory_limit() {
+        let limit = limit_bytes().unwrap();
+        let watermark = default_high_watermark_bytes(Some(limit));
+        assert!(watermark > limit / 2 && watermark < limit);
+        assert_eq!(default_high_watermark_bytes(None), 0);
+        assert_eq!(machine_bytes("MemTotal:       16384 kB\nMemFree: 1 kB\n"), Some(16 << 20));
+    }
+}

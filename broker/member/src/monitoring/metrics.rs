@@ -1,0 +1,705 @@
+//! The metrics of the engine and of this process, in Prometheus' text format. A metric that RabbitMQ also has is named
+//! as in RabbitMQ. The names of all others begin with `holdfast_`.
+
+use std::fmt::{self, Write};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::time::Instant;
+
+use crate::RABBITMQ_VERSION;
+use crate::storage::measured_files::DiskMeter;
+use holdfast_engine::{Metrics, Sizes};
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::{ConstCounter, Counter};
+use prometheus_client::metrics::gauge::ConstGauge;
+use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::registry::{Registry, Unit};
+
+/// Metrics of this process. They can be updated from any thread.
+pub struct NodeMetrics {
+    pub started: Instant,
+    pub connections_opened: Counter,
+    pub connections_closed: Counter,
+    /// Requests to the management API that named a user.
+    pub http_logins: Logins,
+    /// Time of one write with its `fdatasync`, in seconds.
+    pub sync_seconds: Histogram,
+    /// Batches made durable by one sync.
+    pub sync_batches: Histogram,
+    /// Time from when the core hands over a batch until its write begins, in seconds.
+    pub journal_wait_seconds: Histogram,
+    /// Time that the journal's thread needs between two writes, in seconds.
+    pub journal_upkeep_seconds: Histogram,
+    /// Time from the end of a write until the core handles the report, in seconds.
+    pub journal_report_seconds: Histogram,
+    /// Disk operations of the journal, on all of its threads.
+    pub disk: DiskMeter,
+    /// Time of one round of the core, in seconds.
+    pub round_seconds: Histogram,
+    /// Rounds in which several threads worked on Raft groups.
+    pub worker_rounds: Counter,
+    /// Bytes sent to the journal's thread and not durable yet.
+    pub journal_backlog_bytes: AtomicU64,
+    /// When the core thread last finished a round, in milliseconds of its clock.
+    pub last_round_ms: AtomicU64,
+    /// Publishers are blocked while the disk has less free space than this.
+    pub disk_free_limit_bytes: AtomicU64,
+    /// Expiry of the certificate for new connections, in seconds since 1970; 0 if unknown.
+    pub certificate_expires_s: AtomicU64,
+    /// The same for the certificate that clients see; 0 if they see the member's own.
+    pub client_certificate_expires_s: AtomicU64,
+    pub ready: AtomicBool,
+    /// The engine's metrics, as last copied.
+    pub engine: Mutex<Metrics>,
+    pub member: OnceLock<String>,
+    pub cluster: OnceLock<String>,
+    /// The name that was set for the cluster, or else its id, which is in `cluster`.
+    pub cluster_name: Mutex<String>,
+}
+
+impl NodeMetrics {
+    pub fn new() -> Arc<Self> {
+        Arc::new(Self {
+            started: Instant::now(),
+            connections_opened: Counter::default(),
+            connections_closed: Counter::default(),
+            http_logins: Logins::default(),
+            sync_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
+            sync_batches: Histogram::new(exponential_buckets(1.0, 2.0, 8)),
+            journal_wait_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
+            journal_upkeep_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
+            journal_report_seconds: Histogram::new(exponential_buckets(0.000_05, 2.0, 17)),
+            disk: DiskMeter::default(),
+            round_seconds: Histogram::new(exponential_buckets(0.000_01, 4.0, 10)),
+            worker_rounds: Counter::default(),
+            journal_backlog_bytes: AtomicU64::new(0),
+            last_round_ms: AtomicU64::new(0),
+            disk_free_limit_bytes: AtomicU64::new(0),
+            certificate_expires_s: AtomicU64::new(0),
+            client_certificate_expires_s: AtomicU64::new(0),
+            ready: AtomicBool::new(false),
+            engine: Mutex::default(),
+            member: OnceLock::new(),
+            cluster: OnceLock::new(),
+            cluster_name: Mutex::default(),
+        })
+    }
+
+    pub fn engine(&self) -> Metrics {
+        *self.engine.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// How detailed the metrics are. Each level of detail has a path of its own. RabbitMQ's dashboards choose between these
+/// paths.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Endpoint {
+    /// One sum for all queues.
+    Aggregated,
+    /// Each queue has series of its own.
+    PerObject,
+    /// The same, but only the families that are asked for.
+    Detailed,
+}
+
+/// How many log-ins with one protocol were accepted and refused.
+#[derive(Debug, Default)]
+pub struct Logins {
+    accepted: AtomicU64,
+    refused: AtomicU64,
+}
+
+impl Logins {
+    pub fn count(&self, is_accepted: bool) {
+        (if is_accepted { &self.accepted } else { &self.refused }).fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+/// The metrics that name the member and cluster, without the last line of the format. RabbitMQ's Grafana dashboards
+/// join every other metric with them.
+pub fn render_identity(metrics: &NodeMetrics, endpoint: Endpoint) -> Result<String, fmt::Error> {
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(Identity::of(metrics, endpoint)));
+    let mut out = String::new();
+    encode_registry(&mut out, &registry)?;
+    Ok(out)
+}
+
+/// All metrics in Prometheus' text format. Those of single queues are added by the caller.
+pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoint) -> Result<String, fmt::Error> {
+    let mut registry = Registry::default();
+    let m = metrics;
+    registry.register("rabbitmq_connections_opened", "Connections opened", m.connections_opened.clone());
+    registry.register("rabbitmq_connections_closed", "Connections closed", m.connections_closed.clone());
+    registry.register(
+        "holdfast_worker_rounds",
+        "Rounds in which several threads worked on Raft groups",
+        m.worker_rounds.clone(),
+    );
+    let times = [
+        ("holdfast_journal_wait", "From handing a batch over to the begin of its write", &m.journal_wait_seconds),
+        ("holdfast_journal_sync", "One write and fdatasync of everything that had arrived", &m.sync_seconds),
+        ("holdfast_journal_report", "From the end of a write until the core hears of it", &m.journal_report_seconds),
+        ("holdfast_journal_upkeep", "What the journal does between two writes", &m.journal_upkeep_seconds),
+        ("holdfast_core_round", "Handling all waiting inputs and their outputs once", &m.round_seconds),
+        ("holdfast_disk_sync", "Each fdatasync of a file, of the log and all others", &m.disk.sync_seconds),
+        ("holdfast_disk_directory_sync", "Each fsync of the data directory", &m.disk.directory_sync_seconds),
+    ];
+    for (name, help, histogram) in times {
+        registry.register_with_unit(name, help, Unit::Seconds, histogram.clone());
+    }
+    registry.register("holdfast_journal_sync_batches", "Batches made durable by one sync", m.sync_batches.clone());
+    registry.register_with_unit(
+        "holdfast_disk_written",
+        "Handed to the operating system for files of the journal",
+        Unit::Bytes,
+        m.disk.written_bytes.clone(),
+    );
+    let journal_backlog_bytes = m.journal_backlog_bytes.load(Ordering::Relaxed);
+    let ready = m.ready.load(Ordering::Relaxed);
+    registry.register_collector(Box::new(Identity::of(m, endpoint)));
+    registry.register_collector(Box::new(Snapshot {
+        endpoint,
+        open_files: open_files(),
+        uptime_s: m.started.elapsed().as_secs(),
+        engine: m.engine(),
+        journal_backlog_bytes,
+        disk_free_bytes,
+        disk_free_limit_bytes: m.disk_free_limit_bytes.load(Ordering::Relaxed),
+        certificate_expires_s: m.certificate_expires_s.load(Ordering::Relaxed),
+        client_certificate_expires_s: m.client_certificate_expires_s.load(Ordering::Relaxed),
+        ready,
+        http_logins: [&m.http_logins.accepted, &m.http_logins.refused].map(|count| count.load(Ordering::Relaxed)),
+    }));
+    let mut out = String::new();
+    encode(&mut out, &registry)?;
+    out.truncate(out.trim_end().trim_end_matches(END).len());
+    write_sizes(&mut out, &m.engine().sizes)?;
+    out.push_str(END);
+    out.push('\n');
+    Ok(out)
+}
+
+/// The last line of the format.
+pub const END: &str = "# EOF";
+
+fn write_sizes(out: &mut String, sizes: &Sizes) -> fmt::Result {
+    let name = "rabbitmq_message_size_bytes";
+    writeln!(out, "# HELP {name} Size of messages received from publishers.\n# TYPE {name} histogram")?;
+    let mut sum = 0;
+    for (place, count) in sizes.counts.iter().enumerate() {
+        sum += count;
+        let limit = Sizes::LIMITS.get(place).map_or_else(|| "+Inf".to_owned(), |limit| bucket_end(*limit));
+        writeln!(out, "{name}_bucket{{le=\"{limit}\"}} {sum}")?;
+    }
+    writeln!(out, "{name}_count {sum}\n{name}_sum {}", sizes.bytes)
+}
+
+/// A bucket's upper end as OpenMetrics writes it, and as RabbitMQ's dashboards ask for it: `100000.0`, then `1e+06`.
+fn bucket_end(limit: u64) -> String {
+    let short = format!("{limit:e}");
+    match short.split_once('e') {
+        Some((digits, power)) if limit >= 1_000_000 => format!("{digits}e+{power:0>2}"),
+        _ => format!("{limit}.0"),
+    }
+}
+
+type Series = (&'static str, &'static str, u64);
+
+/// Values read at the moment of the request.
+#[derive(Debug)]
+struct Snapshot {
+    endpoint: Endpoint,
+    /// Open files of this process, and how many it may have.
+    open_files: (u64, u64),
+    uptime_s: u64,
+    engine: Metrics,
+    journal_backlog_bytes: u64,
+    disk_free_bytes: u64,
+    disk_free_limit_bytes: u64,
+    certificate_expires_s: u64,
+    client_certificate_expires_s: u64,
+    ready: bool,
+    /// Accepted and refused ones.
+    http_logins: [u64; 2],
+}
+
+#[derive(Debug)]
+struct Identity {
+    endpoint: Endpoint,
+    member: String,
+    cluster: String,
+    cluster_name: String,
+}
+
+impl Identity {
+    fn of(metrics: &NodeMetrics, endpoint: Endpoint) -> Self {
+        Self {
+            endpoint,
+            member: metrics.member.get().cloned().unwrap_or_default(),
+            cluster: metrics.cluster.get().cloned().unwrap_or_default(),
+            cluster_name: metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner).clone(),
+        }
+    }
+}
+
+impl Collector for Identity {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
+        let encoder = &mut encoder;
+        let endpoint = match self.endpoint {
+            Endpoint::Aggregated => "aggregated",
+            Endpoint::PerObject => "per-object",
+            Endpoint::Detailed => "detailed",
+        };
+        let labels = [
+            ("rabbitmq_node", self.member.as_str()),
+            ("rabbitmq_cluster", &self.cluster_name),
+            ("rabbitmq_cluster_permanent_id", &self.cluster),
+            ("rabbitmq_endpoint", endpoint),
+        ];
+        let help = "The member and the cluster that these series are of";
+        encode_one(encoder, "rabbitmq_identity_info", help, &labels)?;
+        let versions = [
+            ("rabbitmq_version", RABBITMQ_VERSION),
+            ("holdfast_version", env!("CARGO_PKG_VERSION")),
+            ("erlang_version", "none"),
+        ];
+        encode_one(encoder, "rabbitmq_build_info", "The version of RabbitMQ whose behaviour this is", &versions)
+    }
+}
+
+impl Snapshot {
+    fn encode_logins(&self, encoder: &mut DescriptorEncoder) -> Result<(), fmt::Error> {
+        let amqp = [self.engine.logins_accepted, self.engine.logins_refused];
+        let kinds = [
+            ("rabbitmq_auth_attempts", "Log-ins", 0..2),
+            ("rabbitmq_auth_attempts_succeeded", "Log-ins that were accepted", 0..1),
+            ("rabbitmq_auth_attempts_failed", "Log-ins that were refused", 1..2),
+        ];
+        for (name, help, counted) in kinds {
+            let mut descriptor = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+            for (protocol, counts) in [("amqp091", amqp), ("http", self.http_logins)] {
+                let counter = ConstCounter::new(counts[counted.clone()].iter().sum::<u64>());
+                counter.encode(descriptor.encode_family(&[("protocol", protocol)])?)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Sums over the queues whose leader is this member. [`Endpoint::PerObject`] leaves them out: its series of single
+    /// queues have the same names, so the messages would count twice.
+    fn queue_sums(&self) -> [Series; 8] {
+        let e = &self.engine;
+        let messages = e.messages_ready + e.messages_unacked + e.dead_letters_waiting;
+        [
+            ("rabbitmq_queue_messages_ready", "Messages in them that wait for a consumer", e.messages_ready),
+            ("rabbitmq_queue_messages_unacked", "Messages of them that consumers have", e.messages_unacked),
+            ("rabbitmq_queue_messages_dlx", "Dead letters of them that wait", e.dead_letters_waiting),
+            ("rabbitmq_queue_messages", "Ready and unacknowledged messages, and waiting dead letters", messages),
+            ("rabbitmq_queue_messages_ready_bytes", "Size of the bodies of the ready ones", e.ready_body_bytes),
+            ("rabbitmq_queue_messages_unacked_bytes", "Size of the bodies of the others", e.unacked_body_bytes),
+            ("rabbitmq_queue_messages_bytes", "Size of all their bodies", e.ready_body_bytes + e.unacked_body_bytes),
+            ("rabbitmq_queue_consumers", "Consumers of these queues", e.queue_consumers),
+        ]
+    }
+
+    /// Name, help text and value of each gauge.
+    fn gauges(&self) -> Vec<Series> {
+        let e = &self.engine;
+        vec![
+            ("rabbitmq_connections", "Connections currently open", e.connections),
+            ("rabbitmq_channels", "Channels currently open", e.channels),
+            ("rabbitmq_consumers", "Consumers currently connected", e.consumers),
+            ("rabbitmq_queues", "Queues that this member leads, or has alone", e.queues),
+            ("rabbitmq_global_consumers", "Consumers of clients here", e.consumers),
+            ("rabbitmq_global_publishers", "Channels without a consumer", e.channels.saturating_sub(e.consumers)),
+            ("rabbitmq_process_open_fds", "Open file descriptors", self.open_files.0),
+            ("rabbitmq_process_max_fds", "Open file descriptors limit", self.open_files.1),
+            ("rabbitmq_erlang_uptime_seconds", "Time since this member's start", self.uptime_s),
+            ("rabbitmq_raft_term", "Sum of the terms of the Raft groups here", e.raft.term),
+            ("rabbitmq_raft_commit_index", "Sum of their commit indexes", e.raft.commit),
+            ("rabbitmq_raft_last_written_index", "Sum of their last indexes", e.raft.last),
+            (
+                "rabbitmq_raft_snapshot_index",
+                "Sum of the indexes up to which their logs are compacted",
+                e.raft.snapshot,
+            ),
+            (
+                "rabbitmq_raft_log_commit_index",
+                "The same as rabbitmq_raft_commit_index, by its former name",
+                e.raft.commit,
+            ),
+            ("rabbitmq_raft_log_last_written_index", "The same for rabbitmq_raft_last_written_index", e.raft.last),
+            ("rabbitmq_raft_log_snapshot_index", "The same for rabbitmq_raft_snapshot_index", e.raft.snapshot),
+            ("rabbitmq_process_resident_memory_bytes", "Memory used in bytes", resident_bytes()),
+            ("rabbitmq_disk_space_available_bytes", "Disk space available in bytes", self.disk_free_bytes),
+            (
+                "rabbitmq_resident_memory_limit_bytes",
+                "Memory high watermark in bytes, 0 for none",
+                e.memory_high_watermark_bytes,
+            ),
+            (
+                "rabbitmq_disk_space_available_limit_bytes",
+                "Free disk space low watermark in bytes",
+                self.disk_free_limit_bytes,
+            ),
+            (
+                "rabbitmq_alarms_memory_used_watermark",
+                "1 while this member uses more memory than the high watermark",
+                u64::from(e.memory_alarm),
+            ),
+            (
+                "rabbitmq_alarms_free_disk_space_watermark",
+                "1 while less disk space is free than the limit",
+                u64::from(e.disk_alarm),
+            ),
+            (
+                "holdfast_cluster_alarm",
+                "1 while some member has an alarm, so that publishers wait here too",
+                u64::from(e.cluster_alarm),
+            ),
+            ("holdfast_connections_blocked", "Connections that an alarm has blocked", e.blocked_connections),
+            (
+                "holdfast_unconfirmed_bytes",
+                "Messages of clients here not taken in yet by their queues",
+                e.unconfirmed_bytes,
+            ),
+            ("holdfast_assembling_bytes", "Messages of which only a part has come", e.assembling_bytes),
+            ("holdfast_delivery_backlog_bytes", "Deliveries that clients have not taken yet", e.backlog_bytes),
+            ("holdfast_transient_bytes", "Messages and commands kept for transient queues here", e.transient_bytes),
+            (
+                "holdfast_dead_letters_waiting",
+                "Dead letters of queues led by this member that no queue has taken in yet",
+                e.dead_letters_waiting,
+            ),
+            (
+                "holdfast_messages_without_consumer",
+                "Messages that wait in queues without a consumer, of those led by this member",
+                e.messages_without_consumer,
+            ),
+            (
+                "holdfast_queues_lacking_replicas",
+                "Queues of the cluster with fewer replicas than they should have, on the members that this one hears",
+                e.queues_lacking_replicas,
+            ),
+            ("holdfast_groups", "Replicas of Raft groups on this member", e.groups),
+            ("holdfast_groups_leading", "Raft groups led by this member", e.groups_leading),
+            (
+                "holdfast_journal_backlog_bytes",
+                "Bytes handed to the journal and not yet durable",
+                self.journal_backlog_bytes,
+            ),
+            (
+                "holdfast_certificate_expiration_timestamp_seconds",
+                "When the certificate in use expires, seconds since 1970",
+                self.certificate_expires_s,
+            ),
+            (
+                "holdfast_client_certificate_expiration_timestamp_seconds",
+                "When the certificate that clients see expires, seconds since 1970; 0 if they see the member's own",
+                self.client_certificate_expires_s,
+            ),
+            (
+                "holdfast_time_agreed",
+                "1 if this member knows the time that the members agree on",
+                u64::from(e.has_agreed_time),
+            ),
+            ("holdfast_ready", "1 once this member has been ready", u64::from(self.ready)),
+            ("process_resident_memory_bytes", "Resident memory size in bytes", resident_bytes()),
+        ]
+    }
+
+    /// Name, help text and value of each counter.
+    fn counters(&self) -> Vec<Series> {
+        let e = &self.engine;
+        vec![
+            ("rabbitmq_global_messages_received", "Messages published by clients", e.published),
+            ("rabbitmq_global_messages_confirmed", "Publisher confirms sent", e.confirmed),
+            ("rabbitmq_global_messages_received_confirm", "Messages that need a confirm", e.published_with_confirm),
+            ("rabbitmq_global_messages_routed", "Messages routed, once for each queue", e.routed),
+            ("rabbitmq_global_messages_unroutable_dropped", "Unroutable messages dropped", e.dropped),
+            (
+                "rabbitmq_global_messages_delivered_consume_manual_ack",
+                "Messages delivered to consumers that acknowledge",
+                e.deliveries.consumed_acked,
+            ),
+            (
+                "rabbitmq_global_messages_delivered_consume_auto_ack",
+                "Messages delivered to consumers that do not acknowledge",
+                e.deliveries.consumed_unacked,
+            ),
+            (
+                "rabbitmq_global_messages_delivered_get_manual_ack",
+                "Messages got with basic.get, to be acknowledged",
+                e.deliveries.got_acked,
+            ),
+            (
+                "rabbitmq_global_messages_delivered_get_auto_ack",
+                "Messages got with basic.get, without acknowledgement",
+                e.deliveries.got_unacked,
+            ),
+            ("rabbitmq_global_messages_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
+            ("rabbitmq_global_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
+            ("rabbitmq_channel_messages_published", "Messages published by clients", e.published),
+            ("rabbitmq_channel_messages_confirmed", "Publisher confirms sent", e.confirmed),
+            ("rabbitmq_channel_messages_unroutable_returned", "Unroutable messages returned", e.returned),
+            ("rabbitmq_channel_messages_unroutable_dropped", "Unroutable messages dropped", e.dropped),
+            ("rabbitmq_channel_messages_delivered_ack", "Deliveries to be acknowledged", e.deliveries.consumed_acked),
+            ("rabbitmq_channel_messages_delivered", "Other deliveries to consumers", e.deliveries.consumed_unacked),
+            ("rabbitmq_channel_messages_redelivered", "Messages delivered again", e.deliveries.redelivered),
+            ("rabbitmq_channel_messages_acked", "Messages acknowledged by clients", e.acknowledged),
+            ("rabbitmq_channel_get_ack", "Messages got with basic.get, to be acknowledged", e.deliveries.got_acked),
+            ("rabbitmq_channel_get", "Other messages got with basic.get", e.deliveries.got_unacked),
+            ("rabbitmq_channel_get_empty", "basic.get of an empty queue", e.deliveries.got_empty),
+            ("rabbitmq_channels_opened", "Channels opened", e.channels_opened),
+            ("rabbitmq_channels_closed", "Channels closed", e.channels_closed),
+            ("rabbitmq_queues_declared", "Queues declared by clients here", e.queues_declared),
+            ("rabbitmq_queues_created", "Those of them that were new", e.queues_created),
+            ("rabbitmq_queues_deleted", "Queues deleted by clients here", e.queues_deleted),
+            (
+                "rabbitmq_global_messages_dead_lettered_rejected",
+                "Messages dead-lettered since a consumer refused them",
+                e.dead_lettered_rejected,
+            ),
+            (
+                "rabbitmq_global_messages_dead_lettered_delivery_limit",
+                "Messages dead-lettered since they came back too often",
+                e.dead_lettered_delivery_limit,
+            ),
+            (
+                "rabbitmq_global_messages_dead_lettered_expired",
+                "Messages dead-lettered since they had waited too long",
+                e.dead_lettered_expired,
+            ),
+            (
+                "rabbitmq_global_messages_dead_lettered_maxlen",
+                "Messages dead-lettered since their queue was full",
+                e.dead_lettered_maxlen,
+            ),
+            ("rabbitmq_global_messages_unroutable_returned", "Unroutable messages returned", e.returned),
+            ("rabbitmq_global_messages_delivered", "Messages delivered to clients", e.delivered),
+            ("rabbitmq_global_messages_acknowledged", "Messages acknowledged by clients", e.acknowledged),
+            ("holdfast_publishes_refused", "Publishes refused by a full queue or for too few copies", e.refused),
+            (
+                "holdfast_commands_resent",
+                "Times that this member sent commands again or asked for a missing answer",
+                e.resent,
+            ),
+            ("holdfast_raft_proposals", "Raft entries proposed", e.proposals),
+            ("holdfast_raft_commands", "Commands sent to the leaders of Raft groups, including repeats", e.commands),
+            (
+                "holdfast_journal_damaged_replicas",
+                "Replicas of which records were found to be damaged while they ran",
+                e.journal_damages,
+            ),
+            ("holdfast_journal_mended", "Entries that the disk had lost and peers gave back", e.journal_mended),
+            (
+                "holdfast_replicas_mended",
+                "Replicas that had lost records and have them again, from peers",
+                e.replicas_mended,
+            ),
+            (
+                "holdfast_replicas_panicked",
+                "Replicas whose code panicked and that began again from their disk",
+                e.replicas_panicked,
+            ),
+            (
+                "holdfast_replicas_quarantined",
+                "Replicas that took no part any more and were to be copied anew as a whole",
+                e.replicas_quarantined,
+            ),
+            ("holdfast_failovers", "Failovers that replicas here won", e.failovers),
+        ]
+    }
+}
+
+impl Collector for Snapshot {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> Result<(), fmt::Error> {
+        self.encode_logins(&mut encoder)?;
+        if self.endpoint == Endpoint::Aggregated {
+            for (name, help, value) in self.queue_sums() {
+                let gauge = ConstGauge::new(value as i64);
+                gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
+            }
+            // Counted where the clients are: a sum over the queues that are led here would fall when a leader moves.
+            let (name, help) = ("rabbitmq_queue_messages_published", "Messages that clients here published to queues");
+            let published = ConstCounter::new(self.engine.routed);
+            published.encode(encoder.encode_descriptor(name, help, None, published.metric_type())?)?;
+        }
+        let (name, help) =
+            ("rabbitmq_raft_commit_latency_seconds", "How long an entry takes to be on this disk, lately");
+        let latency = ConstGauge::new(self.engine.write_us as f64 / 1e6);
+        latency.encode(encoder.encode_descriptor(name, help, None, latency.metric_type())?)?;
+        let (name, help) =
+            ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the others' time");
+        let offset = ConstGauge::new(self.engine.clock_offset_ms as f64 / 1e3);
+        offset.encode(encoder.encode_descriptor(name, help, None, offset.metric_type())?)?;
+        for (name, help, value) in self.gauges() {
+            let gauge = ConstGauge::new(value as i64);
+            gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
+        }
+        for (name, help, value) in self.counters() {
+            let counter = ConstCounter::new(value);
+            counter.encode(encoder.encode_descriptor(name, help, None, counter.metric_type())?)?;
+        }
+        Ok(())
+    }
+}
+
+fn encode_one(
+    encoder: &mut DescriptorEncoder,
+    name: &str,
+    help: &str,
+    labels: &[(&'static str, &str)],
+) -> Result<(), fmt::Error> {
+    let one = ConstGauge::new(1i64);
+    let mut descriptor = encoder.encode_descriptor(name, help, None, one.metric_type())?;
+    one.encode(descriptor.encode_family(&labels)?)
+}
+
+/// How many files this process has open, and may have.
+fn open_files() -> (u64, u64) {
+    let open = std::fs::read_dir("/proc/self/fd").map_or(0, |files| files.count() as u64);
+    let limit = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
+    (open, limit.unwrap_or(u64::MAX >> 1))
+}
+
+/// Resident memory of this process; 0 if `/proc` does not say.
+pub fn resident_bytes() -> u64 {
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let pages: u64 = statm.split_whitespace().nth(1).and_then(|field| field.parse().ok()).unwrap_or(0);
+    pages * rustix::param::page_size() as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn metrics_have_the_names_that_rabbitmq_dashboards_use() {
+        let metrics = NodeMetrics::new();
+        metrics.connections_opened.inc();
+        metrics.engine.lock().unwrap().confirmed = 7;
+        metrics.engine.lock().unwrap().memory_alarm = true;
+        metrics.engine.lock().unwrap().blocked_connections = 3;
+        metrics.sync_seconds.observe(0.001);
+        metrics.member.set("orders-0-0".into()).unwrap();
+        metrics.cluster.set("8b1c".into()).unwrap();
+        *metrics.cluster_name.lock().unwrap() = "orders".into();
+        metrics.engine.lock().unwrap().sizes.count(2_000);
+        let text = render(&metrics, 5, Endpoint::Aggregated).unwrap();
+        for line in [
+            "rabbitmq_connections_opened_total 1",
+            "rabbitmq_global_messages_confirmed_total 7",
+            "rabbitmq_disk_space_available_bytes 5",
+            "rabbitmq_alarms_memory_used_watermark 1",
+            "rabbitmq_alarms_free_disk_space_watermark 0",
+            "rabbitmq_resident_memory_limit_bytes 0",
+            "holdfast_connections_blocked 3",
+            "rabbitmq_identity_info{rabbitmq_node=\"orders-0-0\",rabbitmq_cluster=\"orders\",\
+             rabbitmq_cluster_permanent_id=\"8b1c\",rabbitmq_endpoint=\"aggregated\"} 1",
+            "holdfast_journal_sync_seconds_count 1",
+        ] {
+            assert!(text.lines().any(|l| l == line), "{line} in\n{text}");
+        }
+    }
+
+    #[test]
+    fn sums_of_queues_and_log_ins_are_counted_once() {
+        let metrics = NodeMetrics::new();
+        *metrics.engine.lock().unwrap() = Metrics {
+            messages_ready: 3,
+            messages_unacked: 1,
+            queue_consumers: 2,
+            routed: 9,
+            logins_accepted: 5,
+            logins_refused: 2,
+            ..Metrics::default()
+        };
+        metrics.http_logins.count(false);
+        *metrics.cluster_name.lock().unwrap() = "a\"b".into();
+        let text = render(&metrics, 5, Endpoint::Aggregated).unwrap();
+        let sums =
+            ["rabbitmq_queue_messages 4", "rabbitmq_queue_consumers 2", "rabbitmq_queue_messages_published_total 9"];
+        let logins = [
+            "rabbitmq_auth_attempts_total{protocol=\"amqp091\"} 7",
+            "rabbitmq_auth_attempts_succeeded_total{protocol=\"amqp091\"} 5",
+            "rabbitmq_auth_attempts_failed_total{protocol=\"amqp091\"} 2",
+            "rabbitmq_auth_attempts_failed_total{protocol=\"http\"} 1",
+        ];
+        for line in sums.iter().chain(&logins) {
+            assert!(text.lines().any(|l| l == *line), "{line} in\n{text}");
+        }
+        assert!(!render(&metrics, 5, Endpoint::PerObject).unwrap().contains("rabbitmq_queue_"));
+        let identity = render_identity(&metrics, Endpoint::Detailed).unwrap();
+        assert!(identity.contains(r#"rabbitmq_cluster="a\"b","#) && identity.contains("\"detailed\"} 1"), "{identity}");
+    }
+
+    /// Checks the series that RabbitMQ's dashboards "Overview" and "Quorum-Queues-Raft" use. A panel without its series
+    /// is empty.
+    #[test]
+    fn no_metric_of_rabbitmqs_dashboards_is_missing() {
+        let text = render(&NodeMetrics::new(), 5, Endpoint::Aggregated).unwrap();
+        let global = [
+            "acknowledged",
+            "confirmed",
+            "delivered",
+            "delivered_consume_auto_ack",
+            "delivered_consume_manual_ack",
+            "delivered_get_auto_ack",
+            "delivered_get_manual_ack",
+            "get_empty",
+            "received",
+            "received_confirm",
+            "redelivered",
+            "routed",
+            "unroutable_dropped",
+            "unroutable_returned",
+        ];
+        let counters = ["channels_closed", "channels_opened", "connections_closed", "connections_opened"];
+        let queues = ["queues_created", "queues_declared", "queues_deleted"];
+        let gauges = [
+            "channels",
+            "connections",
+            "disk_space_available_bytes",
+            "disk_space_available_limit_bytes",
+            "erlang_uptime_seconds",
+            "global_consumers",
+            "global_publishers",
+            "message_size_bytes_count",
+            "message_size_bytes_sum",
+            "process_max_fds",
+            "process_open_fds",
+            "process_resident_memory_bytes",
+            "queue_messages_ready",
+            "queue_messages_unacked",
+            "queues",
+            "raft_commit_index",
+            "raft_commit_latency_seconds",
+            "raft_last_written_index",
+            "raft_log_commit_index",
+            "raft_log_last_written_index",
+            "raft_log_snapshot_index",
+            "raft_snapshot_index",
+            "raft_term",
+            "resident_memory_limit_bytes",
+        ];
+        let names = global.iter().map(|name| format!("global_messages_{name}_total"));
+        let names = names.chain(counters.iter().chain(&queues).map(|name| format!("{name}_total")));
+        let names = names.chain(gauges.iter().map(ToString::to_string));
+        let missing: Vec<String> = names.filter(|name| !text.contains(&format!("\nrabbitmq_{name} "))).collect();
+        assert_eq!(missing, Vec::<String>::new(), "{text}");
+        for end in ["100.0", "1000.0", "10000.0", "100000.0", "1e+06", "1e+07", "5e+07", "1e+08", "+Inf"] {
+            assert!(
+                text.contains(&format!("\nrabbitmq_message_size_bytes_bucket{{le=\"{end}\"}} 0\n")),
+                "{end} in {text}"
+            );
+        }
+        assert!(text.ends_with("# EOF\n"));
+        for name in ["rabbitmq_identity_info{", "rabbitmq_build_info{rabbitmq_version="] {
+            assert!(text.contains(name), "{name}");
+        }
+    }
+}

@@ -1,0 +1,8 @@
+//! What a member tells about itself: log, probes, metrics and memory.
+
+mod log_filter;
+pub mod logging;
+pub(crate) mod memory;
+pub(crate) mod metrics;
+pub(crate) mod probes;
+pub(crate) mod queue_metrics;

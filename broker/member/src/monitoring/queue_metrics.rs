@@ -1,0 +1,190 @@
+//! Metrics of single queues: `/metrics/per-object` and `/metrics/detailed`, as RabbitMQ serves them.
+//!
+//! Each member reports only the queues whose leader it is, so that each queue counts once in the cluster.
+
+use std::fmt::{self, Write};
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Query, State};
+use axum::http::{StatusCode, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply, OwnQueue};
+use tokio::sync::Semaphore;
+
+use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
+use crate::storage::disk_figures::DiskFigures;
+use crate::threads::inbox::Inbox;
+use crate::threads::runtimes::long_work;
+
+/// How many scrapes have the figures of all queues in memory at the same time. Further ones wait.
+const AT_A_TIME: usize = 2;
+
+struct Asked {
+    inbox: Inbox,
+    metrics: Arc<NodeMetrics>,
+    disk: DiskFigures,
+    room: Semaphore,
+}
+
+pub fn router(inbox: Inbox, metrics: Arc<NodeMetrics>, disk: DiskFigures) -> Router {
+    Router::new()
+        .route("/metrics/per-object", get(per_object))
+        .route("/metrics/detailed", get(detailed))
+        .with_state(Arc::new(Asked { inbox, metrics, disk, room: Semaphore::new(AT_A_TIME) }))
+}
+
+/// One kind of series: the families by which `/metrics/detailed` selects it, its name, its type and its value,
+/// which may be unknown.
+struct Kind {
+    families: &'static [&'static str],
+    name: &'static str,
+    is_counter: bool,
+    value: Value,
+}
+
+type Value = fn(&OwnQueue) -> Option<f64>;
+
+const fn gauge(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
+    Kind { families, name, is_counter: false, value }
+}
+
+const fn counter(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
+    Kind { families, name, is_counter: true, value }
+}
+
+const COARSE: &[&str] = &["queue_coarse_metrics"];
+const METRICS: &[&str] = &["queue_metrics"];
+const RATES: &[&str] = &["queue_delivery_metrics"];
+
+fn count(count: u64) -> Option<f64> {
+    Some(count as f64)
+}
+
+/// 0 without ready messages, and `None` while the age is unknown.
+fn oldest_age_s(queue: &OwnQueue) -> Option<f64> {
+    count(if queue.figures.ready == 0 { 0 } else { queue.figures.oldest_age_ms? / 1000 })
+}
+
+const KINDS: &[Kind] = &[
+    gauge(COARSE, "queue_messages_ready", |it| count(it.figures.ready)),
+    gauge(COARSE, "queue_messages_unacked", |it| count(it.figures.unacked)),
+    gauge(COARSE, "queue_messages", |it| count(it.figures.messages())),
+    gauge(COARSE, "queue_messages_dlx", |it| count(it.figures.dead_letters?)),
+    gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers)),
+    gauge(METRICS, "queue_consumer_capacity", |it| Some(it.usage.capacity())),
+    gauge(METRICS, "queue_consumer_utilisation", |it| Some(it.usage.capacity())),
+    gauge(METRICS, "queue_messages_bytes", |it| count(it.figures.ready_bytes + it.figures.unacked_bytes)),
+    gauge(METRICS, "queue_messages_ready_bytes", |it| count(it.figures.ready_bytes)),
+    gauge(METRICS, "queue_messages_unacked_bytes", |it| count(it.figures.unacked_bytes)),
+    gauge(METRICS, "queue_head_message_timestamp", |it| count(it.usage.head_timestamp??)),
+    gauge(METRICS, "queue_oldest_message_age_seconds", oldest_age_s),
+    counter(RATES, "queue_messages_published", |it| count(it.figures.published.total)),
+    counter(RATES, "queue_messages_delivered", |it| count(it.figures.delivered.total)),
+    counter(RATES, "queue_messages_redelivered", |it| count(it.figures.redelivered.total)),
+    counter(RATES, "queue_messages_acked", |it| count(it.figures.acknowledged.total)),
+];
+
+async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
+    let disk_free = asked.disk.get().await.free_bytes;
+    asked.inbox.count().await;
+    let _turn = asked.room.acquire().await;
+    let Some(queues) = asked.queues().await else { return unavailable() };
+    let text = long_work(|| {
+        let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
+        text.truncate(text.trim_end().trim_end_matches(END).len());
+        write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
+    });
+    answer(text.await)
+}
+
+/// The parameters `family` select the series, and the parameters `vhost` the queues. Both can be given several times.
+async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(String, String)>>) -> Response {
+    let values = |name: &str| -> Vec<String> {
+        query.iter().filter(|(key, _)| key == name).map(|(_, value)| value.clone()).collect()
+    };
+    let (families, vhosts) = (values("family"), values("vhost"));
+    // The cluster's name is copied with the counters.
+    asked.inbox.count().await;
+    let _turn = asked.room.acquire().await;
+    let Some(mut queues) = asked.queues().await else { return unavailable() };
+    let text = long_work(|| {
+        queues.retain(|queue| vhosts.is_empty() || vhosts.contains(&queue.vhost));
+        let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| kind.families.contains(&family.as_str())));
+        let mut text = render_identity(&asked.metrics, Endpoint::Detailed)?;
+        write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text)
+    });
+    answer(text.await)
+}
+
+impl Asked {
+    /// Returns the queues that this member leads, or `None` if it does not belong to a cluster yet.
+    async fn queues(&self) -> Option<Vec<OwnQueue>> {
+        let action = AdminAction::Manage(ManagementAction::OwnQueues);
+        match self.inbox.admin(AdminRequest { token: None, action }).await.ok()?.ok()? {
+            AdminReply::Management(reply) => match *reply {
+                ManagementReply::OwnQueues(queues) => Some(queues),
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+}
+
+fn unavailable() -> Response {
+    (StatusCode::SERVICE_UNAVAILABLE, "this member has not joined a cluster yet\n").into_response()
+}
+
+fn answer(text: Result<String, fmt::Error>) -> Response {
+    let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    match text {
+        Ok(text) => ([(header::CONTENT_TYPE, kind)], text + END + "\n").into_response(),
+        Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
+    }
+}
+
+fn write_series<'a>(
+    out: &mut String,
+    prefix: &str,
+    kinds: impl Iterator<Item = &'a Kind>,
+    queues: &[OwnQueue],
+) -> fmt::Result {
+    let labels: Vec<String> = queues
+        .iter()
+        .map(|queue| format!("vhost=\"{}\",queue=\"{}\"", escaped(&queue.vhost), escaped(&queue.name)))
+        .collect();
+    for Kind { name, is_counter, value, .. } in kinds {
+        let (kind, suffix) = if *is_counter { ("counter", "_total") } else { ("gauge", "") };
+        writeln!(out, "# TYPE {prefix}{name} {kind}")?;
+        for (queue, labels) in queues.iter().zip(&labels) {
+            if let Some(value) = value(queue) {
+                writeln!(out, "{prefix}{name}{suffix}{{{labels}}} {value}")?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Escapes the characters that the value of a label cannot contain.
+fn escaped(text: &str) -> String {
+    text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_engine::admin::QueueFigures;
+
+    use super::*;
+
+    #[test]
+    fn queue_names_are_escaped_in_metrics() {
+        let figures = QueueFigures { ready: 3, ..QueueFigures::default() };
+        let queue = OwnQueue { vhost: "/".into(), name: "a\"b\\c\nd".into(), figures, ..OwnQueue::default() };
+        let mut text = String::new();
+        write_series(&mut text, "rabbitmq_", KINDS.iter().take(1), &[queue]).expect("text");
+        let expected = "# TYPE rabbitmq_queue_messages_ready gauge\n\
+                        rabbitmq_queue_messages_ready{vhost=\"/\",queue=\"a\\\"b\\\\c\\nd\"} 3\n";
+        assert_eq!(text, expected);
+    }
+}

@@ -1,0 +1,436 @@
+//! AMQP connections: carries bytes between sockets and the core.
+//!
+//! Each connection is one task, which reads and writes. Only the engine decides to stop reading a client for a while,
+//! because the engine must not expect heartbeats from the client during that time.
+
+use std::fmt::Display;
+use std::io;
+use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use bytes::BytesMut;
+use holdfast_engine::admin::SocketDetails;
+use holdfast_engine::{ConnId, INTERNAL_PEER, Input};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use crate::config::LoginFrom;
+use crate::monitoring::metrics::NodeMetrics;
+use crate::network::listen::accept;
+use crate::network::outgoing::{self, Sender, Writer};
+use crate::network::socket_details::describe;
+use crate::network::strangers::{Lobby, Stranger};
+use crate::network::unanswered::until_unanswered;
+use crate::security::certificate_user::user_of;
+use crate::security::renewal::CurrentTls;
+use crate::threads::inbox::{Arrival, CoreGone, Inbox};
+
+/// The size of a read starts at the minimum and grows for busy connections.
+const READ_MIN_BYTES: usize = 4 << 10;
+const READ_MAX_BYTES: usize = 128 << 10;
+const TLS_HANDSHAKE: Duration = Duration::from_secs(10);
+/// After the last bytes of a closed connection are written, its socket stays open for up to this long, so that the
+/// client can read them.
+const LINGER: Duration = Duration::from_secs(2);
+/// After the core has closed a connection, the client still has to get the last bytes. A client that takes none of them
+/// for this long is dropped.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+/// How long a new connection waits for the end of the one that it replaces.
+const REPLACED_WITHIN: Duration = Duration::from_secs(1);
+
+/// A client is dropped if its host has not acknowledged sent data for this long. If nothing was sent, keepalives detect
+/// that the host is gone.
+const UNANSWERED: Duration = Duration::from_secs(120);
+
+/// How the core reaches one client.
+pub struct ClientHandle {
+    pub out: Sender,
+    /// True while the engine does not want the client to be read.
+    pub paused: watch::Sender<bool>,
+    /// The core removes this once the client has logged in.
+    pub stranger: Option<Stranger>,
+}
+
+/// Shared by all client listeners.
+#[derive(Clone)]
+pub struct Clients {
+    inbox: Inbox,
+    metrics: Arc<NodeMetrics>,
+    next: Arc<AtomicU64>,
+    room: Arc<Semaphore>,
+    lobby: Lobby,
+    patience: Duration,
+    /// The part of a client's certificate that names its user.
+    login_from: LoginFrom,
+}
+
+impl Clients {
+    /// Allows `limit` connections at a time, including those that the engine refuses because there are too many.
+    pub fn new(inbox: Inbox, metrics: Arc<NodeMetrics>, limit: usize) -> Self {
+        let room = Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS)));
+        Self {
+            inbox,
+            metrics,
+            next: Arc::new(AtomicU64::new(1)),
+            room,
+            lobby: Lobby::default(),
+            patience: PATIENCE,
+            login_from: LoginFrom::default(),
+        }
+    }
+
+    #[must_use]
+    pub fn with_login_from(self, login_from: LoginFrom) -> Self {
+        Self { login_from, ..self }
+    }
+
+    pub fn metrics(&self) -> &NodeMetrics {
+        &self.metrics
+    }
+
+    /// Accepts connections for ever. With `tls`, each begins with a TLS handshake.
+    pub async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
+        loop {
+            let (stream, from) = accept(&listener).await;
+            let Some(permit) = self.make_room().await else {
+                tracing::warn!(
+                    client = %from,
+                    "closed a connection without an answer: there are more than limits.connections or the file descriptors \
+                     allow, and as many others are being told so"
+                );
+                continue;
+            };
+            self.metrics.connections_opened.inc();
+            let (clients, tls) = (self.clone(), tls.as_ref().map(CurrentTls::from_client));
+            let stranger = self.lobby.enter(self.next.fetch_add(1, Ordering::Relaxed));
+            tokio::spawn(async move {
+                let _permit = permit;
+                match tls {
+                    None => clients.plain(stream, from, stranger).await,
+                    Some(acceptor) => clients.encrypted(acceptor, stream, from, stranger).await,
+                }
+                clients.metrics.connections_closed.inc();
+            });
+        }
+    }
+
+    /// At the limit, a new connection replaces the oldest one that has not logged in.
+    async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
+        match self.room.clone().try_acquire_owned() {
+            Err(_) if self.lobby.replace_oldest() => {
+                timeout(REPLACED_WITHIN, self.room.clone().acquire_owned()).await.ok()?.ok()
+            }
+            free => free.ok(),
+        }
+    }
+
+    async fn plain(&self, mut stream: TcpStream, from: SocketAddr, stranger: Stranger) {
+        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+        let socket = describe(&stream, None);
+        let (reader, writer) = stream.split();
+        self.connection((reader, writer), (from, Some(socket)), Port::Plain, gone, Some(stranger)).await;
+    }
+
+    async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
+        let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
+        let handshake = timeout(TLS_HANDSHAKE, acceptor.accept(stream));
+        let Some(handshake) = stranger.replaced.run_until_cancelled(handshake).await else { return };
+        match handshake {
+            Ok(Ok(stream)) => {
+                let chain = stream.get_ref().1.peer_certificates();
+                let user = chain.and_then(|chain| user_of(chain, self.login_from));
+                let socket = describe(stream.get_ref().0, Some(stream.get_ref().1));
+                let (reader, writer) = tokio::io::split(stream);
+                self.connection((reader, writer), (from, Some(socket)), Port::Tls { user }, gone, Some(stranger)).await;
+            }
+            Ok(Err(error)) => tracing::info!(client = %from, %error, "the TLS handshake failed"),
+            Err(_) => tracing::info!(client = %from, "the TLS handshake took too long"),
+        }
+    }
+
+    /// Opens a connection from inside this process, which is served like any other. `None` if there are too many.
+    pub fn connect_inside(&self) -> Option<DuplexStream> {
+        let permit = self.room.clone().try_acquire_owned().ok();
+        if permit.is_none() && !self.lobby.replace_oldest() {
+            return None;
+        }
+        let (near, far) = tokio::io::duplex(READ_MAX_BYTES);
+        let clients = self.clone();
+        tokio::spawn(async move {
+            let _permit = permit;
+            let (reader, writer) = tokio::io::split(far);
+            clients
+                .connection((reader, writer), (INTERNAL_PEER, None), Port::Plain, std::future::pending(), None)
+                .await;
+        });
+        Some(near)
+    }
+
+    /// Carries bytes between the client and the core until the connection ends. The connection also ends when `gone` is
+    /// ready, because the client's host does not answer any more.
+    async fn connection(
+        &self,
+        (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+        (from, socket): (impl Display, Option<SocketDetails>),
+        port: Port,
+        gone: impl Future<Output = ()>,
+        stranger: Option<Stranger>,
+    ) {
+        let conn = ConnId(self.next.fetch_add(1, Ordering::Relaxed));
+        let (out, mut queue) = outgoing::queue();
+        let (paused, pause) = watch::channel(false);
+        let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
+        let handle = ClientHandle { out, paused, stranger };
+        let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
+        if self.inbox.clients.send(arrival, 0).await.is_err() {
+            return;
+        }
+        let level = queue.level();
+        let ended = tokio::select! {
+            ended = self.read(conn, &mut reader, pause) => ended,
+            ended = self.write(conn, &mut writer, &mut queue) => ended,
+            () = level.stuck_at_the_end(self.patience) => Err(io::ErrorKind::TimedOut.into()),
+            () = gone => Err(io::Error::new(io::ErrorKind::TimedOut, "its host does not answer")),
+            () = replaced.cancelled() => Err(io::Error::other("it has not logged in, and another one needs its room")),
+        };
+        let orderly = matches!(ended, Ok(ClosedBy::Core));
+        let _ = self.inbox.clients.send(Arrival::Input(Input::ClientClosed { conn }), 0).await;
+        drop(queue);
+        if orderly && matches!(timeout(self.patience, writer.shutdown()).await, Ok(Ok(()))) {
+            // Reads and ignores what the client still sends. Otherwise closing the socket would reset it, and the
+            // client could lose the last frames.
+            let _ = timeout(LINGER, tokio::io::copy(&mut reader, &mut tokio::io::sink())).await;
+        }
+        if let Err(error) = ended {
+            tracing::debug!(client = %from, %error, "the connection broke");
+        }
+    }
+
+    async fn read(
+        &self,
+        conn: ConnId,
+        reader: &mut (impl AsyncRead + Unpin),
+        mut pause: watch::Receiver<bool>,
+    ) -> io::Result<ClosedBy> {
+        let mut size = READ_MIN_BYTES;
+        let mut buffer = BytesMut::new();
+        loop {
+            if pause.wait_for(|paused| !paused).await.is_err() {
+                // The core has dropped the handle, so nothing more is read. The writer ends the connection.
+                std::future::pending::<()>().await;
+            }
+            // Even a small message keeps the whole buffer that it was read into in memory. The free part of a buffer is
+            // therefore filled before a new one is allocated.
+            if buffer.capacity() < size / 8 {
+                buffer.reserve(size);
+            }
+            let room = buffer.capacity();
+            let count = reader.read_buf(&mut buffer).await?;
+            if count == 0 {
+                return Ok(ClosedBy::Client);
+            }
+            size = if count == room { (size * 2).min(READ_MAX_BYTES) } else { (size / 2).max(READ_MIN_BYTES) };
+            let bytes = buffer.split().freeze();
+            let input = Input::ClientBytes { conn, bytes };
+            self.inbox.clients.send(Arrival::Input(input), count).await.map_err(gone)?;
+        }
+    }
+
+    async fn write(
+        &self,
+        conn: ConnId,
+        writer: &mut (impl AsyncWrite + Unpin),
+        queue: &mut Writer,
+    ) -> io::Result<ClosedBy> {
+        let mut total = 0;
+        while let Some(taken) = queue.write_some(writer).await? {
+            total += taken as u64;
+            let input = Input::ClientWritten { conn, total };
+            self.inbox.clients.send(Arrival::Input(input), 0).await.map_err(gone)?;
+        }
+        Ok(ClosedBy::Core)
+    }
+}
+
+/// The listener through which a client has come.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Port {
+    Plain,
+    /// With TLS. `user` is the user whom the client's certificate names, if the client has presented one.
+    Tls {
+        user: Option<holdfast_engine::CertifiedUser>,
+    },
+}
+
+/// How a connection ended.
+enum ClosedBy {
+    /// The engine closed it; everything was written.
+    Core,
+    /// The client closed it.
+    Client,
+}
+
+fn gone(_: CoreGone) -> io::Error {
+    io::Error::other("the process is ending")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::security::authority::Authority;
+    use crate::security::tls::Certificates;
+    use crate::threads::inbox::Lanes;
+    use bytes::Bytes;
+    use rustls::pki_types::ServerName;
+    use tokio_rustls::TlsConnector;
+
+    const PATIENCE: Duration = Duration::from_secs(20);
+
+    async fn next(lanes: &mut Lanes) -> Arrival {
+        timeout(PATIENCE, lanes.clients.recv()).await.expect("an arrival in time").unwrap().arrival
+    }
+
+    /// Sends `ping` as a client. Checks that the core gets it, and that the client can read the whole answer before the
+    /// connection closes.
+    async fn converse(stream: impl AsyncRead + AsyncWrite, lanes: &mut Lanes, plain: bool) {
+        let (mut reader, mut writer) = tokio::io::split(stream);
+        writer.write_all(b"ping").await.unwrap();
+        let Arrival::Client { port, handle, socket, .. } = next(lanes).await else { panic!("a new client first") };
+        let socket = socket.expect("it has a socket");
+        assert!(socket.local.starts_with("127.0.0.1:"), "{socket:?}");
+        let tls = socket.tls.map(|tls| (tls.protocol, tls.cipher));
+        assert_eq!(tls, (!plain).then(|| ("tlsv1.3".to_owned(), "aes_256_gcm".to_owned())));
+        assert_eq!(port == Port::Plain, plain);
+        let Arrival::Input(Input::ClientBytes { bytes, .. }) = next(lanes).await else { panic!("then its bytes") };
+        assert_eq!(bytes, "ping");
+        handle.out.write(vec![Bytes::from_static(b"refused: "), Bytes::from(vec![b'x'; 100_000])]);
+        handle.out.close();
+        // The client must get the answer although it has sent bytes that are never read.
+        writer.write_all(&[0; 1000]).await.unwrap();
+        let mut answer = Vec::new();
+        timeout(PATIENCE, reader.read_to_end(&mut answer)).await.expect("an end in time").unwrap();
+        assert_eq!((answer.len(), &answer[..9]), (100_009, &b"refused: "[..]));
+    }
+
+    async fn until_closed(lanes: &mut Lanes) -> u64 {
+        let mut written = 0;
+        loop {
+            match next(lanes).await {
+                Arrival::Input(Input::ClientWritten { total, .. }) => written = total,
+                Arrival::Input(Input::ClientClosed { .. }) => return written,
+                _ => {}
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn bytes_pass_with_and_without_tls_until_the_close() {
+        let dir = tempfile::tempdir().unwrap();
+        let files = Authority::load_or_create(dir.path()).unwrap().issue("m", &["localhost"]).unwrap();
+        let certificates = Certificates::load(&files).unwrap();
+        for tls in [false, true] {
+            let (inbox, mut lanes) = Inbox::new();
+            let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "amqp").unwrap();
+            let address = listener.local_addr().unwrap();
+            let server = tls.then(|| CurrentTls::fixed(&certificates).unwrap());
+            tokio::spawn(Clients::new(inbox, NodeMetrics::new(), 10).serve(listener, server));
+            let stream = TcpStream::connect(address).await.unwrap();
+            if tls {
+                let name = ServerName::try_from("localhost").unwrap();
+                let connector = TlsConnector::from(certificates.client().unwrap());
+                converse(connector.connect(name, stream).await.unwrap(), &mut lanes, false).await;
+            } else {
+                converse(stream, &mut lanes, true).await;
+            }
+            assert_eq!(until_closed(&mut lanes).await, 100_009, "all of it is reported as taken");
+        }
+    }
+
+    /// A client at the other end of a pipe that holds a thousand bytes in each direction.
+    async fn piped(clients: Clients, lanes: &mut Lanes) -> (DuplexStream, ClientHandle) {
+        let (near, far) = tokio::io::duplex(1000);
+        tokio::spawn(async move {
+            let (reader, writer) = tokio::io::split(far);
+            clients
+                .connection((reader, writer), ("127.0.0.1:1", None), Port::Plain, std::future::pending(), None)
+                .await;
+        });
+        let Arrival::Client { handle, .. } = next(lanes).await else { panic!("a new client first") };
+        (near, handle)
+    }
+
+    /// Regression: both sides waited for ever, the client until its bytes were read, and the broker until the client
+    /// read.
+    #[tokio::test]
+    async fn a_client_that_sends_without_reading_is_still_read() {
+        let (inbox, mut lanes) = Inbox::new();
+        let (mut client, handle) = piped(Clients::new(inbox, NodeMetrics::new(), 10), &mut lanes).await;
+        handle.out.write(vec![Bytes::from(vec![b'x'; 5 << 20])]);
+        for result in ["one", "two"] {
+            client.write_all(result.as_bytes()).await.unwrap();
+            let bytes = loop {
+                if let Arrival::Input(Input::ClientBytes { bytes, .. }) = next(&mut lanes).await {
+                    break bytes;
+                }
+            };
+            assert_eq!(bytes, result);
+        }
+    }
+
+    /// The bytes that wait for a client count towards the limit for all clients. So a client that does not read must be
+    /// dropped.
+    #[tokio::test]
+    async fn a_client_that_never_reads_is_dropped_soon_after_a_close() {
+        let (inbox, mut lanes) = Inbox::new();
+        let clients = Clients { patience: Duration::from_millis(50), ..Clients::new(inbox, NodeMetrics::new(), 10) };
+        let (_client, handle) = piped(clients, &mut lanes).await;
+        handle.out.write(vec![Bytes::from(vec![b'x'; 20 << 20])]);
+        handle.out.close();
+        assert_eq!(until_closed(&mut lanes).await, 1000, "what the pipe holds");
+    }
+
+    #[tokio::test]
+    async fn a_new_client_replaces_the_oldest_that_has_not_logged_in() {
+        let (inbox, mut lanes) = Inbox::new();
+        let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "amqp").unwrap();
+        let address = listener.local_addr().unwrap();
+        let clients = Clients::new(inbox, NodeMetrics::new(), 3);
+        tokio::spawn(clients.clone().serve(listener, None));
+        let mut open = Vec::new();
+        for has_logged_in in [true, false, false] {
+            let stream = TcpStream::connect(address).await.unwrap();
+            let Arrival::Client { conn, mut handle, .. } = next(&mut lanes).await else { panic!("a new client") };
+            handle.stranger.take_if(|_| has_logged_in);
+            open.push((conn, stream, handle));
+        }
+        let _new = TcpStream::connect(address).await.unwrap();
+        assert!(matches!(next(&mut lanes).await, Arrival::Input(Input::ClientClosed { conn }) if conn == open[1].0));
+        let Arrival::Client { handle: _handle, .. } = next(&mut lanes).await else { panic!("the new client") };
+        assert!(clients.connect_inside().is_some(), "the management API gets a session, too");
+    }
+
+    #[tokio::test]
+    async fn a_paused_client_is_not_read_until_it_resumes() {
+        let (inbox, mut lanes) = Inbox::new();
+        let listener = crate::network::listen::listen("127.0.0.1:0".parse().unwrap(), "amqp").unwrap();
+        let address = listener.local_addr().unwrap();
+        tokio::spawn(Clients::new(inbox, NodeMetrics::new(), 10).serve(listener, None));
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let Arrival::Client { handle, .. } = next(&mut lanes).await else { panic!("a new client first") };
+        handle.paused.send_replace(true);
+        // A read that was under way when the pause began may still deliver its bytes, but no later one may.
+        stream.write_all(b"1").await.unwrap();
+        let _ = timeout(Duration::from_millis(200), lanes.clients.recv()).await;
+        stream.write_all(b"2").await.unwrap();
+        assert!(timeout(Duration::from_millis(200), lanes.clients.recv()).await.is_err(), "paused");
+        handle.paused.send_replace(false);
+        assert!(matches!(next(&mut lanes).await, Arrival::Input(Input::ClientBytes { .. })));
+    }
+}

@@ -1,0 +1,517 @@
+//! `holdfast-broker run`: runs one member.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use axum::Router;
+use holdfast_engine::identity::{Identity, MemberUuid, Membership};
+use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
+use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
+use holdfast_queue::ids::BootId;
+use tokio::net::TcpListener;
+use tokio::runtime::Runtime;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use crate::admin;
+use crate::backup::holds::HoldKeeper;
+use crate::backup::restored_journal;
+use crate::clock::{Clock, random_u64, random_u128, wall_ms};
+use crate::config::{ClientTls, Config, Listen, host_and_port};
+use crate::failure::{ExitKind, Failure};
+use crate::monitoring::memory::{self, Watermark};
+use crate::monitoring::metrics::NodeMetrics;
+use crate::monitoring::probes;
+use crate::monitoring::queue_metrics;
+use crate::network::clients::Clients;
+use crate::network::descriptors::Budget;
+use crate::network::http_server;
+use crate::network::listen::{MANAGEMENT, listen, on_ipv6_too};
+use crate::network::peers::{Peers, most_queued};
+use crate::recovery;
+use crate::security::passwords::Passwords;
+use crate::security::renewal::{CurrentTls, Renewal};
+use crate::storage::data_dir::DataDir;
+use crate::storage::disk_figures::{DiskFigures, measure};
+use crate::storage::journal_thread::{self, JournalBrake};
+use crate::storage::measured_files::{DiskMeter, MeasuredFiles};
+use crate::threads::core::{Core, Ended, Services};
+use crate::threads::crew::{Threads, default_workers};
+use crate::threads::encoder::Encoder;
+use crate::threads::inbox::{Arrival, Inbox, Lanes};
+use crate::threads::readers::Readers;
+use crate::threads::runtimes::Runtimes;
+
+/// How long an orderly stop waits for the journal's thread to write the last batches and close the journal.
+const JOURNAL_ENDS_WITHIN: Duration = Duration::from_secs(2);
+/// How long sockets may take for the last bytes after the member has ended.
+const LAST_BYTES: Duration = Duration::from_millis(300);
+
+/// Publishers are blocked if there is space for fewer new segments than this: two for messages that are already under
+/// way, and two for the work that continues while publishers are blocked.
+const LOW_SPACE_SEGMENTS: u64 = 4;
+/// Size of the reserve that the journal uses up when its disk is full. At least one segment is needed then: live
+/// message bodies are moved to it, so that old segments can be deleted.
+const RESERVE_SEGMENTS: u64 = 2;
+
+/// The parts of a running member that the management API works with.
+pub struct Running<'a> {
+    pub config: &'a Config,
+    pub inbox: Inbox,
+    pub clients: Clients,
+    pub passwords: Passwords,
+    pub tls: CurrentTls,
+    pub clock: Clock,
+}
+
+/// Starts the management API and returns its routes. It is called in the context of the runtime that serves them.
+pub type StartManagement = fn(Running<'_>) -> Router;
+
+/// Runs a member until the process is told to stop. Returns after an orderly end.
+pub fn run(config: &Config, management: StartManagement) -> Result<(), Failure> {
+    let runtimes = Runtimes::start().map_err(|error| internal("cannot start threads", &error))?;
+    let stop = listen_for_stop(&runtimes.sockets)?;
+    let data_dir = DataDir::open(&config.data_dir, Duration::from_secs(config.limits.lock_wait_seconds))?;
+    let (tls, renewal) = Renewal::begin(&config.tls, config.client_tls())?;
+    let listeners = Listeners::bind(config, &runtimes)?;
+    let metrics = NodeMetrics::new();
+    metrics.member.get_or_init(|| config.member.name.clone());
+    runtimes.sockets.spawn(renewal.watch(metrics.clone()));
+    let (journal, recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
+    for finding in &recovered.findings {
+        tracing::warn!("journal: {finding}");
+    }
+    refuse_other_cluster(&data_dir, config, &recovered)?;
+    refuse_old_epoch(&data_dir, config, &recovered)?;
+    let is_blank = !belongs_to_a_cluster(&recovered);
+    restored_journal::tidy_at_start(data_dir.path(), is_blank)?;
+    if let Some(own) = membership_of(&recovered) {
+        recovery::dirs::tidy_at_start(data_dir.path(), own.cluster_epoch);
+    }
+    let process = Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop, management };
+    let ended = process.work(listeners, journal, recovered)?;
+    runtimes.end(LAST_BYTES);
+    match ended.clean {
+        true => {
+            tracing::info!("stopped: {}", ended.reason);
+            Ok(())
+        }
+        false if ended.left_behind => Err(Failure::new(
+            ExitKind::Data,
+            ended.reason,
+            "this member serves nothing from its directory; nothing in it was deleted, `holdfast-broker journal inspect` \
+             says what it holds",
+        )),
+        false => Err(Failure::new(
+            ExitKind::Internal,
+            format!("this member had to stop: {}", ended.reason),
+            "nothing confirmed is lost; the log lines before this one tell more",
+        )),
+    }
+}
+
+struct Listeners {
+    amqp: Option<TcpListener>,
+    amqps: Option<TcpListener>,
+    peer: Option<TcpListener>,
+    admin: Option<TcpListener>,
+    http: Option<TcpListener>,
+    management: Option<TcpListener>,
+    management_tls: Option<TcpListener>,
+}
+
+impl Listeners {
+    /// A listener belongs to the runtime in whose context it is created.
+    fn bind(config: &Config, runtimes: &Runtimes) -> Result<Self, Failure> {
+        let at = |address: Listen, purpose: &str, runtime: &Runtime| {
+            let _entered = runtime.enter();
+            address.address().map(|address| listen(address, purpose)).transpose()
+        };
+        let Runtimes { sockets, links, http } = runtimes;
+        let l = &config.listeners;
+        Ok(Self {
+            amqp: at(l.amqp, "amqp", sockets)?,
+            amqps: at(l.amqps, "amqps", sockets)?,
+            peer: at(l.peer, "peer", links)?,
+            admin: at(l.admin, "admin", http)?,
+            http: at(l.http, "http", sockets)?,
+            management: at(config.management(), MANAGEMENT, http)?,
+            management_tls: at(config.management_tls(), MANAGEMENT, http)?,
+        })
+    }
+}
+
+fn disk_free_limit_bytes(config: &Config) -> u64 {
+    let limits = &config.limits;
+    limits.disk_free_limit_bytes.unwrap_or(LOW_SPACE_SEGMENTS * (limits.journal_segment_mib << 20))
+}
+
+type OpenJournal = Journal<MeasuredFiles>;
+
+fn open_journal(data_dir: &DataDir, config: &Config, meter: DiskMeter) -> Result<(OpenJournal, Recovered), Failure> {
+    let path = data_dir.journal();
+    let trouble = |kind, error: &dyn std::fmt::Display, remedy: &str| {
+        let problem = format!("the data directory {} cannot be used: {error}", data_dir.path().display());
+        Failure::new(kind, problem, format!("{remedy}; nothing was deleted"))
+    };
+    let files =
+        RealFileSystem::new(path).map_err(|error| trouble(ExitKind::Io, &error, "check the volume and its owner"))?;
+    let nonce = random_u64().map_err(|error| internal("no random numbers", &error))?;
+    let segment_bytes = config.limits.journal_segment_mib << 20;
+    let layout = JournalConfig {
+        segment_bytes,
+        nonce,
+        low_space_bytes: disk_free_limit_bytes(config),
+        reserve_bytes: RESERVE_SEGMENTS * segment_bytes,
+        ..JournalConfig::default()
+    };
+    let files = MeasuredFiles::new(files, meter);
+    let opened = Journal::open(files.clone(), layout);
+    files.started();
+    opened.map_err(|error| match error {
+        JournalError::IdentityDamaged | JournalError::LogMissing => trouble(
+            ExitKind::Data,
+            &error,
+            "replace this member's volume by an empty one: it joins again, and gets its data from the others",
+        ),
+        JournalError::UnknownVersion { .. } => {
+            trouble(ExitKind::Data, &error, "start the version of holdfast-broker that wrote it")
+        }
+        error if error.lacks_descriptors() => trouble(
+            ExitKind::Io,
+            &error,
+            "let this process have more file descriptors (ulimit -n, LimitNOFILE): it needs one for each segment of its log",
+        ),
+        JournalError::NoSpace { .. } => trouble(ExitKind::Io, &error, "free space on the volume, or make it larger"),
+        _ => trouble(ExitKind::Io, &error, "check the volume"),
+    })
+}
+
+/// Returns the cluster that the member belongs to. Also returns `None` if the identity cannot be decoded; the member's
+/// start reports that error.
+fn membership_of(recovered: &Recovered) -> Option<Membership> {
+    Identity::decode(recovered.identity.as_ref()?).ok()?.membership
+}
+
+fn belongs_to_a_cluster(recovered: &Recovered) -> bool {
+    // A directory with an unreadable identity is not empty.
+    let is_blank = |bytes| Identity::decode(bytes).is_ok_and(|identity| identity.membership.is_none());
+    recovered.identity.as_ref().is_some_and(|bytes| !is_blank(bytes)) || !recovered.groups.is_empty()
+}
+
+/// Refuses the directory of another cluster, which may still need it.
+fn refuse_other_cluster(data_dir: &DataDir, config: &Config, recovered: &Recovered) -> Result<(), Failure> {
+    let (Some(expected), Some(membership)) = (&config.cluster_id, membership_of(recovered)) else { return Ok(()) };
+    if membership.cluster_id == *expected {
+        return Ok(());
+    }
+    Err(Failure::new(
+        ExitKind::Data,
+        format!(
+            "the data directory {} holds data of another cluster: it belongs to {}, this member to {expected}",
+            data_dir.path().display(),
+            membership.cluster_id
+        ),
+        "give this member its own directory or volume, or an empty one, which joins anew; nothing was deleted",
+    ))
+}
+
+/// Refuses a directory if a forced recovery has continued the cluster without it. Such a directory must never take part
+/// in the cluster again.
+fn refuse_old_epoch(data_dir: &DataDir, config: &Config, recovered: &Recovered) -> Result<(), Failure> {
+    let Some(own) = membership_of(recovered) else { return Ok(()) };
+    if own.cluster_epoch >= config.min_cluster_epoch {
+        return Ok(());
+    }
+    Err(Failure::new(
+        ExitKind::Data,
+        format!(
+            "the data directory {} is of epoch {} of cluster {}, and this member must be of epoch {} or later: the cluster \
+             was recovered without this directory",
+            data_dir.path().display(),
+            own.cluster_epoch,
+            own.cluster_id,
+            config.min_cluster_epoch
+        ),
+        "if the recovery's plan counts on this directory (`recover plan` with it and one that goes on says so), finish it with \
+         `recover apply`; otherwise move it away and start with an empty one, which joins anew; nothing was deleted",
+    ))
+}
+
+struct Process<'a> {
+    config: &'a Config,
+    data_dir: &'a DataDir,
+    tls: CurrentTls,
+    runtimes: &'a Runtimes,
+    metrics: Arc<NodeMetrics>,
+    stop: Stop,
+    management: StartManagement,
+}
+
+impl Process<'_> {
+    fn work(&self, listeners: Listeners, journal: OpenJournal, recovered: Recovered) -> Result<Ended, Failure> {
+        let (clock, metrics) = (Clock::start(), self.metrics.clone());
+        metrics.disk_free_limit_bytes.store(disk_free_limit_bytes(self.config), Ordering::Relaxed);
+        let (inbox, lanes) = Inbox::new();
+        let reader = journal.reader();
+        let start = Start {
+            boot: BootId(random("boot id")? as u64),
+            new_uuid: MemberUuid(random("member id")?),
+            seed: random("seed")? as u64,
+            recovered,
+            reader: reader.clone(),
+            now: clock.now(),
+            wall_ms: wall_ms(),
+        };
+        let budget = Budget::of_process(self.config.limits.connections);
+        let member = Member::new(self.member_config(budget.clients), start).map_err(|error| {
+            let remedy = "start the version of holdfast-broker that wrote it; nothing was deleted";
+            Failure::new(ExitKind::Data, format!("{}: {error}", self.data_dir.path().display()), remedy)
+        })?;
+        let threads = Threads::start(self.workers(), metrics.worker_rounds.clone())
+            .map_err(|error| internal("cannot start the workers' threads", &error))?;
+        let member = member.with_crew(Box::new(threads));
+        let holds = HoldKeeper::start(journal.file_system().clone(), inbox.control.clone())
+            .map_err(|error| internal("cannot start the thread of holds", &error))?;
+        let (control, kept) = (inbox.control.clone(), holds.clone());
+        let scrub_interval = Duration::from_secs(self.config.limits.scrub_interval_seconds);
+        let (journal, journal_thread) =
+            journal_thread::start(journal, control, metrics.clone(), kept, scrub_interval, end_process)
+                .map_err(|error| internal("cannot start the journal's thread", &error))?;
+        let (own_host, _) = host_and_port(&self.config.advertise.peer).unwrap_or_default();
+        let watermark = Watermark::new(self.high_watermark_bytes(), inbox.clone());
+        self.runtimes.sockets.spawn(watermark.clone().watch());
+        let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, most_queued(self.high_watermark_bytes()));
+        let passwords = Passwords::new(random("secret")?);
+        let shared = (clock, budget, passwords.clone());
+        self.serve(listeners, &inbox, &peers, &metrics, shared, (journal.brake(), holds, watermark))?;
+        let encoder = Encoder::start(inbox.control.clone())
+            .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
+        let readers = Readers::start(&reader, &inbox.control)
+            .map_err(|error| internal("cannot start the threads that read messages back", &error))?;
+        let services = Services {
+            inbox: inbox.clone(),
+            journal,
+            peers,
+            passwords,
+            encoder,
+            readers,
+            metrics,
+            sockets: self.runtimes.sockets.handle().clone(),
+            links: self.runtimes.links.handle().clone(),
+            clock,
+        };
+        let (name, data_dir) = (&self.config.member.name, self.data_dir.path().display());
+        tracing::info!(member = name, %data_dir, "the member runs");
+        let ended = start_core(Core::new(member, services), lanes)?;
+        self.stop.runs.store(true, Ordering::Relaxed);
+        let patience = Duration::from_secs(self.config.limits.shutdown_seconds);
+        self.runtimes.sockets.block_on(async {
+            let ended = until_ended(self.stop.told.clone(), inbox, ended, patience).await;
+            let joined = tokio::task::spawn_blocking(|| drop(journal_thread.join()));
+            let _ = tokio::time::timeout(JOURNAL_ENDS_WITHIN, joined).await;
+            ended
+        })
+    }
+
+    fn high_watermark_bytes(&self) -> u64 {
+        let configured = self.config.limits.memory_high_watermark_bytes;
+        configured.unwrap_or_else(|| memory::default_high_watermark_bytes(memory::limit_bytes()))
+    }
+
+    fn workers(&self) -> usize {
+        self.config.limits.workers.unwrap_or_else(default_workers)
+    }
+
+    fn member_config(&self, connections: usize) -> MemberConfig {
+        let memory_bytes = match self.high_watermark_bytes() {
+            0 => u64::MAX,
+            bytes => bytes,
+        };
+        let mut replication = MemberConfig::default().replication;
+        let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX);
+        replication.cache_bytes = replication.cache_bytes.min(eighth);
+        replication.copy_bytes_per_second = self.config.limits.copy_mib_per_second << 20;
+        let budgets = Budgets::within(memory_bytes)
+            .with_queues(self.config.limits.queues)
+            .with_disk_limit(disk_free_limit_bytes(self.config));
+        MemberConfig {
+            name: self.config.member.name.clone(),
+            zone: self.config.member.zone.clone(),
+            advertise_peer: self.config.advertise.peer.clone(),
+            advertise_others: self.config.advertise.others.clone(),
+            version: env!("CARGO_PKG_VERSION").into(),
+            budgets: Budgets { connections, ..budgets },
+            workers: self.workers(),
+            recover_after: self.config.recover_after(),
+            replication,
+            recovered_with: recovery::dirs::recovered_with(self.data_dir.path()),
+            anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
+            certificate_users: self.config.client_tls().map(ClientTls::users).unwrap_or_default(),
+            ..MemberConfig::default()
+        }
+    }
+
+    fn serve(
+        &self,
+        listeners: Listeners,
+        inbox: &Inbox,
+        peers: &Peers,
+        metrics: &Arc<NodeMetrics>,
+        (clock, budget, passwords): (Clock, Budget, Passwords),
+        (brake, holds, watermark): (JournalBrake, HoldKeeper<MeasuredFiles>, Watermark),
+    ) -> Result<(), Failure> {
+        let Runtimes { sockets, links, http } = self.runtimes;
+        let _context = http.enter();
+        let data_dir: PathBuf = self.data_dir.path().into();
+        let measured = data_dir.clone();
+        let disk = DiskFigures::start(move || measure(&measured))
+            .map_err(|error| internal("cannot start the thread that measures the disk", &error))?;
+        let login_from = self.config.client_tls().map(|tls| tls.login_from).unwrap_or_default();
+        let clients = Clients::new(inbox.clone(), metrics.clone(), budget.clients + budget.refused);
+        let clients = clients.with_login_from(login_from);
+        let management = (self.management)(Running {
+            config: self.config,
+            inbox: inbox.clone(),
+            clients: clients.clone(),
+            passwords,
+            tls: self.tls.clone(),
+            clock,
+        });
+        for listener in with_ipv6(listeners.management, http) {
+            http.spawn(http_server::serve_users(listener, None, management.clone(), budget.http));
+        }
+        if let Some(listener) = listeners.management_tls {
+            let tls = self.tls.clone();
+            let acceptor: http_server::Acceptor = Box::new(move || tls.from_browser());
+            http.spawn(http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http));
+        }
+        for listener in with_ipv6(listeners.amqp, sockets) {
+            sockets.spawn(clients.clone().serve(listener, None));
+        }
+        if let Some(listener) = listeners.amqps {
+            sockets.spawn(clients.serve(listener, Some(self.tls.clone())));
+        }
+        if let Some(listener) = listeners.peer {
+            links.spawn(peers.clone().serve(listener, budget.unproven));
+        }
+        if let Some(listener) = listeners.admin {
+            let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
+                .merge(admin::recovery::router(inbox.clone(), data_dir.clone(), brake.clone(), end_process));
+            let restore = admin::restore::router(inbox.clone(), data_dir.clone(), brake, end_process)?;
+            let router = router.merge(restore);
+            let router = router.merge(admin::in_place::router(inbox.clone(), data_dir.clone()));
+            let router = router.merge(admin::backup::router(inbox.clone(), data_dir.clone(), holds));
+            let router = router.merge(admin::process::router(watermark));
+            // The management API is served here too, so that users, permissions and limits can be managed if its own
+            // port is off.
+            let router = http_server::beside(router, management);
+            let tls = self.tls.clone();
+            let acceptor: http_server::Acceptor = Box::new(move || tls.from_administrator());
+            http.spawn(http_server::serve(listener, Some(acceptor), router, budget.http));
+        }
+        if let Some(listener) = listeners.http {
+            let router = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
+            let router = router.merge(queue_metrics::router(inbox.clone(), metrics.clone(), disk));
+            sockets.spawn(http_server::serve(listener, None, router, budget.http));
+        }
+        Ok(())
+    }
+}
+
+fn with_ipv6(listener: Option<TcpListener>, runtime: &Runtime) -> impl Iterator<Item = TcpListener> + use<> {
+    let _entered = runtime.enter();
+    let other = listener.as_ref().and_then(on_ipv6_too);
+    listener.into_iter().chain(other)
+}
+
+fn start_core(core: Core, lanes: Lanes) -> Result<oneshot::Receiver<std::io::Result<Ended>>, Failure>
+where
+    Core: Send,
+{
+    let (sender, receiver) = oneshot::channel();
+    std::thread::Builder::new()
+        .name("core".into())
+        .spawn(move || {
+            let _ = sender.send(core.run(lanes));
+        })
+        .map_err(|error| internal("cannot start the core thread", &error))?;
+    Ok(receiver)
+}
+
+/// Whether the process was told to stop. Before the member runs, a signal ends the process directly. Even that needs a
+/// signal handler, because the first process of a container ignores signals without one.
+struct Stop {
+    told: CancellationToken,
+    runs: Arc<AtomicBool>,
+}
+
+fn listen_for_stop(runtime: &Runtime) -> Result<Stop, Failure> {
+    let _entered = runtime.enter();
+    let listen_for = |kind| signal(kind).map_err(|error| internal("cannot listen for signals", &error));
+    let (mut term, mut interrupt) = (listen_for(SignalKind::terminate())?, listen_for(SignalKind::interrupt())?);
+    let stop = Stop { told: CancellationToken::new(), runs: Arc::default() };
+    let (told, runs) = (stop.told.clone(), stop.runs.clone());
+    runtime.spawn(async move {
+        tokio::select! {
+            _ = term.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+        if !runs.load(Ordering::Relaxed) {
+            tracing::info!("told to stop before the member runs");
+            std::process::exit(0);
+        }
+        told.cancel();
+    });
+    Ok(stop)
+}
+
+/// Waits for the end of the core, and requests it when the process is told to stop.
+async fn until_ended(
+    stop: CancellationToken,
+    inbox: Inbox,
+    mut ended: oneshot::Receiver<std::io::Result<Ended>>,
+    patience: Duration,
+) -> Result<Ended, Failure> {
+    let early = tokio::select! {
+        ended = &mut ended => Some(ended),
+        () = stop.cancelled() => None,
+    };
+    let ended = match early {
+        Some(ended) => ended,
+        None => {
+            tracing::info!("told to stop");
+            let _ = inbox.control.send(Arrival::Input(Input::Shutdown), 0).await;
+            let late = || {
+                Ok(Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {patience:?}") }))
+            };
+            tokio::time::timeout(patience, ended).await.unwrap_or_else(|_| late())
+        }
+    };
+    match ended {
+        Ok(Ok(ended)) => Ok(ended),
+        Ok(Err(error)) => Err(internal("the core thread failed", &error)),
+        Err(_) => Err(internal("the core thread panicked", &"see the message before this one")),
+    }
+}
+
+/// Ends the process immediately after the journal has failed, since nothing that happens afterwards could be durable.
+fn end_process(failure: Failure) {
+    tracing::error!("{failure}");
+    std::process::exit(failure.kind.code().into());
+}
+
+fn random(what: &str) -> Result<u128, Failure> {
+    random_u128().map_err(|error| internal(&format!("cannot draw a {what}"), &error))
+}
+
+fn internal(what: &str, error: &dyn std::fmt::Display) -> Failure {
+    Failure::new(
+        ExitKind::Internal,
+        format!("{what}: {error}"),
+        "start this member again; if it happens again, report it",
+    )
+}

@@ -1,0 +1,70 @@
+//! TLS for clients, if their listeners have a certificate of their own, or ask for the clients' certificates.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use rustls::pki_types::PrivateKeyDer;
+use rustls::pki_types::pem::PemObject;
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
+use rustls::{RootCertStore, ServerConfig};
+
+use crate::config::text_file;
+use crate::config::{CertificateLogin, ClientTls};
+use crate::failure::Failure;
+use crate::security::tls::{Ends, bad, certificates, ends, mismatch, provider};
+
+/// The contents of the files that a [`ClientTls`] names, all read at one time.
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClientPem {
+    cert: Vec<u8>,
+    key: Vec<u8>,
+    ca: Option<Vec<u8>>,
+}
+
+impl ClientPem {
+    /// Reads the files. An error names its file.
+    pub fn read(files: &ClientTls) -> Result<Self, Failure> {
+        let text = |bytes: Vec<u8>| text_file::decode(&bytes).map_or(bytes, String::into_bytes);
+        let read = |path: &Path| std::fs::read(path).map(text).map_err(|error| bad(path, &error.to_string()));
+        let ca = files.authorities().map(read).transpose()?;
+        Ok(Self { cert: read(&files.cert)?, key: read(&files.key)?, ca })
+    }
+
+    /// When the certificates and their authorities end.
+    pub fn ends(&self, files: &ClientTls) -> Result<Ends, Failure> {
+        let authorities = files.authorities().zip(self.ca.as_deref());
+        let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
+        Ok(Ends { own: ends(&certificates(&files.cert, &self.cert)?), authorities: ends(&authorities) })
+    }
+
+    /// The configuration of the listener for AMQP. If authorities are given, it asks clients for a certificate.
+    pub fn amqp_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
+        let Some((path, pem)) = files.authorities().zip(self.ca.as_deref()) else { return self.http_server(files) };
+        let mut authorities = RootCertStore::empty();
+        for certificate in certificates(path, pem)? {
+            authorities.add(certificate).map_err(|error| bad(path, &error.to_string()))?;
+        }
+        let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider());
+        let verifier = match files.login {
+            Some(CertificateLogin::Required) => verifier,
+            _ => verifier.allow_unauthenticated(),
+        };
+        self.server(files, verifier.build().map_err(|error| bad(path, &error.to_string()))?)
+    }
+
+    /// The configuration of the listener for the management API, where users log in with a password.
+    pub fn http_server(&self, files: &ClientTls) -> Result<Arc<ServerConfig>, Failure> {
+        self.server(files, WebPkiClientVerifier::no_client_auth())
+    }
+
+    fn server(&self, files: &ClientTls, verifier: Arc<dyn ClientCertVerifier>) -> Result<Arc<ServerConfig>, Failure> {
+        let chain = certificates(&files.cert, &self.cert)?;
+        let key = PrivateKeyDer::from_pem_slice(&self.key).map_err(|error| bad(&files.key, &error.to_string()))?;
+        let config = ServerConfig::builder_with_provider(provider())
+            .with_safe_default_protocol_versions()
+            .and_then(|builder| builder.with_client_cert_verifier(verifier).with_single_cert(chain, key))
+            .map_err(|error| mismatch(&error.to_string()))?;
+        Ok(Arc::new(config))
+    }
+}

@@ -1,0 +1,9 @@
+//! Who is at the other end: TLS, certificates and passwords.
+
+pub mod authority;
+pub(crate) mod certificate_user;
+mod client_tls;
+mod password_turns;
+pub mod passwords;
+pub mod renewal;
+pub mod tls;
