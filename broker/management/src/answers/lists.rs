@@ -24,16 +24,15 @@ const PAGE_SIZE: usize = 100;
 const MOST_PAGE_SIZE: usize = 500;
 /// Objects that are equal in the field that `sort` names are sorted by these fields.
 const BY_NAME: [&str; 2] = ["vhost", "name"];
-/// The fields in which `search` looks.
-const SEARCHED: [&str; 8] = [
+/// The texts in which `search` looks, besides the values of `client_properties`.
+const SEARCHED: [&str; 7] = [
     "name",
     "vhost",
     "policy",
     "operator_policy",
     "user",
     "user_provided_name",
-    "connection_details",
-    "client_properties",
+    "connection_details.user_provided_name",
 ];
 /// How many long lists are in memory at the same time. Further requests wait.
 const LONG_LISTS: usize = 4;
@@ -144,13 +143,14 @@ impl<'a> Listing<'a> {
         write: impl Fn(&T, &mut Fields),
     ) -> Result<Chosen<'b, T>, Refusal> {
         let fields = |item: &T, wanted: &[&str]| part(Some(wanted), |out| write(item, out));
+        let searched: Vec<&str> = SEARCHED.into_iter().map(field_of).chain(["client_properties"]).collect();
         let passes = |item: &&T| {
             let has_name =
                 |filter: &NameFilter| filter.passes(fields(item, &["name"])["name"].as_str().unwrap_or_default());
             self.name.as_ref().is_none_or(has_name)
-                && self.words.as_ref().is_none_or(|words| has_words(&fields(item, &SEARCHED), words))
+                && self.words.as_ref().is_none_or(|words| has_words(&fields(item, &searched), words))
         };
-        let needed: Vec<&str> = self.order.iter().filter_map(|path| path.split('.').next()).collect();
+        let needed: Vec<&str> = self.order.iter().map(|path| field_of(path)).collect();
         let with_key = |item: &'b T| {
             let fields = fields(item, &needed);
             (self.order.iter().map(|path| at(&fields, path).clone()).collect::<Vec<Json>>(), item)
@@ -246,19 +246,15 @@ impl NameFilter {
 /// Whether each of these words is in the name of an object, of its virtual host or of its policies, in its user or in what
 /// the client has said about itself. The words are in small letters.
 fn has_words(item: &Json, words: &str) -> bool {
-    let fields = [
-        "name",
-        "vhost",
-        "policy",
-        "operator_policy",
-        "user",
-        "user_provided_name",
-        "connection_details.user_provided_name",
-    ];
     let properties = item["client_properties"].as_object().into_iter().flat_map(|it| it.values());
-    let texts = fields.iter().map(|field| at(item, field)).chain(properties).filter_map(Json::as_str);
+    let texts = SEARCHED.iter().map(|path| at(item, path)).chain(properties).filter_map(Json::as_str);
     let texts: Vec<String> = texts.map(str::to_lowercase).collect();
     words.split_whitespace().all(|word| texts.iter().any(|text| text.contains(word)))
+}
+
+/// The field of an object in which a path begins.
+fn field_of(path: &str) -> &str {
+    path.split_once('.').map_or(path, |(field, _)| field)
 }
 
 /// The value at a path such as `message_stats.publish`.
