@@ -3,6 +3,8 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use holdfast_queue::time::Instant;
+use jiff::Timestamp;
+use jiff::tz::Offset;
 
 /// A monotonic clock that starts at one second, so that a short time can be subtracted from an early instant.
 ///
@@ -45,17 +47,11 @@ pub fn utc(unix_ms: u64) -> String {
     if unix_ms == 0 {
         return "no known time".into();
     }
-    let seconds = unix_ms / 1000;
-    let (hour, minute, second) = (seconds / 3600 % 24, seconds / 60 % 60, seconds % 60);
-    // Days since 0000-03-01, in eras of 400 years (146,097 days). Years begin in March, so that leap days are last.
-    let days = seconds / 86_400 + 719_468;
-    let (era, day) = (days / 146_097, days % 146_097);
-    let year = (day - day / 1_460 + day / 36_524 - day / 146_096) / 365;
-    let day = day - (365 * year + year / 4 - year / 100);
-    let month = (5 * day + 2) / 153;
-    let day = day - (153 * month + 2) / 5 + 1;
-    let (month, later) = if month < 10 { (month + 3, 0) } else { (month - 9, 1) };
-    format!("{:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02}Z", era * 400 + year + later)
+    // jiff ends in the year 9999, where certificates without an end expire. The calendar repeats every 400 years.
+    const CYCLE_MS: u64 = 146_097 * 86_400_000;
+    let time = Offset::UTC.to_datetime(Timestamp::UNIX_EPOCH + Duration::from_millis(unix_ms % CYCLE_MS));
+    let year = u64::from(time.year().unsigned_abs()) + unix_ms / CYCLE_MS * 400;
+    format!("{year}-{}", time.strftime("%m-%d %H:%M:%SZ"))
 }
 
 /// 128 random bits from the operating system.
@@ -80,6 +76,9 @@ mod tests {
     fn times_are_formatted_as_utc() {
         assert_eq!(utc(951_782_400_000), "2000-02-29 00:00:00Z");
         assert_eq!(utc(1_795_390_812_999), "2026-11-22 23:40:12Z");
+        assert_eq!(utc(1), "1970-01-01 00:00:00Z");
+        assert_eq!(utc(253_402_300_799_000), "9999-12-31 23:59:59Z");
+        assert_eq!(utc(u64::MAX), "584556019-04-03 14:25:51Z");
         assert_eq!(utc(0), "no known time");
     }
 }

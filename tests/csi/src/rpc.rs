@@ -15,6 +15,7 @@ use futures::future::BoxFuture;
 use h2::server::SendResponse;
 use h2::{RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Request, Response};
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use prost::Message;
 use tokio::net::{UnixListener, UnixStream};
 
@@ -218,15 +219,8 @@ fn send(respond: &mut SendResponse<Bytes>, answer: Answer<Bytes>) -> Result<(), 
 
 /// Encodes `grpc-message`. Printable ASCII except `%` stays. Everything else becomes `%` and hexadecimal digits.
 fn percent_encoded(text: &str) -> String {
-    text.bytes()
-        .map(|byte| {
-            if (b' '..=b'~').contains(&byte) && byte != b'%' {
-                char::from(byte).to_string()
-            } else {
-                format!("%{byte:02X}")
-            }
-        })
-        .collect()
+    const ENCODED: &AsciiSet = &CONTROLS.add(b'%');
+    utf8_percent_encode(text, ENCODED).to_string()
 }
 
 #[cfg(test)]

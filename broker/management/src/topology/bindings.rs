@@ -13,6 +13,7 @@ use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{Binding, Destination};
 use holdfast_wire::{Method, ShortStr};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, percent_encode};
 use serde_json::Value as Json;
 use sha2::{Digest, Sha256};
 
@@ -68,36 +69,17 @@ impl Ends {
     }
 }
 
-fn is_plain(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"-_.".contains(&byte)
-}
+const NOT_PLAIN: AsciiSet = NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// Percent-encodes everything but letters, digits, `-`, `_` and `.`, and a space as `+`.
 fn quoted(bytes: &[u8]) -> String {
-    let quote = |byte: &u8| match *byte {
-        b' ' => "+".to_owned(),
-        byte if is_plain(byte) => char::from(byte).to_string(),
-        byte => format!("%{byte:02X}"),
-    };
-    bytes.iter().map(quote).collect()
+    const QUOTED: &AsciiSet = &NOT_PLAIN.remove(b' ');
+    percent_encode(bytes, QUOTED).to_string().replace(' ', "+")
 }
 
 /// Decodes what [`quoted`] encodes. A `%` without two hex digits after it stays.
 fn unquoted(text: &str) -> Vec<u8> {
-    let mut rest = text.as_bytes();
-    let mut bytes = Vec::with_capacity(rest.len());
-    while let [first, after @ ..] = rest {
-        let number = after.get(..2).filter(|digits| digits.iter().all(u8::is_ascii_hexdigit));
-        let number = number.and_then(|digits| u8::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok());
-        let (byte, length) = match (first, number) {
-            (b'+', _) => (b' ', 1),
-            (b'%', Some(byte)) => (byte, 3),
-            _ => (*first, 1),
-        };
-        bytes.push(byte);
-        rest = &rest[length..];
-    }
-    bytes
+    percent_decode_str(&text.replace('+', " ")).collect()
 }
 
 /// Returns a hash that distinguishes bindings by their arguments, or an empty text if there are none.
@@ -227,11 +209,8 @@ async fn bind(
 
 /// Percent-encodes one segment of a path, but leaves `~` as it is.
 fn escaped(segment: &str) -> String {
-    let escape = |byte: u8| match is_plain(byte) || byte == b'~' {
-        true => char::from(byte).to_string(),
-        false => format!("%{byte:02X}"),
-    };
-    segment.bytes().map(escape).collect()
+    const ESCAPED: &AsciiSet = &NOT_PLAIN.remove(b'~');
+    percent_encode(segment.as_bytes(), ESCAPED).to_string()
 }
 
 impl Management {

@@ -13,6 +13,7 @@ use hyper_util::rt::TokioIo;
 use lapin::options::{BasicConsumeOptions, BasicQosOptions, QueueDeclareOptions};
 use lapin::types::FieldTable;
 use lapin::{Connection, ConnectionProperties};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 
@@ -558,7 +559,7 @@ async fn counts_are_those_of_the_leader(cluster: &Cluster, at: &[SocketAddr]) {
         });
         assert_eq!(totals, expected);
         assert!(stats["deliver_details"]["rate"].is_f64(), "{stats:?}");
-        let name = channel["name"].as_str().unwrap().replace(' ', "%20").replace('>', "%3E");
+        let name = utf8_percent_encode(channel["name"].as_str().unwrap(), NON_ALPHANUMERIC).to_string();
         let one = root.get(&format!("channels/{name}")).await;
         assert_eq!((&one["name"], &one["consumer_details"]), (&channel["name"], &consumers));
         let connection = &root.get("connections").await[0];
@@ -605,7 +606,7 @@ async fn clients_are_listed_and_closed(cluster: &Cluster, at: &[SocketAddr]) {
         if deleted_vhost {
             root.steps(&[("DELETE", "vhosts/a%2Fb", NONE, 204), ("DELETE", "vhosts/a%2Fb", NONE, 404)]).await;
         } else {
-            let name = listed[0]["name"].as_str().unwrap().replace(' ', "%20").replace('>', "%3E");
+            let name = utf8_percent_encode(listed[0]["name"].as_str().unwrap(), NON_ALPHANUMERIC).to_string();
             let path = format!("connections/{name}");
             root.steps(&[("DELETE", &path, NONE, 204)]).await;
         }
