@@ -6,16 +6,14 @@ use holdfast::{
     broker_admin::Health,
     controllers::{
         Settings,
-        messagequeuecluster::{
-            build::{Object, build},
-            observe::{
-                MemberFacts, ObservedCluster, VolumeFacts,
-                restore::{Source, SourceSnapshot},
-            },
-            plan::plan,
+        cluster_view::{
+            observe::{MemberFacts, ObservedCluster, VolumeFacts},
             validate::validate,
         },
+        messagequeuecluster::{build::build, plan::plan},
         messagequeuerestore::build::{abandoner, loader},
+        object::Object,
+        snapshots::{Source, SourceSnapshot},
     },
 };
 use k8s_openapi::api::{

@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use kube::{ResourceExt, runtime::controller::Action};
 
-use super::{Context, Error, RETRY};
+use super::{Context, Error, RETRY, calendar};
 use crate::api::v1alpha1::MessageQueueBackupSchedule;
 
 mod apply;
-pub mod calendar;
 pub mod metrics;
 mod observe;
 pub mod plan;

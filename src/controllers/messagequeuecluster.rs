@@ -4,30 +4,23 @@ use std::sync::Arc;
 
 use kube::{ResourceExt, runtime::controller::Action};
 
-use super::{Context, Error, RETRY};
+use super::{
+    Context, Error, RETRY,
+    cluster_view::{drained_zones, observe, placement, sizes, validate},
+};
 use crate::api::v1alpha1::MessageQueueCluster;
 
 mod apply;
 pub mod build;
-mod certificate_login;
 mod default_user;
-mod drained_zones;
 mod leave;
-pub mod members;
 mod metrics;
-pub mod observe;
-mod origin;
-pub mod placement;
 pub mod plan;
 mod recover;
 mod remove;
-pub mod sizes;
 pub mod status;
-pub mod validate;
 mod watch;
 
-pub use apply::AppliedCache;
-pub use observe::Memory;
 pub use watch::run;
 
 /// One pass over one cluster. A pass runs when the cluster or one of its objects changes, and every few seconds to

@@ -17,8 +17,8 @@ use kube::{
 
 use super::{
     Context, Doing, Error, RETRY,
+    cluster_view::observe::{ObservedCluster, brokers_of},
     forced_recovery::{self, carry_out, thaw, while_frozen},
-    messagequeuecluster::observe::{ObservedCluster, brokers_of},
     status::{announce, write_status},
 };
 use crate::{

@@ -17,16 +17,26 @@ use crate::{
     telemetry::Telemetry,
 };
 
+pub mod applied;
+pub mod blocker;
+pub mod calendar;
+pub mod cluster_view;
 pub mod conditions;
 mod counted;
+mod digest;
 mod events;
 mod forced_recovery;
+pub mod jobs;
 pub mod messagequeuebackup;
 pub mod messagequeuebackupschedule;
 pub mod messagequeuecluster;
 pub mod messagequeuerecovery;
 pub mod messagequeuerestore;
+pub mod object;
 pub mod ownership;
+mod pod_template;
+pub mod quantity;
+pub mod snapshots;
 mod status;
 
 pub use events::Recorder;
@@ -58,8 +68,8 @@ pub struct Context {
     pub settings: Settings,
     pub recorder: Recorder,
     pub telemetry: Arc<Telemetry>,
-    pub memory: Mutex<HashMap<String, messagequeuecluster::Memory>>,
-    pub applied: messagequeuecluster::AppliedCache,
+    pub memory: Mutex<HashMap<String, cluster_view::observe::Memory>>,
+    pub applied: applied::AppliedCache,
     /// Tests set their own clock.
     pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
 }
@@ -93,7 +103,7 @@ impl Context {
     }
 
     /// Calls `with` with what passes remember about the object with this UID.
-    pub fn remembered<T>(&self, uid: &str, with: impl FnOnce(&mut messagequeuecluster::Memory) -> T) -> T {
+    pub fn remembered<T>(&self, uid: &str, with: impl FnOnce(&mut cluster_view::observe::Memory) -> T) -> T {
         let mut memory = self.memory.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
         // Entries of deleted objects are removed only here.
         if memory.len() >= MEMORY_LIMIT && !memory.contains_key(uid) {

@@ -13,7 +13,7 @@ use kube::{
 };
 use serde_json::json;
 
-use super::{Context, Doing, Error, messagequeuecluster::build::Object};
+use super::{Context, Doing, Error, object::Object};
 use crate::api::v1alpha1::{MANAGER, MEMBER_LABEL};
 
 /// Labels that say which cluster an object belongs to, and as what part.

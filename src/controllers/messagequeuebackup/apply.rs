@@ -9,15 +9,15 @@ use kube::{
 };
 
 use super::{
-    super::{Context, Doing, Error},
+    super::{Context, Doing, Error, snapshots::volume_snapshots},
     build, cover,
-    observe::{BackedUpFacts, BrokerFacts, ObservedBackup, volume_snapshots},
+    observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
 };
 use crate::{
     api::v1alpha1::{BACKUP_UID_LABEL, MANAGER, MessageQueueBackup, Names, Reason, SnapshotMembers, SnapshotStatus},
     broker_admin::{AdminError, Barrier, BarrierRequest},
-    controllers::messagequeuecluster::validate::Blocker,
+    controllers::blocker::Blocker,
 };
 
 /// What a pass has done. The status reports only these steps.

@@ -9,10 +9,7 @@ use kube::{
     api::{DynamicObject, ListParams},
 };
 
-use super::{
-    super::{Context, Doing, Error, messagequeuecluster::validate::Blocker},
-    observe::snapshot_kind,
-};
+use super::super::{Context, Doing, Error, blocker::Blocker, snapshots::snapshot_kind};
 use crate::api::v1alpha1::{MessageQueueBackup, Names, Reason};
 
 const DEFAULT_ANNOTATION: &str = "snapshot.storage.kubernetes.io/is-default-class";

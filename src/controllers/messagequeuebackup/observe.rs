@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::{
     Api, ResourceExt,
-    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+    api::{DynamicObject, ListParams},
 };
 
 use super::{
-    super::{Context, Doing, Error, messagequeuecluster::observe::brokers_of},
+    super::{Context, Doing, Error, cluster_view::observe::brokers_of, snapshots::volume_snapshots},
     classes::Classes,
 };
 use crate::{
@@ -89,14 +89,6 @@ impl BackedUpFacts {
         };
         in_touch().find(leads).or_else(|| in_touch().next())
     }
-}
-
-pub fn volume_snapshots() -> ApiResource {
-    snapshot_kind("VolumeSnapshot", "volumesnapshots")
-}
-
-pub(super) fn snapshot_kind(kind: &str, plural: &str) -> ApiResource {
-    ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", kind), plural)
 }
 
 /// Reads all that a pass needs to know. Returns None if the cluster belongs to another operator.

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use super::observe::{BackedUpFacts, ObservedBackup, SnapshotFacts};
 use crate::{
     api::v1alpha1::{BackupPhase, HoldUntil, MessageQueueBackup, MessageQueueBackupStatus, Reason, SnapshotStatus},
-    controllers::{elapsed, messagequeuecluster::validate::Blocker},
+    controllers::{blocker::Blocker, elapsed},
 };
 
 /// Time between passes while brokers hold files. Short, so that they release the files soon after the last snapshot was

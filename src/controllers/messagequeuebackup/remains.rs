@@ -13,9 +13,9 @@ use super::{
     super::{
         Context, Doing, Error,
         conditions::{Truth, Verdict, merged},
+        snapshots::volume_snapshots,
         status::{announce, write_status},
     },
-    observe::volume_snapshots,
     status::completed,
 };
 use crate::api::v1alpha1::{

@@ -21,7 +21,7 @@ use crate::{
         MessageQueueBackupStatus, Reason, SnapshotStatus,
     },
     broker_admin::Barrier,
-    controllers::messagequeuecluster::validate::Blocker,
+    controllers::blocker::Blocker,
 };
 
 /// Writes the status if it changed, and publishes Events.

@@ -20,7 +20,7 @@ use crate::{
         BackedUpCluster, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, MessageQueueCluster,
         Reason, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
     },
-    controllers::messagequeuecluster::sizes::quantity_bytes,
+    controllers::quantity::quantity_bytes,
 };
 
 /// Time between two checks of the verifying cluster.

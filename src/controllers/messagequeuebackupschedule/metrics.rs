@@ -11,7 +11,7 @@ use prometheus_client::{
     metrics::gauge::ConstGauge,
 };
 
-use super::calendar::{Calendar, NextBackup};
+use super::super::calendar::{Calendar, NextBackup};
 use crate::api::v1alpha1::{
     BackupMention, ConditionType, MessageQueueBackupSchedule, MessageQueueBackupScheduleStatus,
 };

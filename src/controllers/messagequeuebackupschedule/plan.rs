@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    calendar::Calendar,
+    super::calendar::Calendar,
     observe::{BackupFacts, ObservedSchedule},
     retention::{self, Candidate},
 };
@@ -14,7 +14,7 @@ use crate::{
     api::v1alpha1::{
         BackupPhase, ConcurrencyPolicy, MessageQueueBackupSchedule, Reason, RetentionSpec, VerificationResult,
     },
-    controllers::messagequeuecluster::validate::Blocker,
+    controllers::blocker::Blocker,
 };
 
 /// The longest time between two passes. If somebody changes the clock, a backup may be due earlier than expected.

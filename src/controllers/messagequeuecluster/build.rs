@@ -5,38 +5,25 @@
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::{Resource, api::ApiResource};
-use serde_json::{Value, json};
+use kube::Resource;
+use serde_json::Value;
 
 use super::{
-    super::{
-        Error,
-        ownership::{Basis, Version},
-    },
+    super::{Error, object::Object},
     observe::ObservedCluster,
     plan::ClusterPlan,
     sizes::Resize,
     validate::{ValidatedCluster, Validation},
 };
-use crate::api::v1alpha1::{MessageQueueCluster, Names};
+use crate::api::v1alpha1::MessageQueueCluster;
 
-pub mod loader;
+mod loaders;
 mod member;
-mod merge;
 mod secrets;
 mod services;
 mod volumes;
 
 pub use secrets::Secrets;
-
-#[derive(Clone, Debug)]
-pub struct Object {
-    pub resource: ApiResource,
-    pub name: String,
-    pub body: Value,
-    pub basis: Basis,
-}
 
 #[derive(Debug, Default)]
 pub struct Children {
@@ -89,7 +76,7 @@ pub fn build(
     };
     let loaders = match (&plan.guard, &plan.restore) {
         (super::plan::BootstrapGuard::Found { member, .. }, Some(restore)) => {
-            loader::objects(cluster, restore, *member)
+            loaders::objects(cluster, restore, *member)
         }
         _ => Vec::new(),
     };
@@ -103,38 +90,6 @@ pub fn build(
         shared,
         secrets: Some(secrets),
     })
-}
-
-impl Object {
-    /// An object with the usual metadata and these top-level `fields`.
-    fn new<K: Resource<DynamicType = ()>>(
-        names: &Names,
-        owner: &Option<OwnerReference>,
-        name: String,
-        labels: BTreeMap<String, String>,
-        fields: Value,
-    ) -> Self {
-        let mut metadata = json!({ "name": name, "namespace": names.namespace, "labels": labels });
-        if let Some(owner) = owner {
-            metadata["ownerReferences"] = json!([owner]);
-        }
-        let mut body = json!({ "apiVersion": K::api_version(&()), "kind": K::kind(&()), "metadata": metadata });
-        if let (Value::Object(body), Value::Object(fields)) = (&mut body, fields) {
-            body.extend(fields);
-        }
-        Self { resource: ApiResource::erase::<K>(&()), name, body, basis: Basis::Rendered }
-    }
-
-    /// Makes the write fail if the object has another version by then. None stands for an object that does not exist.
-    fn read_as(mut self, version: Option<Version>) -> Self {
-        self.basis = Basis::Read(version);
-        self
-    }
-
-    fn annotated(mut self, annotations: Value) -> Self {
-        self.body["metadata"]["annotations"] = annotations;
-        self
-    }
 }
 
 /// An object that belongs to the cluster as a whole.

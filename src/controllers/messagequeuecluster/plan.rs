@@ -8,10 +8,11 @@ use std::{
 use jiff::Timestamp;
 
 use super::{
+    super::{blocker::Blocker, digest::hex_digest},
     default_user::{self, FormerUsers},
     observe::{DefinitionsFile, ObservedCluster, Standing, text},
     sizes::{self, Resize},
-    validate::{Blocker, ValidatedCluster, Validation},
+    validate::{ValidatedCluster, Validation},
 };
 use crate::{
     api::v1alpha1::{ConditionType, MOST_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason},
@@ -338,7 +339,7 @@ pub fn certified_names(cluster: &ValidatedCluster, observed: &ObservedCluster) -
 
 /// As [`certified_names`], for an authority whose Secret is not written yet.
 pub fn certified(cluster: &ValidatedCluster, authority: &str) -> String {
-    super::validate::hex_digest(&format!("{:?}{authority}", cluster.certificate_names()))
+    hex_digest(&format!("{:?}{authority}", cluster.certificate_names()))
 }
 
 /// Members whose leaders are moved away. Their pod is being deleted or their node is being emptied, and another member

@@ -6,13 +6,14 @@ use kube::ResourceExt;
 use super::{
     super::{
         Context, Error,
+        blocker::Blocker,
         counted::counted,
         forced_recovery::{self, Ready, carry_out, while_frozen},
     },
     apply::ApplyOutcome,
     observe::{self, ObservedCluster},
     plan::recovery::{Recovery, disks},
-    validate::{Blocker, ValidatedCluster, Validation},
+    validate::{ValidatedCluster, Validation},
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Reason},

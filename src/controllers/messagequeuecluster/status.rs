@@ -11,6 +11,7 @@ use kube::{
 use super::{
     super::{
         Context, Error,
+        blocker::Blocker,
         conditions::merged,
         elapsed,
         status::{event, publish, write_status},
@@ -19,7 +20,7 @@ use super::{
     default_user, drained_zones,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, LeaveStep},
-    validate::{Blocker, ValidatedCluster, Validation},
+    validate::{ValidatedCluster, Validation},
 };
 use crate::api::v1alpha1::{
     Binding, ConditionType, Decision, DecisionOutcome, FailoverStatus, LeavingStatus, MemberStatus,

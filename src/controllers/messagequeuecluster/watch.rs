@@ -66,7 +66,7 @@ fn children(ctx: &Arc<Context>, namespace: Option<&str>) -> Triggers {
     triggers
 }
 
-/// Watches objects of kind `K`, and yields the clusters that they belong to. The [`AppliedCache`](super::AppliedCache)
+/// Watches objects of kind `K`, and yields the clusters that they belong to. The cache of applied objects
 /// sees each change first, and drops outdated entries.
 fn child<K>(ctx: &Arc<Context>, namespace: Option<&str>) -> impl Stream<Item = ObjectRef<MessageQueueCluster>> + use<K>
 where

@@ -1,6 +1,6 @@
 //! Decides the next step of a recovery. Pure.
 
-use super::{super::messagequeuecluster::observe::ObservedCluster, status::Said};
+use super::{super::cluster_view::observe::ObservedCluster, status::Said};
 use crate::api::v1alpha1::{
     MessageQueueCluster, MessageQueueRecoverySpec, MessageQueueRecoveryStatus, Reason, RecoveryPhase,
 };

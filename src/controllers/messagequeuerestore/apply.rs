@@ -10,7 +10,7 @@ use kube::{
 use serde_json::json;
 
 use super::{
-    super::{Context, Doing, Error, delete_jobs, messagequeuecluster::build::Object, ownership},
+    super::{Context, Doing, Error, delete_jobs, object::Object, ownership},
     build,
     observe::{ObservedRestore, loaders_of},
     plan::{RestorePlan, RestoreStep},

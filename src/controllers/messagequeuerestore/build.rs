@@ -4,13 +4,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Resource, ResourceExt};
 
 use super::{
-    super::messagequeuecluster::{
-        build::{
-            Object,
-            loader::{Errand, admin_args, backup_args, job},
-        },
-        observe::restore::Source,
-        validate::ValidatedCluster,
+    super::{
+        cluster_view::validate::ValidatedCluster,
+        jobs::{Errand, admin_args, backup_args, job},
+        object::Object,
+        snapshots::Source,
     },
     plan::{loader_name, read_together},
 };

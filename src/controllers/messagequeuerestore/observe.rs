@@ -8,13 +8,13 @@ use kube::{Api, ResourceExt};
 
 use super::super::{
     Context, Doing, Error,
-    messagequeuecluster::{
-        observe::{
-            MemberFacts, ObservedCluster, StatefulSetFacts,
-            restore::{Copies, Loaders, loaders},
-        },
-        validate::{Blocker, ValidatedCluster, validate},
+    blocker::Blocker,
+    cluster_view::{
+        observe::{MemberFacts, ObservedCluster, StatefulSetFacts},
+        validate::{ValidatedCluster, validate},
     },
+    jobs::observe::{Loaders, loaders},
+    snapshots::Copies,
 };
 use crate::api::v1alpha1::{
     ConditionType, MemberStatus, MessageQueueCluster, MessageQueueRestore, Names, RESTORE_UID_LABEL, Reason,

@@ -18,11 +18,12 @@ use crate::{
         MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason, RestorePhase, SnapshotReading,
     },
     controllers::{
+        blocker::Blocker,
+        cluster_view::validate::ValidatedCluster,
+        digest::hex_digest,
         elapsed,
-        messagequeuecluster::{
-            observe::restore::{Copies, LoaderFacts, TOO_OLD},
-            validate::{Blocker, ValidatedCluster, hex_digest},
-        },
+        jobs::observe::{LoaderFacts, TOO_OLD},
+        snapshots::Copies,
     },
 };
 

@@ -6,9 +6,9 @@ use kube::{Resource, runtime::events::EventType};
 use super::{
     super::{
         Context, Error,
+        blocker::Blocker,
         conditions::{Truth, Verdict, merged},
         counted::counted,
-        messagequeuecluster::validate::Blocker,
         status::{announce, write_status},
     },
     plan::{RestorePlan, RestoreStep},

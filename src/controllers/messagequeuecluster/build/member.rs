@@ -6,21 +6,17 @@ use serde_json::{Value, json};
 use super::{
     super::{observe::ObservedCluster, placement::Placement, validate::ValidatedCluster},
     Object,
-    merge::merge,
 };
-use crate::api::v1alpha1::{
-    BROKER_CONTAINER, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, PodIds, SERVING_LABEL,
-    TRIED_ZONES_ANNOTATION, keepsake_annotations,
+use crate::{
+    api::v1alpha1::{
+        BROKER_CONTAINER, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, SERVING_LABEL,
+        TRIED_ZONES_ANNOTATION, keepsake_annotations,
+    },
+    controllers::pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
 };
 
 const CONFIG_PATH: &str = "/etc/holdfast/config";
 const CLIENT_TLS_PATH: &str = "/etc/holdfast/client-tls";
-pub(super) const TLS_PATH: &str = "/etc/holdfast/tls";
-/// Where the volume is mounted. The broker's data are in its folder `data`, because the volume's root may contain
-/// `lost+found`.
-pub(super) const DATA_PATH: &str = "/var/lib/holdfast";
-/// The id of the Unix group that owns the broker's files.
-const GROUP: i64 = 65532;
 /// The time that a deleted pod has to hand its leaders over.
 const GRACE_SECONDS: i64 = 30;
 
@@ -171,19 +167,6 @@ fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
         spec["imagePullSecrets"] = json!(cluster.template.image_pull_secrets);
     }
     spec
-}
-
-/// The security context of all pods of the cluster, with the group that owns the volumes' files.
-pub(super) fn security_context(cluster: &ValidatedCluster) -> Value {
-    let mut context = json!({
-        "runAsNonRoot": true,
-        "fsGroupChangePolicy": "OnRootMismatch",
-        "seccompProfile": { "type": "RuntimeDefault" },
-    });
-    if cluster.template.pod_ids == PodIds::Image {
-        context["fsGroup"] = json!(GROUP);
-    }
-    context
 }
 
 /// Prefers nodes without another member.

@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use super::{
     super::{
         observe::{MemberFacts, ObservedCluster, PodFacts, Standing},
-        validate::{Blocker, ValidatedCluster},
+        validate::ValidatedCluster,
     },
     expected_members, replacement,
     roll::{PodRemoval, Roll, others_unfit},
@@ -27,6 +27,7 @@ use super::{
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
     broker_admin::{ExpectedMember, Rebalance},
+    controllers::blocker::Blocker,
 };
 
 #[derive(Clone, Debug, PartialEq, Eq)]

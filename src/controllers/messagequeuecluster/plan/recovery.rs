@@ -9,11 +9,8 @@ use std::time::Duration;
 
 use jiff::Timestamp;
 
-use super::super::{
-    observe::ObservedCluster,
-    validate::{Blocker, ValidatedCluster},
-};
-use crate::controllers::elapsed;
+use super::super::{observe::ObservedCluster, validate::ValidatedCluster};
+use crate::controllers::{blocker::Blocker, elapsed};
 
 /// Time before a refused recovery is tried again. Each attempt reads whole disks.
 const LOOK_AGAIN: Duration = Duration::from_secs(60);

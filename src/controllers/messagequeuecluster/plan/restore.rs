@@ -2,20 +2,20 @@
 //! whose disk is blank. The founder then founds the cluster with this data.
 
 use super::super::{
-    observe::{
-        ObservedCluster,
-        restore::{LoaderFacts, RestoreFacts, Source, SourceSnapshot},
-    },
-    validate::{Blocker, ValidatedCluster, hex_digest},
+    observe::{ObservedCluster, restore::RestoreFacts},
+    validate::ValidatedCluster,
 };
 use crate::{
     api::v1alpha1::{Reason, RestoreStatus},
     broker_admin::{AdminError, RestoreProgress, RestoreState},
-    controllers::counted::counted,
+    controllers::{
+        blocker::Blocker,
+        counted::counted,
+        digest::hex_digest,
+        jobs::observe::LoaderFacts,
+        snapshots::{Source, SourceSnapshot},
+    },
 };
-
-/// `app.kubernetes.io/component` of the Jobs.
-pub const COMPONENT: &str = "restore";
 
 /// Advice if no volume can be made from a snapshot.
 const WITHOUT_VOLUME: &str = "; the cluster begins without this snapshot if the others hold all of its data; otherwise correct what hinders the volume, or name another backup in bootstrap.recovery";

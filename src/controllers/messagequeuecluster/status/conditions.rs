@@ -4,12 +4,13 @@ use jiff::Timestamp;
 
 use super::super::{
     super::{
+        blocker::Blocker,
         conditions::{Truth, Verdict},
         counted::{counted, there_are},
     },
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan},
-    validate::{Blocker, ValidatedCluster},
+    validate::ValidatedCluster,
 };
 use crate::{
     api::v1alpha1::{ConditionType, DeletionPolicy, MOST_REPLICAS, Reason},

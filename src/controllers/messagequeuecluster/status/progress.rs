@@ -6,7 +6,10 @@ use jiff::Timestamp;
 use serde_json::{Map, Value, json};
 
 use super::super::{
-    super::elapsed, observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster, validate::hex_digest,
+    super::{digest::hex_digest, elapsed},
+    observe::ObservedCluster,
+    plan::ClusterPlan,
+    validate::ValidatedCluster,
 };
 use crate::api::v1alpha1::{
     ConditionType, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueClusterStatus, ProgressStatus,

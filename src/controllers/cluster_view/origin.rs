@@ -4,8 +4,8 @@
 //! there. A broker that started with them would be a twin of one that may still run.
 
 use super::{
+    super::blocker::Blocker,
     observe::{ObservedCluster, VolumeFacts, authority_name, text},
-    validate::Blocker,
 };
 use crate::{
     api::v1alpha1::{MessageQueueCluster, Names, Reason},

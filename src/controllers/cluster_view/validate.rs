@@ -13,10 +13,9 @@ use k8s_openapi::{
 use kube::ResourceExt;
 use serde::Serialize;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 
 use super::{
-    super::{Settings, counted::counted},
+    super::{Settings, blocker::Blocker, counted::counted, digest::hex_digest},
     certificate_login::{self, CertificateLogin},
     drained_zones,
     members::{self, Members},
@@ -39,13 +38,6 @@ pub struct Validation {
     /// None if the spec describes no valid cluster. The existing objects then stay as they are.
     pub cluster: Option<ValidatedCluster>,
     pub blockers: Vec<Blocker>,
-}
-
-/// A part of the spec that has no effect, and the reason.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Blocker {
-    pub reason: Reason,
-    pub message: String,
 }
 
 /// A cluster that can be built. Only this module creates such a value.
@@ -186,11 +178,6 @@ impl ValidatedCluster {
 /// Further names and addresses of the brokers, which the spec lists for the certificate.
 fn outside_names(listeners: &ListenersSpec) -> impl Iterator<Item = &String> {
     listeners.advertised_address.iter().chain(&listeners.extra_sans)
-}
-
-/// The first 8 bytes of the SHA-256, in hexadecimal.
-pub fn hex_digest(text: &str) -> String {
-    Sha256::digest(text.as_bytes()).iter().take(8).map(|byte| format!("{byte:02x}")).collect()
 }
 
 pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Validation {

@@ -20,12 +20,13 @@ use kube::{Api, Resource, ResourceExt, api::ListParams};
 
 use super::{
     super::{
-        Context, Doing, Error, elapsed,
+        Context, Doing, Error,
+        blocker::Blocker,
+        elapsed,
         ownership::{Version, controller_of},
     },
     placement::Placement,
     sizes::{self, Growth},
-    validate::Blocker,
 };
 use crate::{
     api::v1alpha1::{

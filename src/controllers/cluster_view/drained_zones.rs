@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use super::{
+    super::blocker::Blocker,
     observe::ObservedCluster,
     placement::{Places, present_zone},
-    validate::{Blocker, invalid},
+    validate::invalid,
 };
 use crate::api::v1alpha1::{MessageQueueCluster, MessageQueueClusterStatus, PlacementSpec};
 

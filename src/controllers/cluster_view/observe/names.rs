@@ -18,10 +18,10 @@ use super::{
     super::{
         super::{
             Context, Doing, Error,
+            blocker::Blocker,
             ownership::{Ownership, controller_of, ownership_of},
         },
         members,
-        validate::Blocker,
     },
     MemberFacts, ObservedCluster, SecretFacts, text,
 };

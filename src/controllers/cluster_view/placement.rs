@@ -252,7 +252,7 @@ fn all_lack_the_label(words: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controllers::messagequeuecluster::observe::{PodFacts, StatefulSetFacts, VolumeFacts};
+    use crate::controllers::cluster_view::observe::{PodFacts, StatefulSetFacts, VolumeFacts};
 
     #[test]
     fn new_members_need_an_even_spread_unless_nodes_lack_zone_labels() {

@@ -4,10 +4,7 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use serde_json::{Map, Value};
 
-use super::super::{
-    super::{Context, Doing, Error},
-    validate::hex_digest,
-};
+use super::super::super::{Context, Doing, Error, digest::hex_digest};
 use crate::api::v1alpha1::{DefinitionsSpec, MessageQueueCluster};
 
 #[derive(Clone, PartialEq, Eq)]

@@ -1,7 +1,7 @@
 //! Tables of specs, and the results of their validation.
 
 use super::*;
-use crate::controllers::messagequeuecluster::observe::{StatefulSetFacts, VolumeFacts};
+use crate::controllers::cluster_view::observe::{StatefulSetFacts, VolumeFacts};
 
 fn settings() -> Settings {
     Settings { broker_image: "registry:5000/holdfast/broker:dev".into(), controller_name: "c".into() }

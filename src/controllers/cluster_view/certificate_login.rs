@@ -3,10 +3,7 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{
-    observe::ObservedCluster,
-    validate::{Blocker, ValidatedCluster},
-};
+use super::{super::blocker::Blocker, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::api::v1alpha1::{CertificateLoginMode, ListenersSpec, Reason};
 
 const VOLUME: &str = "client-authorities";

@@ -13,8 +13,7 @@ use kube::ResourceExt;
 use rustls::ClientConfig;
 
 use super::{
-    super::super::{Context, Error},
-    super::validate::Blocker,
+    super::super::{Context, Error, blocker::Blocker},
     MemberFacts, ObservedCluster, authority_name, pods, read_secrets,
 };
 use crate::{

@@ -82,7 +82,7 @@ impl NextBackup {
 mod tests {
     use serde_json::json;
 
-    use super::*;
+    use crate::controllers::calendar::*;
 
     fn calendar(schedule: &str, zone: &str) -> Result<Calendar, String> {
         let spec = json!({ "cluster": { "name": "demo" }, "schedule": schedule, "timeZone": zone });

@@ -48,7 +48,7 @@ fn list_key(base: &[Value], overrides: &[Value]) -> Option<&'static str> {
 mod tests {
     use serde_json::json;
 
-    use super::*;
+    use crate::controllers::pod_template::merge::*;
 
     #[test]
     fn a_partial_pod_template_is_merged_by_name() {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, ResourceExt, api::ListParams};
 
-use super::super::super::{Context, Doing, Error, messagequeuebackupschedule::calendar::NextBackup};
+use super::super::super::{Context, Doing, Error, calendar::NextBackup};
 use crate::api::v1alpha1::{BackupMention, ConditionType, MessageQueueBackupSchedule, MessageQueueCluster};
 
 #[derive(Clone, Debug, Default, PartialEq)]

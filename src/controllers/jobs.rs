@@ -10,20 +10,15 @@ use k8s_openapi::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{
-        observe::restore::{Source, SourceSnapshot},
-        plan::restore::{COMPONENT, Loader, Restore},
-        sizes::{quantity, quantity_bytes},
-        validate::ValidatedCluster,
-    },
-    Object,
-    member::{DATA_PATH, TLS_PATH, security_context},
-    merge::merge,
+    cluster_view::validate::ValidatedCluster,
+    object::Object,
+    pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
+    quantity::{quantity, quantity_bytes},
+    snapshots::{Source, SourceSnapshot},
 };
-use crate::{
-    api::v1alpha1::{Names, object_labels},
-    broker_admin::ADMIN_PORT,
-};
+use crate::{api::v1alpha1::Names, broker_admin::ADMIN_PORT};
+
+pub mod observe;
 
 /// Finished and failed Jobs are deleted after this time. If a Job is still needed, it is created again.
 const KEPT_SECONDS: u32 = 120;
@@ -62,38 +57,11 @@ pub struct Errand<'a> {
     pub expires: bool,
 }
 
-/// The Jobs that send the backup's snapshots. Empty without a source.
-pub fn objects(cluster: &ValidatedCluster, restore: &Restore, founder: u32) -> Vec<Object> {
-    let Some(source) = &restore.source else { return Vec::new() };
-    restore.loaders.iter().map(|loader| object(cluster, source, loader, founder)).collect()
-}
-
-fn object(cluster: &ValidatedCluster, source: &Source, loader: &Loader, founder: u32) -> Object {
-    // Sends only the data that the founder lacks.
-    let mut args = vec!["restore".to_owned(), "push".to_owned()];
-    args.extend(backup_args(source));
-    args.extend(admin_args(&cluster.names, &[founder]));
-    // A verification first checks the whole snapshot, because `push` reads only the data that the founder lacks.
-    let verify = || vec!["journal".into(), "verify".into(), "--manifest".into(), manifest(source), data()];
-    job(
-        cluster,
-        Errand {
-            name: loader.name.clone(),
-            owner: cluster.owner.clone(),
-            labels: object_labels(&cluster.names.cluster, COMPONENT),
-            reads: Some((source, &loader.snapshot)),
-            first: cluster.proves_backup.then(verify),
-            args,
-            expires: !cluster.proves_backup,
-        },
-    )
-}
-
-fn data() -> String {
+pub fn data() -> String {
     format!("{DATA_PATH}/data")
 }
 
-fn manifest(source: &Source) -> String {
+pub fn manifest(source: &Source) -> String {
     format!("{}/journal/holds/{}/manifest.json", data(), source.barrier)
 }
 

@@ -1,0 +1,14 @@
+//! A cluster as all controllers see it: what exists and what its brokers say ([`observe`]), and what its spec means
+//! ([`validate`]). Nothing here writes.
+//!
+//! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
+//! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
+
+mod certificate_login;
+pub mod drained_zones;
+mod members;
+pub mod observe;
+mod origin;
+pub mod placement;
+pub mod sizes;
+pub mod validate;

@@ -1,0 +1,98 @@
+//! The backup that a new cluster begins with, and the Jobs that send it to the founder.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use kube::ResourceExt;
+
+use super::{MemberFacts, ObservedCluster};
+use crate::{
+    api::v1alpha1::{
+        MessageQueueCluster, MessageQueueClusterStatus, Reason, RecoverySource, VERIFICATION_LABEL, object_labels,
+    },
+    broker_admin::{AdminError, RestoreProgress},
+    controllers::{
+        Context, Error,
+        blocker::Blocker,
+        jobs::observe::{LoaderFacts, loaders},
+        snapshots::{Copies, Source},
+    },
+};
+
+/// `app.kubernetes.io/component` of the Jobs.
+pub const COMPONENT: &str = "restore";
+
+/// The state of `bootstrap.recovery`.
+#[derive(Clone, Debug)]
+pub struct RestoreFacts {
+    /// None if the spec names no backup. Data that was already received is then discarded.
+    pub source: Option<Result<Source, Blocker>>,
+    /// By name, the Jobs that send the backup to the founder.
+    pub loaders: BTreeMap<String, LoaderFacts>,
+    /// The founder's answer; None if no founder can be asked.
+    pub progress: Option<Result<RestoreProgress, AdminError>>,
+}
+
+/// Reads the backup and the state of its restore. None if there is nothing to restore, or if the cluster is founded.
+pub(super) async fn observe(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    now: Timestamp,
+) -> Result<Option<RestoreFacts>, Error> {
+    let recovery = mqc.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.recovery.as_ref());
+    let status = mqc.status_or_default();
+    // Without a founder, no data was received.
+    let is_over = is_founded(&status, observed) || (recovery.is_none() && status.founder.is_none());
+    if is_over || mqc.spec.hibernate {
+        return Ok(None);
+    }
+    let source = match recovery {
+        Some(recovery) => Some(source(ctx, mqc, recovery).await?),
+        None => None,
+    };
+    let own = object_labels(&mqc.name_any(), COMPONENT);
+    let loaders = loaders(ctx, &mqc.namespace_or_default(), &own, now).await?.jobs;
+    let founder = status.founder.as_ref().and_then(|founder| {
+        let endpoint = observed
+            .members
+            .values()
+            .find_map(|m| m.endpoint.as_ref().filter(|endpoint| endpoint.member == founder.member));
+        endpoint.cloned()
+    });
+    let progress = match founder {
+        Some(endpoint) => Some(ctx.brokers.restore_progress(&endpoint).await),
+        None => None,
+    };
+    Ok(Some(RestoreFacts { source, loaders, progress }))
+}
+
+/// Was the cluster ever founded? The brokers may be silent, so the status and the volumes count too.
+fn is_founded(status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> bool {
+    let has_joined = |member: &MemberFacts| member.volume.as_ref().is_some_and(|volume| volume.member_uuid.is_some());
+    status.members.iter().any(|member| member.uuid.is_some())
+        || observed.members.values().any(has_joined)
+        || observed.health().any(|(_, health)| health.cluster_id.is_some())
+}
+
+async fn source(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    recovery: &RecoverySource,
+) -> Result<Result<Source, Blocker>, Error> {
+    let namespace = &mqc.namespace_or_default();
+    let blocked = |message: String| Ok(Err(Blocker { reason: Reason::RestoreBlocked, message }));
+    let copies = match Copies::read(ctx, namespace, recovery).await? {
+        Ok(copies) => copies,
+        Err(blocker) => return blocked(blocker.message),
+    };
+    // The named snapshots may belong to several backups. The operator then does not choose a backup.
+    let is_ambiguous = recovery.backup.is_none() && copies.are_mixed;
+    // A verification reads all snapshots, so it waits for unfinished ones.
+    let is_early = mqc.labels().contains_key(VERIFICATION_LABEL) && !copies.unfinished.is_empty();
+    match copies.lack() {
+        Some(lack) => blocked(lack),
+        None if is_ambiguous || is_early => blocked(copies.trouble()),
+        None => Ok(Ok(Source { left_out: copies.unusable.into_values().collect(), ..copies.source })),
+    }
+}

@@ -1,0 +1,208 @@
+//! The VolumeSnapshots of a backup, and whether they can be restored.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use kube::{
+    Api, ResourceExt,
+    api::{ApiResource, DynamicObject, GroupVersionKind},
+};
+
+use super::{Context, Doing, Error, blocker::Blocker};
+use crate::api::v1alpha1::{
+    BARRIER_ANNOTATION, BackupPhase, HOLDERS_ANNOTATION, LEFT_OUT_ANNOTATION, LeftOut, MANIFEST_ANNOTATION,
+    MEMBER_LABEL, MessageQueueBackup, MessageQueueBackupStatus, Names, Reason, RecoverySource,
+};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Source {
+    pub barrier: String,
+    pub manifest_sha256: String,
+    pub snapshots: BTreeSet<SourceSnapshot>,
+    /// Storage class of the volumes that are made from snapshots; None for the cluster's own class.
+    pub storage_class: Option<String>,
+    /// Why the other snapshots of the backup cannot be read. The restore does not need them.
+    pub left_out: Vec<String>,
+    /// Queues that are not in the backup.
+    pub missing: LeftOut,
+}
+
+/// The snapshots of a backup, readable and other ones.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Copies {
+    /// The backup, with its readable snapshots.
+    pub source: Source,
+    /// By snapshot, the member whose volume it is from. Snapshots whose labels name no member are left out.
+    pub members: BTreeMap<String, String>,
+    /// Sets of members. One member's snapshot from each set is enough for the whole backup. Empty if the snapshots do
+    /// not name these sets.
+    pub holders: Vec<BTreeSet<String>>,
+    /// Snapshots that the storage is still making. They may hold data that no other snapshot has.
+    pub unfinished: BTreeSet<String>,
+    /// Snapshots that cannot be read, and why.
+    pub unusable: BTreeMap<String, String>,
+    /// Do the snapshots belong to more than one backup?
+    pub are_mixed: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SourceSnapshot {
+    pub name: String,
+    /// The least size of a volume from this snapshot; None if the storage does not say.
+    pub restore_size: Option<String>,
+}
+
+pub fn volume_snapshots() -> ApiResource {
+    snapshot_kind("VolumeSnapshot", "volumesnapshots")
+}
+
+pub fn snapshot_kind(kind: &str, plural: &str) -> ApiResource {
+    ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", kind), plural)
+}
+
+/// The status of a completed backup, or why the backup cannot be used.
+fn completed(name: &str, backup: Option<&MessageQueueBackup>) -> Result<MessageQueueBackupStatus, Blocker> {
+    let blocked = |reason, message| Err(Blocker { reason, message });
+    let Some(backup) = backup else {
+        let message = format!(
+            "there is no MessageQueueBackup {name} in this namespace: restore from another one, or name its volumeSnapshots"
+        );
+        return blocked(Reason::BackupMissing, message);
+    };
+    let status = backup.status_or_default();
+    match status.phase {
+        BackupPhase::Completed => Ok(status),
+        BackupPhase::Failed => blocked(Reason::BackupFailed, format!("backup {name} failed: restore from another one")),
+        phase => blocked(Reason::BackupNotComplete, format!("waiting for backup {name}, which is {phase:?}")),
+    }
+}
+
+/// None if the snapshot does not exist, or if VolumeSnapshots are not installed.
+async fn volume_snapshot(ctx: &Context, namespace: &str, name: &str) -> Result<Option<DynamicObject>, Error> {
+    let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &volume_snapshots());
+    match api.get_opt(name).await {
+        Err(kube::Error::Api(status)) if status.code == 404 => Ok(None),
+        other => other.doing(|| format!("cannot read VolumeSnapshot {name}")),
+    }
+}
+
+fn is_unfinished(snapshot: &DynamicObject) -> bool {
+    let status = &snapshot.data["status"];
+    status["readyToUse"].as_bool() != Some(true) && status["error"].is_null()
+}
+
+impl Copies {
+    /// Reads the snapshots of a backup. The inner error says why the backup cannot be used.
+    pub async fn read(ctx: &Context, namespace: &str, from: &RecoverySource) -> Result<Result<Self, Blocker>, Error> {
+        let mut copies = Self::default();
+        copies.source.storage_class = from.storage_class_name.clone();
+        let names = match &from.backup {
+            None => from.volume_snapshots.clone(),
+            Some(reference) => {
+                let api = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), namespace);
+                let name = &reference.name;
+                let found = api.get_opt(name).await.doing(|| format!("cannot read backup {name}"))?;
+                let status = match completed(name, found.as_ref()) {
+                    Ok(status) => status,
+                    Err(blocker) => return Ok(Err(blocker)),
+                };
+                let barrier = status.barrier.unwrap_or_default();
+                copies.source.barrier = barrier.id;
+                copies.source.manifest_sha256 = barrier.manifest_sha256.unwrap_or_default();
+                status.snapshots.into_iter().map(|snapshot| snapshot.name).collect()
+            }
+        };
+        copies.look_at(ctx, namespace, names).await?;
+        Ok(Ok(copies))
+    }
+
+    async fn look_at(&mut self, ctx: &Context, namespace: &str, names: Vec<String>) -> Result<(), Error> {
+        for name in names {
+            match volume_snapshot(ctx, namespace, &name).await? {
+                Some(snapshot) if snapshot.metadata.deletion_timestamp.is_none() => self.add(name, &snapshot),
+                _ => drop(self.unusable.insert(name.clone(), format!("there is no VolumeSnapshot {name}"))),
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, name: String, snapshot: &DynamicObject) {
+        if is_unfinished(snapshot) {
+            self.unfinished.insert(name);
+            return;
+        }
+        let barrier = snapshot.annotations().get(BARRIER_ANNOTATION);
+        if let Err(why) = self.source.add(snapshot) {
+            self.are_mixed |= barrier.is_some_and(|barrier| *barrier != self.source.barrier);
+            self.unusable.insert(name, why);
+            return;
+        }
+        let holders = snapshot.annotations().get(HOLDERS_ANNOTATION);
+        self.holders = holders.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let labels = snapshot.labels();
+        let member = labels.get("app.kubernetes.io/instance").zip(labels.get(MEMBER_LABEL));
+        if let Some((cluster, number)) = member.and_then(|(cluster, number)| Some((cluster, number.parse().ok()?))) {
+            let names = Names { cluster: cluster.clone(), namespace: String::new() };
+            self.members.insert(name, names.pod(number));
+        }
+    }
+
+    /// Why the readable snapshots do not hold the whole backup; None if they do, as far as it is known.
+    pub fn lack(&self) -> Option<String> {
+        let is_troubled = !self.unusable.is_empty() || !self.unfinished.is_empty();
+        if self.source.snapshots.is_empty() && !is_troubled {
+            return Some("the backup has no snapshots: name another one in bootstrap.recovery".into());
+        }
+        let readable = || self.source.snapshots.iter().map(|snapshot| self.members.get(&snapshot.name));
+        let is_held = |set: &BTreeSet<String>| readable().flatten().any(|member| set.contains(member));
+        let unmet = self.holders.iter().find(|set| !is_held(set));
+        match unmet {
+            _ if is_troubled && (unmet.is_some() || self.holders.is_empty()) => Some(format!(
+                "{}: without it queues are missing. Put it back, or name snapshots that hold all queues in bootstrap.recovery.volumeSnapshots",
+                self.trouble()
+            )),
+            // A snapshot that does not name its member may hold the missing queues.
+            Some(set) if readable().all(|member| member.is_some()) => Some(format!(
+                "these snapshots do not hold all queues: name that of {} too in bootstrap.recovery.volumeSnapshots",
+                set.iter().map(String::as_str).collect::<Vec<_>>().join(" or ")
+            )),
+            _ => None,
+        }
+    }
+
+    pub fn trouble(&self) -> String {
+        let unfinished = self.unfinished.iter().map(|name| format!("VolumeSnapshot {name} is not ready to use yet"));
+        self.unusable.values().cloned().chain(unfinished).collect::<Vec<_>>().join("; ")
+    }
+}
+
+impl Source {
+    /// The error says why the snapshot cannot be read.
+    fn add(&mut self, snapshot: &DynamicObject) -> Result<(), String> {
+        let name = snapshot.name_any();
+        let status = &snapshot.data["status"];
+        if status["readyToUse"].as_bool() != Some(true) {
+            return Err(format!("VolumeSnapshot {name} is not ready to use: see its status"));
+        }
+        let annotation = |key: &str| snapshot.annotations().get(key).cloned().unwrap_or_default();
+        let (barrier, manifest) = (annotation(BARRIER_ANNOTATION), annotation(MANIFEST_ANNOTATION));
+        if barrier.is_empty() || manifest.is_empty() {
+            return Err(format!(
+                "VolumeSnapshot {name} has no annotations {BARRIER_ANNOTATION} and {MANIFEST_ANNOTATION}: it was not made for a backup, or they were lost with its object; put them back"
+            ));
+        }
+        if self.barrier.is_empty() {
+            (self.barrier, self.manifest_sha256) = (barrier.clone(), manifest.clone());
+        }
+        if (&barrier, &manifest) != (&self.barrier, &self.manifest_sha256) {
+            return Err(format!(
+                "VolumeSnapshot {name} is of another backup than the others ({barrier}, not {})",
+                self.barrier
+            ));
+        }
+        let missing = snapshot.annotations().get(LEFT_OUT_ANNOTATION);
+        self.missing = missing.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
+        let restore_size = status["restoreSize"].as_str().map(str::to_owned);
+        self.snapshots.insert(SourceSnapshot { name, restore_size });
+        Ok(())
+    }
+}
