@@ -8,10 +8,7 @@ use holdfast::{
     api_error::{in_words, with_causes},
     api_server::{CALL_LIMIT, Clients},
     broker_admin::HttpAdmin,
-    controllers::{
-        Context, DEFAULT_CONTROLLER_NAME, Recorder, Settings, messagequeuebackup, messagequeuebackupschedule,
-        messagequeuecluster, messagequeuerecovery, messagequeuerestore,
-    },
+    controllers::{Context, DEFAULT_CONTROLLER_NAME, Recorder, Runner, Settings, all_kinds},
     lease::{Election, Token},
     telemetry::{self, Telemetry},
 };
@@ -168,21 +165,10 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
         applied: Default::default(),
         clock: Box::new(jiff::Timestamp::now),
     });
-    let (stopping, stopped) = tokio::sync::watch::channel(());
-    let until_stop = || {
-        let mut stopped = stopped.clone();
-        // Ends when the sender is dropped.
-        async move { while stopped.changed().await.is_ok() {} }
-    };
-    let namespace = options.watch_namespace;
-    let controllers = futures::future::join5(
-        messagequeuecluster::run(ctx.clone(), namespace.clone(), until_stop()),
-        messagequeuebackup::run(ctx.clone(), namespace.clone(), until_stop()),
-        messagequeuebackupschedule::run(ctx.clone(), namespace.clone(), until_stop()),
-        messagequeuerestore::run(ctx.clone(), namespace.clone(), until_stop()),
-        messagequeuerecovery::run(ctx, namespace, until_stop()),
-    );
-    let mut controllers = std::pin::pin!(controllers);
+    let (stopping, stopped) = tokio::sync::oneshot::channel::<()>();
+    // Ends when the sender is dropped.
+    let until_stop = async move { stopped.await.unwrap_or_default() };
+    let mut controllers = std::pin::pin!(all_kinds(Runner::new(ctx, options.watch_namespace, until_stop)).run());
     tokio::select! {
         _ = &mut controllers => Err("the controllers ended by themselves".to_owned()),
         // Passes in progress are abandoned, since another operator may already be working.

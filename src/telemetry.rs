@@ -15,6 +15,7 @@ use prometheus_client::{
     encoding::text::encode,
     metrics::{
         counter::Counter,
+        family::Family,
         gauge::Gauge,
         histogram::{Histogram, exponential_buckets},
     },
@@ -26,6 +27,7 @@ pub struct Telemetry {
     registry: Mutex<Registry>,
     passes: Counter,
     failures: Counter,
+    failures_by_kind: Family<[(&'static str, String); 1], Counter>,
     durations: Histogram,
     leading: Gauge<i64, std::sync::atomic::AtomicI64>,
     ready: AtomicBool,
@@ -36,6 +38,7 @@ impl Default for Telemetry {
         let mut registry = Registry::default();
         let passes = Counter::default();
         let failures = Counter::<u64, AtomicU64>::default();
+        let failures_by_kind = Family::default();
         let durations = Histogram::new(exponential_buckets(0.005, 2.0, 12));
         let leading = Gauge::default();
         registry.register("holdfast_operator_reconciles", "Passes over a cluster", passes.clone());
@@ -44,10 +47,15 @@ impl Default for Telemetry {
             "Passes that could not be finished",
             failures.clone(),
         );
+        registry.register(
+            "holdfast_operator_reconcile_failures_by_kind",
+            "Passes that could not be finished, by the kind of their object",
+            failures_by_kind.clone(),
+        );
         registry.register("holdfast_operator_reconcile_duration_seconds", "Time of a pass", durations.clone());
         registry.register("holdfast_operator_leading", "1 while this process holds the Lease", leading.clone());
         let registry = Mutex::new(registry);
-        Self { registry, passes, failures, durations, leading, ready: AtomicBool::new(false) }
+        Self { registry, passes, failures, failures_by_kind, durations, leading, ready: AtomicBool::new(false) }
     }
 }
 
@@ -69,8 +77,14 @@ impl Telemetry {
         tracing::trace!(?took, failed, "pass");
     }
 
-    pub fn failed(&self) {
+    /// Begins the series of a kind at 0, so that its first failure shows as an increase.
+    pub fn add_kind(&self, kind: &str) {
+        drop(self.failures_by_kind.get_or_create(&[("kind", kind.to_owned())]));
+    }
+
+    pub fn failed(&self, kind: &str) {
         self.failures.inc();
+        self.failures_by_kind.get_or_create(&[("kind", kind.to_owned())]).inc();
     }
 
     /// Ready means able to work, as the leader or on standby.

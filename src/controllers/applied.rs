@@ -1,7 +1,7 @@
 //! What the operator has written, so that it does not write the same again.
 
 use std::{
-    collections::{HashMap, hash_map},
+    collections::{HashMap, HashSet, hash_map},
     sync::Mutex,
 };
 
@@ -84,6 +84,16 @@ impl AppliedCache {
     /// Notes the version of a Secret that was read; None if there is no such Secret.
     pub fn read_secret(&self, namespace: &str, name: &str, found: Option<&Secret>) {
         self.compare(key("Secret", namespace, name), found.map(|secret| &secret.metadata));
+    }
+
+    /// Drops the entries of owners with other UIDs than these. No watch reports that their Secrets are gone.
+    pub(super) fn forget_all_but(&self, existing: &HashSet<String>) {
+        self.lock().retain(|_, entry| existing.contains(&entry.owner));
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.lock().len()
     }
 
     fn compare(&self, key: Key, found: Option<&ObjectMeta>) {

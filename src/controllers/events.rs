@@ -4,8 +4,8 @@
 //! like three restarts of the first. This module counts only Events with the same text together.
 
 use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
+    collections::{HashMap, HashSet},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -43,6 +43,12 @@ struct Series {
     last: Timestamp,
 }
 
+impl Series {
+    fn goes_on(&self, now: Timestamp) -> bool {
+        elapsed(self.last, now) < SERIES_ENDS_AFTER
+    }
+}
+
 impl Recorder {
     pub fn new(client: Client, reporter: Reporter) -> Self {
         Self { client, reporter, published: Mutex::default() }
@@ -68,14 +74,28 @@ impl Recorder {
         Ok(())
     }
 
+    /// Drops the series that have ended, and those about objects with other UIDs than these.
+    pub(super) fn forget_all_but(&self, existing: &HashSet<String>, now: Timestamp) {
+        let exists = |uid: &Option<String>| uid.as_ref().is_some_and(|uid| existing.contains(uid));
+        self.lock().retain(|(uid, ..), series| exists(uid) && series.goes_on(now));
+    }
+
+    #[cfg(test)]
+    pub(super) fn len(&self) -> usize {
+        self.lock().len()
+    }
+
     fn again(&self, key: &Key, now: Timestamp) -> Option<Series> {
-        let mut published = self.published.lock().unwrap_or_else(PoisonError::into_inner);
-        published.retain(|_, series| elapsed(series.last, now) < SERIES_ENDS_AFTER);
-        published.get(key).map(|series| Series { count: series.count + 1, last: now, ..series.clone() })
+        let series = self.lock().get(key).filter(|series| series.goes_on(now))?.clone();
+        Some(Series { count: series.count + 1, last: now, ..series })
     }
 
     fn remember(&self, key: Key, series: Series) {
-        self.published.lock().unwrap_or_else(PoisonError::into_inner).insert(key, series);
+        self.lock().insert(key, series);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<Key, Series>> {
+        self.published.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn stored(&self, event: &Event, about: &ObjectReference, now: Timestamp) -> StoredEvent {
@@ -142,6 +162,13 @@ mod tests {
             let event = Event { type_: EventType::Normal, reason, action, note, secondary: None };
             recorder.publish(&event, &about).await.expect("published");
         }
+        let (existing, now) = (HashSet::from(["u".to_owned()]), Timestamp::now());
+        recorder.forget_all_but(&existing, now);
+        assert_eq!(recorder.len(), 2);
+        let key = (about.uid, "MemberRestarted".to_owned(), Some("demo-0-0 is restarted".to_owned()));
+        assert!(recorder.again(&key, now).is_some() && recorder.again(&key, now + SERIES_ENDS_AFTER).is_none());
+        recorder.forget_all_but(&existing, now + SERIES_ENDS_AFTER);
+        assert_eq!(recorder.len(), 0, "series that have ended are dropped although their object exists");
         drop(recorder);
         let (first, second) = (json!("demo-0-0 is restarted"), json!("demo-1-0 is restarted"));
         let expected = [

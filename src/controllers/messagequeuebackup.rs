@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kube::{ResourceExt, runtime::controller::Action};
+use kube::runtime::controller::Action;
 
-use super::{Context, Error, RETRY};
+use super::{Context, Error};
 use crate::api::v1alpha1::{BackupPhase, MessageQueueBackup};
 
 mod apply;
@@ -19,8 +19,6 @@ pub mod remains;
 mod status;
 pub mod verification;
 mod watch;
-
-pub use watch::run;
 
 /// One pass over one backup. Each step is in the status before it is taken, so that another operator process can
 /// continue or clean up.
@@ -44,10 +42,4 @@ pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Re
         Some(error) => Err(error),
         None => Ok(Action::requeue(plan.next)),
     }
-}
-
-pub fn after_error(backup: Arc<MessageQueueBackup>, error: &Error, ctx: Arc<Context>) -> Action {
-    tracing::warn!(namespace = backup.namespace(), backup = backup.name_any(), "{error}");
-    ctx.telemetry.failed();
-    Action::requeue(RETRY)
 }

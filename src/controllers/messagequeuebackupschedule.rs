@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use kube::{ResourceExt, runtime::controller::Action};
+use kube::runtime::controller::Action;
 
-use super::{Context, Error, RETRY, calendar};
+use super::{Context, Error, calendar};
 use crate::api::v1alpha1::MessageQueueBackupSchedule;
 
 mod apply;
@@ -14,8 +14,6 @@ pub mod plan;
 pub mod retention;
 mod status;
 mod watch;
-
-pub use watch::run;
 
 /// One pass over one schedule. A pass runs when one of its backups changes, and when the next backup is due.
 pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Context>) -> Result<Action, Error> {
@@ -33,10 +31,4 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
         Some(error) => Err(error),
         None => Ok(Action::requeue(plan.next)),
     }
-}
-
-pub fn after_error(schedule: Arc<MessageQueueBackupSchedule>, error: &Error, ctx: Arc<Context>) -> Action {
-    tracing::warn!(namespace = schedule.namespace(), schedule = schedule.name_any(), "{error}");
-    ctx.telemetry.failed();
-    Action::requeue(RETRY)
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use kube::{ResourceExt, runtime::controller::Action};
+use kube::runtime::controller::Action;
 
 use super::{
-    Context, Error, RETRY,
+    Context, Error,
     cluster_view::{drained_zones, observe, placement, sizes, validate},
 };
 use crate::api::v1alpha1::MessageQueueCluster;
@@ -20,8 +20,6 @@ mod recover;
 mod remove;
 pub mod status;
 mod watch;
-
-pub use watch::run;
 
 /// One pass over one cluster. A pass runs when the cluster or one of its objects changes, and every few seconds to
 /// check the brokers' health.
@@ -48,10 +46,4 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
         Some(error) => Err(error),
         None => Ok(Action::requeue(next_write.unwrap_or(plan.next).min(plan.next))),
     }
-}
-
-pub fn after_error(mqc: Arc<MessageQueueCluster>, error: &Error, ctx: Arc<Context>) -> Action {
-    tracing::warn!(namespace = mqc.namespace_or_default(), cluster = mqc.name_any(), "{error}");
-    ctx.telemetry.failed();
-    Action::requeue(RETRY)
 }

@@ -3,22 +3,17 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt;
 use jiff::Timestamp;
 use kube::{
     Api, Resource, ResourceExt,
-    runtime::{
-        Controller,
-        controller::{self, Action},
-        events::EventType,
-        watcher,
-    },
+    runtime::{controller::Action, events::EventType},
 };
 
 use super::{
-    Context, Doing, Error, RETRY,
+    Context, Doing, Error,
     cluster_view::observe::{ObservedCluster, brokers_of},
     forced_recovery::{self, carry_out, thaw, while_frozen},
+    runner::Kind,
     status::{announce, write_status},
 };
 use crate::{
@@ -35,22 +30,15 @@ use status::forecast;
 /// Time between two checks while a person has to approve the plan, or members have to answer.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
 
-/// Reconciles every recovery in `namespace` (None: in all namespaces) until `shutdown`.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-) {
-    let recoveries: Api<MessageQueueRecovery> = ctx.watched(namespace.as_deref());
-    Controller::new(recoveries, watcher::Config::default().any_semantic())
-        .graceful_shutdown_on(shutdown)
-        .run(reconcile, after_error, ctx)
-        .for_each(|result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                tracing::warn!(%error, "cannot watch MessageQueueRecoveries");
-            }
-        })
-        .await;
+impl Kind for MessageQueueRecovery {
+    async fn reconcile(recovery: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(recovery, ctx).await
+    }
+
+    /// The cluster serves nobody until the recovery is complete.
+    fn longest_pause(&self) -> Duration {
+        LOOK_AGAIN
+    }
 }
 
 /// One pass over one recovery. Before any broker is told to carry out the plan, the status says that this has begun.
@@ -75,12 +63,6 @@ pub async fn reconcile(recovery: Arc<MessageQueueRecovery>, ctx: Arc<Context>) -
         }
     }
     Ok(Action::requeue(if after.phase == RecoveryPhase::Recovering { Duration::from_secs(1) } else { LOOK_AGAIN }))
-}
-
-pub fn after_error(recovery: Arc<MessageQueueRecovery>, error: &Error, ctx: Arc<Context>) -> Action {
-    tracing::warn!(namespace = recovery.namespace(), recovery = recovery.name_any(), "{error}");
-    ctx.telemetry.failed();
-    Action::requeue(RETRY)
 }
 
 /// Returns None if the cluster belongs to another operator.

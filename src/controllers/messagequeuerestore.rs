@@ -3,9 +3,9 @@
 
 use std::sync::Arc;
 
-use kube::{ResourceExt, runtime::controller::Action};
+use kube::runtime::controller::Action;
 
-use super::{Context, Error, RETRY};
+use super::{Context, Error};
 use crate::api::v1alpha1::{MessageQueueRestore, RestorePhase};
 
 mod apply;
@@ -14,8 +14,6 @@ pub mod observe;
 pub mod plan;
 mod status;
 mod watch;
-
-pub use watch::run;
 
 /// One pass over one restore. Each step is in the status before it is taken, so that another operator process can
 /// continue or clean up.
@@ -36,10 +34,4 @@ pub async fn reconcile(restore: Arc<MessageQueueRestore>, ctx: Arc<Context>) -> 
         Some(error) => Err(error),
         None => Ok(Action::requeue(plan.next)),
     }
-}
-
-pub fn after_error(restore: Arc<MessageQueueRestore>, error: &Error, ctx: Arc<Context>) -> Action {
-    tracing::warn!(namespace = restore.namespace(), restore = restore.name_any(), "{error}");
-    ctx.telemetry.failed();
-    Action::requeue(RETRY)
 }

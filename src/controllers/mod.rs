@@ -1,10 +1,6 @@
 //! One module for each kind, and what all kinds share.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
@@ -13,7 +9,12 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use crate::{
-    api::v1alpha1::MessageQueueCluster, api_error::in_words, broker_admin::BrokerAdmin, certificates::CertificateError,
+    api::v1alpha1::{
+        MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster, MessageQueueRecovery, MessageQueueRestore,
+    },
+    api_error::in_words,
+    broker_admin::BrokerAdmin,
+    certificates::CertificateError,
     telemetry::Telemetry,
 };
 
@@ -27,6 +28,7 @@ mod digest;
 mod events;
 mod forced_recovery;
 pub mod jobs;
+mod memory;
 pub mod messagequeuebackup;
 pub mod messagequeuebackupschedule;
 pub mod messagequeuecluster;
@@ -36,19 +38,25 @@ pub mod object;
 pub mod ownership;
 mod pod_template;
 pub mod quantity;
+mod runner;
 pub mod snapshots;
 mod status;
 
 pub use events::Recorder;
+pub use runner::{Kind, Runner};
 
 /// The controller of objects that do not set `spec.controllerName`.
 pub const DEFAULT_CONTROLLER_NAME: &str = "holdfast.dev/operator";
 
-/// Time between a failed pass and the next one.
-const RETRY: Duration = Duration::from_secs(3);
-
-/// The maximum number of objects in [`Context::memory`]. One more makes the operator forget all others.
-const MEMORY_LIMIT: usize = 1000;
+/// Adds the controllers of all kinds to the runner.
+pub fn all_kinds(runner: Runner) -> Runner {
+    runner
+        .with::<MessageQueueCluster>()
+        .with::<MessageQueueBackup>()
+        .with::<MessageQueueBackupSchedule>()
+        .with::<MessageQueueRestore>()
+        .with::<MessageQueueRecovery>()
+}
 
 /// The command-line options that reconciles use.
 #[derive(Clone, Debug)]
@@ -68,7 +76,7 @@ pub struct Context {
     pub settings: Settings,
     pub recorder: Recorder,
     pub telemetry: Arc<Telemetry>,
-    pub memory: Mutex<HashMap<String, cluster_view::observe::Memory>>,
+    pub memory: memory::Memories,
     pub applied: applied::AppliedCache,
     /// Tests set their own clock.
     pub clock: Box<dyn Fn() -> Timestamp + Send + Sync>,
@@ -102,18 +110,20 @@ impl Context {
         }
     }
 
-    /// Calls `with` with what passes remember about the object with this UID.
+    /// Calls `with` with what passes remember about the cluster with this UID.
     pub fn remembered<T>(&self, uid: &str, with: impl FnOnce(&mut cluster_view::observe::Memory) -> T) -> T {
-        let mut memory = self.memory.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        // Entries of deleted objects are removed only here.
-        if memory.len() >= MEMORY_LIMIT && !memory.contains_key(uid) {
-            memory.clear();
-        }
-        with(memory.entry(uid.to_owned()).or_default())
+        self.memory.clusters.with(uid, with)
+    }
+
+    /// Drops all that is remembered about objects with other UIDs than these.
+    fn forget_all_but(&self, existing: &HashSet<String>) {
+        self.memory.forget_all_but(existing);
+        self.applied.forget_all_but(existing);
+        self.recorder.forget_all_but(existing, Timestamp::now());
     }
 }
 
-/// Why a pass failed. It is repeated after [`RETRY`].
+/// Why a pass failed. The [`Runner`] repeats it after a pause.
 #[derive(Debug, Error)]
 pub enum Error {
     #[error("{doing}: {}", in_words(source))]

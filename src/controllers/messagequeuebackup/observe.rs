@@ -9,7 +9,11 @@ use kube::{
 };
 
 use super::{
-    super::{Context, Doing, Error, cluster_view::observe::brokers_of, snapshots::volume_snapshots},
+    super::{
+        Context, Doing, Error,
+        cluster_view::observe::brokers_of,
+        snapshots::{snapshot_kind, volume_snapshots},
+    },
     classes::Classes,
 };
 use crate::{

@@ -1,31 +1,27 @@
 //! What starts a pass: a change of a backup. While a backup is being made, each pass also requests another pass.
 //! Snapshots are not watched, because their kind may not be installed.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt;
-use kube::{
-    Api,
-    runtime::{Controller, controller, watcher},
+use kube::runtime::controller::Action;
+
+use super::{
+    super::{
+        Context, Error,
+        runner::{Kind, LONGEST_PAUSE},
+    },
+    plan::HOLD,
+    reconcile,
 };
-
-use super::{super::Context, after_error, reconcile};
 use crate::api::v1alpha1::MessageQueueBackup;
 
-/// Reconciles every backup in `namespace` (None: in all namespaces) until `shutdown`.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-) {
-    let backups: Api<MessageQueueBackup> = ctx.watched(namespace.as_deref());
-    Controller::new(backups, watcher::Config::default().any_semantic())
-        .graceful_shutdown_on(shutdown)
-        .run(reconcile, after_error, ctx)
-        .for_each(|result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                tracing::warn!(%error, "cannot watch MessageQueueBackups");
-            }
-        })
-        .await;
+impl Kind for MessageQueueBackup {
+    async fn reconcile(backup: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(backup, ctx).await
+    }
+
+    /// While a backup is being made, several passes get the chance to renew a hold before it expires.
+    fn longest_pause(&self) -> Duration {
+        if self.status_or_default().phase.is_over() { LONGEST_PAUSE } else { HOLD / 6 }
+    }
 }

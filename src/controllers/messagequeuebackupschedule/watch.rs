@@ -1,38 +1,35 @@
 //! What starts a pass: a change of a schedule or of one of its backups.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
-use futures::StreamExt;
 use kube::{
-    Api, ResourceExt,
-    runtime::{Controller, controller, reflector::ObjectRef, watcher},
+    ResourceExt,
+    runtime::{Controller, controller::Action, reflector::ObjectRef, watcher},
 };
 
-use super::{super::Context, after_error, metrics::BackupMetrics, reconcile};
+use super::{
+    super::{Context, Error, runner::Kind},
+    metrics::BackupMetrics,
+    reconcile,
+};
 use crate::api::v1alpha1::{MessageQueueBackup, MessageQueueBackupSchedule, SCHEDULE_LABEL};
 
-/// Reconciles every schedule in `namespace` (None: in all namespaces) until `shutdown`.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-) {
-    let schedules: Api<MessageQueueBackupSchedule> = ctx.watched(namespace.as_deref());
-    let backups: Api<MessageQueueBackup> = ctx.watched(namespace.as_deref());
-    let of_a_schedule = watcher::Config::default().labels(SCHEDULE_LABEL).any_semantic();
-    let controller = Controller::new(schedules, watcher::Config::default().any_semantic());
-    ctx.telemetry.add(BackupMetrics::new(controller.store()));
-    controller
-        .watches(backups, of_a_schedule, |backup: MessageQueueBackup| {
+impl Kind for MessageQueueBackupSchedule {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+        ctx.telemetry.add(BackupMetrics::new(controller.store()));
+        let of_a_schedule = watcher::Config::default().labels(SCHEDULE_LABEL).any_semantic();
+        controller.watches(ctx.watched(namespace), of_a_schedule, |backup: MessageQueueBackup| {
             let name = backup.labels().get(SCHEDULE_LABEL)?;
             Some(ObjectRef::new(name).within(backup.metadata.namespace.as_deref()?))
         })
-        .graceful_shutdown_on(shutdown)
-        .run(reconcile, after_error, ctx)
-        .for_each(|result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                tracing::warn!(%error, "cannot watch MessageQueueBackupSchedules");
-            }
-        })
-        .await;
+    }
+
+    async fn reconcile(schedule: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(schedule, ctx).await
+    }
+
+    /// Backups have to begin on time while, for example, an old one cannot be deleted.
+    fn longest_pause(&self) -> Duration {
+        Duration::from_secs(10)
+    }
 }

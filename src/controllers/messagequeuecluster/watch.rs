@@ -12,17 +12,22 @@ use k8s_openapi::api::{
     policy::v1::PodDisruptionBudget,
 };
 use kube::{
-    Api, Resource,
+    Resource,
     core::PartialObjectMeta,
     runtime::{
-        Controller, WatchStreamExt, controller,
+        Controller, WatchStreamExt,
+        controller::{self, Action},
         reflector::ObjectRef,
         watcher::{self, Event, watcher},
     },
 };
 use serde::de::DeserializeOwned;
 
-use super::{super::Context, after_error, metrics::ClusterMetrics, reconcile};
+use super::{
+    super::{Context, Error, runner::Kind},
+    metrics::ClusterMetrics,
+    reconcile,
+};
 use crate::api::v1alpha1::{MANAGER, MessageQueueCluster};
 
 /// Changes within this time start one pass.
@@ -32,26 +37,22 @@ const CONCURRENCY: u16 = 8;
 
 type Triggers = SelectAll<futures::stream::BoxStream<'static, ObjectRef<MessageQueueCluster>>>;
 
-/// Reconciles every cluster in `namespace` (None: in all namespaces) until `shutdown`.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-) {
-    let clusters: Api<MessageQueueCluster> = ctx.watched(namespace.as_deref());
-    let controller = Controller::new(clusters, watcher::Config::default().any_semantic());
-    ctx.telemetry.add(ClusterMetrics::new(controller.store()));
-    controller
-        .with_config(controller::Config::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
-        .reconcile_on(children(&ctx, namespace.as_deref()))
-        .graceful_shutdown_on(shutdown)
-        .run(reconcile, after_error, ctx)
-        .for_each(|result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                tracing::warn!(%error, "cannot watch MessageQueueClusters");
-            }
-        })
-        .await;
+impl Kind for MessageQueueCluster {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+        ctx.telemetry.add(ClusterMetrics::new(controller.store()));
+        controller
+            .with_config(controller::Config::default().debounce(DEBOUNCE).concurrency(CONCURRENCY))
+            .reconcile_on(children(ctx, namespace))
+    }
+
+    async fn reconcile(mqc: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(mqc, ctx).await
+    }
+
+    /// A pass also checks the brokers' health, which has to go on while, for example, a Service is refused.
+    fn longest_pause(&self) -> Duration {
+        self.spec.health.interval()
+    }
 }
 
 fn children(ctx: &Arc<Context>, namespace: Option<&str>) -> Triggers {
@@ -66,8 +67,8 @@ fn children(ctx: &Arc<Context>, namespace: Option<&str>) -> Triggers {
     triggers
 }
 
-/// Watches objects of kind `K`, and yields the clusters that they belong to. The cache of applied objects
-/// sees each change first, and drops outdated entries.
+/// Watches objects of kind `K`, and yields the clusters that they belong to. [`Context::applied`] sees each change
+/// first, and drops outdated entries.
 fn child<K>(ctx: &Arc<Context>, namespace: Option<&str>) -> impl Stream<Item = ObjectRef<MessageQueueCluster>> + use<K>
 where
     K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>

@@ -3,32 +3,22 @@
 
 use std::sync::Arc;
 
-use futures::StreamExt;
 use k8s_openapi::api::batch::v1::Job;
-use kube::{
-    Api,
-    runtime::{Controller, controller, watcher},
-};
+use kube::runtime::{Controller, controller::Action, watcher};
 
-use super::{super::Context, after_error, reconcile};
+use super::{
+    super::{Context, Error, runner::Kind},
+    reconcile,
+};
 use crate::api::v1alpha1::{MessageQueueRestore, RESTORE_UID_LABEL};
 
-/// Reconciles every restore in `namespace` (None: in all namespaces) until `shutdown`.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    shutdown: impl Future<Output = ()> + Send + Sync + 'static,
-) {
-    let restores: Api<MessageQueueRestore> = ctx.watched(namespace.as_deref());
-    let jobs: Api<Job> = ctx.watched(namespace.as_deref());
-    Controller::new(restores, watcher::Config::default().any_semantic())
-        .owns(jobs, watcher::Config::default().labels(RESTORE_UID_LABEL).any_semantic())
-        .graceful_shutdown_on(shutdown)
-        .run(reconcile, after_error, ctx)
-        .for_each(|result| async move {
-            if let Err(controller::Error::QueueError(error)) = result {
-                tracing::warn!(%error, "cannot watch MessageQueueRestores");
-            }
-        })
-        .await;
+impl Kind for MessageQueueRestore {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+        let of_a_restore = watcher::Config::default().labels(RESTORE_UID_LABEL).any_semantic();
+        controller.owns(ctx.watched::<Job>(namespace), of_a_restore)
+    }
+
+    async fn reconcile(restore: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
+        reconcile(restore, ctx).await
+    }
 }

@@ -1,0 +1,125 @@
+//! Runs the controllers of all kinds. A [`Kind`] says what it watches and how it reconciles. The [`Runner`] gives each
+//! pass a span, counts and logs failures, repeats failed passes with back-off, and forgets objects that are gone.
+
+use std::{collections::HashSet, fmt::Debug, sync::Arc, time::Duration};
+
+use futures::{
+    FutureExt, StreamExt,
+    future::{BoxFuture, Shared, join_all},
+};
+use kube::{
+    Resource, ResourceExt,
+    core::NamespaceResourceScope,
+    runtime::{
+        Controller,
+        controller::{self, Action},
+        watcher,
+    },
+};
+use serde::de::DeserializeOwned;
+use tracing::Instrument;
+
+use super::{Context, Error};
+
+/// The pause after the first failed pass over an object. It doubles with each further failure in a row.
+const FIRST_PAUSE: Duration = Duration::from_secs(3);
+/// Where the doubling ends, unless the kind sets its own limit.
+pub const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// What is remembered about an object is dropped within this time after the object is gone.
+const FORGET_WITHIN: Duration = Duration::from_secs(30);
+
+/// A kind of object that the operator reconciles.
+pub trait Kind:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static
+{
+    /// Adds what else starts a pass, besides a change of the object itself. `namespace` is None for all namespaces.
+    fn watch(controller: Controller<Self>, _ctx: &Arc<Context>, _namespace: Option<&str>) -> Controller<Self> {
+        controller
+    }
+
+    /// One pass over one object.
+    fn reconcile(object: Arc<Self>, ctx: Arc<Context>) -> impl Future<Output = Result<Action, Error>> + Send;
+
+    /// The limit of the back-off, for kinds whose passes do work that cannot wait, even if they fail in the end.
+    fn longest_pause(&self) -> Duration {
+        LONGEST_PAUSE
+    }
+}
+
+pub struct Runner {
+    ctx: Arc<Context>,
+    namespace: Option<String>,
+    shutdown: Shared<BoxFuture<'static, ()>>,
+    controllers: Vec<BoxFuture<'static, ()>>,
+    /// For each kind, lists the UIDs of the objects that its watch shows.
+    listings: Vec<Box<dyn Fn() -> Vec<String> + Send + Sync>>,
+}
+
+impl Runner {
+    /// A runner for `namespace` (None: for all namespaces). After `shutdown`, it starts no more passes.
+    pub fn new(
+        ctx: Arc<Context>,
+        namespace: Option<String>,
+        shutdown: impl Future<Output = ()> + Send + 'static,
+    ) -> Self {
+        Self { ctx, namespace, shutdown: shutdown.boxed().shared(), controllers: Vec::new(), listings: Vec::new() }
+    }
+
+    /// Adds the controller of a kind.
+    pub fn with<K: Kind>(mut self) -> Self {
+        let (ctx, namespace) = (&self.ctx, self.namespace.as_deref());
+        ctx.telemetry.add_kind(&K::kind(&()));
+        let controller = Controller::new(ctx.watched::<K>(namespace), watcher::Config::default().any_semantic());
+        let objects = controller.store();
+        self.listings.push(Box::new(move || objects.state().iter().filter_map(|object| object.uid()).collect()));
+        let passes = K::watch(controller, ctx, namespace).graceful_shutdown_on(self.shutdown.clone());
+        let passes = passes.run(pass, after_error, ctx.clone()).for_each(|result| async move {
+            if let Err(controller::Error::QueueError(error)) = result {
+                tracing::warn!(kind = %K::kind(&()), %error, "cannot watch");
+            }
+        });
+        self.controllers.push(passes.boxed());
+        self
+    }
+
+    /// Ends after the shutdown, once the passes in progress have ended.
+    pub async fn run(self) {
+        // Deletions alone would not do: a watch that reconnects misses some, and a pass may outlast its object.
+        let forget = async {
+            loop {
+                tokio::time::sleep(FORGET_WITHIN).await;
+                let existing: HashSet<String> = self.listings.iter().flat_map(|list| list()).collect();
+                self.ctx.forget_all_but(&existing);
+            }
+        };
+        tokio::select! {
+            _ = join_all(self.controllers) => {}
+            () = forget => {}
+        }
+    }
+}
+
+async fn pass<K: Kind>(object: Arc<K>, ctx: Arc<Context>) -> Result<Action, Error> {
+    let (kind, uid) = (K::kind(&()), object.uid().unwrap_or_default());
+    // With a lower level, warnings would not name their object while the log's level is `warn`.
+    let span = tracing::error_span!("pass", %kind, namespace = object.namespace(), name = object.name_any());
+    let result = K::reconcile(object, ctx.clone()).instrument(span.clone()).await;
+    match &result {
+        Ok(_) => ctx.memory.failures.forget(&uid),
+        Err(error) => span.in_scope(|| tracing::warn!("{error}")),
+    }
+    result
+}
+
+fn after_error<K: Kind>(object: Arc<K>, _: &Error, ctx: Arc<Context>) -> Action {
+    ctx.telemetry.failed(&K::kind(&()));
+    let earlier = ctx
+        .memory
+        .failures
+        .with(&object.uid().unwrap_or_default(), |failures| std::mem::replace(failures, failures.saturating_add(1)));
+    let doubled = FIRST_PAUSE.saturating_mul(2u32.saturating_pow(earlier));
+    Action::requeue(doubled.min(object.longest_pause()).max(FIRST_PAUSE))
+}
+
+#[cfg(test)]
+mod tests;
