@@ -13,9 +13,11 @@
 //! | `placement` | where replicas and leaders are: moves, repair |
 //! | `safekeeping` | backups, restores and forced recovery |
 //! | `admin` | the requests of the admin API, and the reports |
+//! | `waiting`, `protocol` | who waits for a command to a group; what members tell each other |
+//! | `amqp`, `figures`, `subject` | what gateways and leaders know of messages; what reports and log events carry |
 //!
 //! Each folder's `mod.rs` lists its files. `Clients`, `Leaders` and `Placer` never see each other's state. Code that
-//! needs the state of several of them is in methods of `Member`.
+//! needs the state of several of them is in methods of `Member`. `tests/it/walls.rs` has the table of who may use whom.
 //!
 //! Invariants:
 //! - Messages between members may be lost, arrive twice, or overtake each other. A gateway therefore numbers its
@@ -29,35 +31,38 @@
 //! - An identity is durable before other members hear of it.
 
 pub mod admin;
+mod amqp;
 mod clients;
 mod cluster;
 mod cx;
+mod figures;
 mod leaders;
 pub mod member;
 mod placement;
+mod protocol;
 mod safekeeping;
 pub mod seam;
 mod subject;
+mod waiting;
 
 pub use clients::INTERNAL_PEER;
-pub use clients::certificates::{CertificateUsers, CertifiedUser};
-pub use clients::flow::Budgets;
 pub use clients::moves::MOVES_MESSAGES;
 pub use clients::places::take_place;
-pub use clients::queue_limits::QueueLimit;
 pub use clients::refused_log_ins::RefusedLogIns;
 pub use cluster::alarms::Alarms;
 pub use cluster::hosts::{Hosts, MOST_WORKERS};
 pub use cluster::identity;
-pub use cluster::lease_facts::{LeaseMessage, Overheard, overhear};
 pub use cluster::peer_message::is_sent_again;
 pub use cluster::workers::{Crew, InTurn, Worker};
+pub use cx::budgets::{Budgets, QueueLimit};
 pub use cx::config::MemberConfig;
 pub use cx::metrics::{Metrics, Sizes};
 pub use holdfast_replica::{Encoded, Encoding, is_guarded};
-pub use leaders::reads::{PayloadsRead, Reading};
+pub use member::lease_facts::{LeaseMessage, Overheard, overhear};
 pub use member::{Member, Start};
 pub use safekeeping::{backup, queue_recovery, recovery, restore};
+pub use seam::certificates::{CertificateUsers, CertifiedUser};
+pub use seam::reading::{PayloadsRead, Reading};
 pub use seam::{
     AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,

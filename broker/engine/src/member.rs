@@ -3,6 +3,8 @@
 mod answers;
 mod changes;
 mod host_outputs;
+mod leading;
+pub(crate) mod lease_facts;
 mod messages;
 mod replicas;
 
@@ -21,9 +23,12 @@ use crate::cx::Cx;
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
+use crate::leaders::dead_letters::Publisher;
 use crate::placement::Placer;
 use crate::safekeeping::Safekeeping;
-use crate::seam::{Input, Output};
+use crate::safekeeping::in_place::InPlace;
+use crate::seam::{ConnId, Input, Output};
+use crate::subject::{Subject, SubjectNames};
 
 const TICK: Duration = Duration::from_millis(50);
 /// A tick that is this late means that the process was paused.
@@ -131,7 +136,10 @@ impl Member {
         }
         match input {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {
-                self.client_connected(conn, peer, tls_subject, plain_port);
+                self.clients.client_connected(conn, peer, tls_subject, plain_port, &self.cluster, &mut self.cx);
+                if self.stopping() {
+                    self.clients.close_client(conn, "broker shutting down", &self.cx);
+                }
             }
             Input::ClientSocket { conn, details } => self.clients.client_socket(conn, details),
             Input::ClientBytes { conn, bytes } => self.clients.client_bytes(conn, bytes, &self.cx),
@@ -193,7 +201,7 @@ impl Member {
             any |= self.clients.pump_clients(&mut self.cluster, &mut self.cx);
             any |= self.limit_uses();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
-            any |= self.send_dead_letters();
+            any |= self.publisher().send_dead_letters();
             any |= self.clients.send_sequences(&mut self.cluster, &mut self.cx);
             any |= self.cluster.send_questions(&mut self.cx);
             any |= self.take_to_self();
@@ -246,7 +254,7 @@ impl Member {
             self.leaders.tick_reads(&mut self.cluster, &mut self.cx);
             self.clients.fail_overdue_publishes(&mut self.cx);
             self.leaders.tick_dead_letters(&self.cx);
-            self.tick_closing_sessions();
+            self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
             self.clients.tick_consumers(&mut self.cluster, &mut self.cx);
             self.clients.tick_shared_prefetches(&mut self.cluster, &mut self.cx);
@@ -259,7 +267,7 @@ impl Member {
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
             self.cx.tick_rates();
-            self.tick_flow();
+            self.clients.tick_flow(self.leaders.transient_machine(), &self.cluster, &mut self.cx);
             self.leaders.forget_payload();
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);
             if self.cluster.care_for_members(&mut self.cx) {
@@ -293,6 +301,23 @@ impl Member {
         self.cx.outputs.pop_front()
     }
 
+    /// Call this after [`Member::flush`], just before the outputs are carried out. After a slow round or a pause of the
+    /// process, messages for consumers here may already have gone to other consumers. In that case, the clients that
+    /// were about to get any bytes are disconnected instead.
+    pub fn outputs_leave(&mut self, now: Instant) {
+        self.clients.outputs_leave(now, &mut self.cluster, &mut self.cx);
+    }
+
+    /// Whether a client has logged in and opened a virtual host.
+    pub fn is_logged_in(&self, conn: ConnId) -> bool {
+        self.clients.is_logged_in(conn)
+    }
+
+    /// The number of queues that open channels remember as sources of messages, for tests.
+    pub fn queues_read_by_clients(&self) -> usize {
+        self.clients.queues_read()
+    }
+
     pub fn identity(&self) -> &Identity {
         &self.cluster.identity
     }
@@ -322,6 +347,18 @@ impl Member {
         self.cluster.cluster_name()
     }
 
+    pub fn subject_names(&self, subject: Subject) -> SubjectNames {
+        let queue_of = |group| {
+            let meta = self.cluster.metadata()?;
+            let queue = meta.queue(*meta.group(group)?.queues.first()?)?;
+            Some((queue.name.to_string(), queue.vhost.to_string()))
+        };
+        SubjectNames {
+            queue: subject.group.and_then(queue_of),
+            member: subject.member.map(|member| self.cluster.name_of(member).unwrap_or_else(|| member.to_string())),
+        }
+    }
+
     pub fn metrics(&self) -> Metrics {
         let mut metrics = self.cx.metrics;
         self.cluster.count_cluster(&mut metrics);
@@ -330,6 +367,16 @@ impl Member {
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         metrics
+    }
+
+    fn publisher(&mut self) -> Publisher<'_> {
+        let Self { leaders, clients, cluster, cx, .. } = self;
+        Publisher { leaders, gateway: clients, cluster, cx }
+    }
+
+    pub(crate) fn in_place(&mut self) -> InPlace<'_> {
+        let Self { clients, placement, cluster, cx, .. } = self;
+        InPlace { gateway: clients, placement, cluster, cx }
     }
 
     pub(crate) fn stopping(&self) -> bool {

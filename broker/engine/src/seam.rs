@@ -10,16 +10,23 @@
 //! Nothing here blocks, and no output needs an immediate answer, so other threads may carry outputs out. Outputs to the
 //! same destination (a client, a link, the journal) must stay in order.
 
+pub(crate) mod certificates;
+pub(crate) mod holds;
+pub(crate) mod reading;
+
+use std::fmt;
 use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, Upkeep, Written};
 use holdfast_replica::{Encoded, Encoding};
 
-use crate::admin::{AdminError, AdminReply, AdminRequest, SocketDetails};
-use crate::leaders::reads::{PayloadsRead, Reading};
-use crate::safekeeping::backup::{HoldNews, HoldOrder};
+use crate::admin::{AdminError, AdminReply, AdminRequest};
+use crate::figures::SocketDetails;
 use crate::subject::Subject;
+use certificates::CertifiedUser;
+use holds::{HoldNews, HoldOrder};
+use reading::{PayloadsRead, Reading};
 
 /// A frame to another member may be this much longer than the largest message body. The room is for the names and
 /// properties of the message, and for smaller messages in the same frame.
@@ -58,7 +65,7 @@ pub enum Input {
         /// The address and port, for the log.
         peer: String,
         /// The subject of the client's certificate, for SASL EXTERNAL.
-        tls_subject: Option<crate::CertifiedUser>,
+        tls_subject: Option<CertifiedUser>,
         /// Whether the connection is not encrypted.
         plain_port: bool,
     },
@@ -173,4 +180,16 @@ pub struct Event {
     pub subject: Subject,
     pub severity: Severity,
     pub text: String,
+}
+
+/// For tests. The log has names instead of ids.
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match (self.subject.group, self.subject.member) {
+            (None, None) => write!(f, "{}", self.text),
+            (Some(group), None) => write!(f, "group {group}: {}", self.text),
+            (None, Some(member)) => write!(f, "member {member}: {}", self.text),
+            (Some(group), Some(member)) => write!(f, "group {group}, member {member}: {}", self.text),
+        }
+    }
 }

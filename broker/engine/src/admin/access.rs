@@ -11,20 +11,21 @@ use holdfast_session::Refusal;
 
 use crate::admin::gathering::{ExchangeCounts, Wanted};
 use crate::admin::imported_bindings::as_declared;
-use crate::admin::member_report::Question;
 use crate::admin::requests::refused;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
     ManagementAction, ManagementReply, OwnQueue, PermissionRecord, Vhosts,
 };
 use crate::clients::Clients;
-use crate::clients::publishing::group_of;
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::member::Member;
+use crate::protocol::groups::group_of;
+use crate::protocol::report::Question;
 use crate::seam::{AdminRequestId, ConnId};
+use crate::waiting::Waiter;
 
 /// The longest name of a virtual host, in bytes. Clients send the name as a short string, which cannot be longer.
 const MOST_NAME_BYTES: usize = 255;

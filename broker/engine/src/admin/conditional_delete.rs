@@ -7,10 +7,11 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 
 use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind};
-use crate::clients::publishing::group_of;
-use crate::clients::requests::Waiter;
+use crate::cluster::gateway::Gateway;
 use crate::member::Member;
+use crate::protocol::groups::group_of;
 use crate::seam::AdminRequestId;
+use crate::waiting::Waiter;
 
 impl Member {
     pub(super) fn delete_queue_if(

@@ -9,20 +9,20 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::last_known::{Answers, LastKnown};
-use crate::admin::member_report::{Question, ReportPart};
 use crate::admin::requests::refused;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ExchangeFigures,
     ManagementReply, MemberCounters, MembersReport, MessagePaths, QueueDetail, QueueFigures, QueueName, RepairReport,
     Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
-use crate::clients::use_limits::Uses;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
+use crate::figures::Uses;
 use crate::leaders::peeks::Peek;
 use crate::member::Member;
 use crate::placement::Placer;
+use crate::protocol::report::{Question, ReportPart};
 use crate::seam::{AdminRequestId, ConnId};
 
 /// How long a request waits for the reports of other members.

@@ -6,9 +6,9 @@ use holdfast_queue::ids::{MemberId, QueueId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::gathering::ANSWERS_WITHIN;
-use crate::admin::member_report::ReportPart;
 use crate::admin::{MemberFigures, MemberStatus, QueueFigures, QueueUsage};
 use crate::cx::Cx;
+use crate::protocol::report::ReportPart;
 
 /// Older figures are not shown.
 const KEPT_FOR: Duration = Duration::from_secs(300);

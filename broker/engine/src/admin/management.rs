@@ -1,19 +1,15 @@
 //! The requests of the management API as types. The node maps them to RabbitMQ's paths and JSON.
 
-use std::ops::{Add, AddAssign};
-
 use holdfast_queue::arguments::Arguments;
-use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::meta::{
     Binding, Destination, ExchangeInfo, Limits, MetaMachine, NewUser, Permission, QueueInfo, TopicPermission, Vhost,
     VhostDetails,
 };
-use holdfast_queue::queue::Meter;
 
 use crate::admin::{
-    ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, MessagePaths, PathEnd, QueueReport,
-    QueueUsage, Which,
+    ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueReport,
+    QueueUsage, RepairReport, Sample, WaitingMessage, Which, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -306,78 +302,6 @@ pub struct MemberStatus {
     pub stale_since_ms: Option<u64>,
 }
 
-/// Queues whose replicas are being moved or copied.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RepairReport {
-    /// The queues, as `vhost/name`; empty if the replicas are those of the metadata.
-    pub queues: Vec<String>,
-    pub from: Vec<String>,
-    pub to: Vec<String>,
-    /// The state of the move: `running`, or `held` if something blocks it.
-    pub state: String,
-    pub why: String,
-    /// When the move began, in milliseconds since 1970; 0 if it has not begun yet.
-    pub since_ms: u64,
-}
-
-/// A longer body is shown only up to this size.
-pub const SHOWN_BYTES: usize = 64 << 10;
-
-/// A message that waits in a queue.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct WaitingMessage {
-    /// Identifies the message as long as it is in the queue.
-    pub at: MessageRef,
-    pub message: Message,
-    /// The size of the whole body. `message` contains at most its first [`SHOWN_BYTES`].
-    pub body_bytes: u64,
-    pub delivery_count: u32,
-    /// The time until the message expires, in milliseconds.
-    pub expires_in_ms: Option<u64>,
-    /// The time until the message may be delivered again, in milliseconds.
-    pub rests_for_ms: Option<u64>,
-}
-
-/// The figures that a member reports about itself.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct MemberFigures {
-    /// The number of groups that the member leads, and of groups that have a replica on it.
-    pub leading: u64,
-    pub replicas: u64,
-    /// Members whose copies of queues led here are far behind or do not answer, with the number of these queues.
-    pub behind: Vec<(String, u64)>,
-    pub memory_bytes: u64,
-    /// Publishers are blocked while more memory than this is in use; 0 means no limit.
-    pub memory_limit_bytes: u64,
-    pub disk_free_bytes: u64,
-    pub disk_total_bytes: u64,
-    /// Publishers are blocked while less disk space than this is free.
-    pub disk_limit_bytes: u64,
-    /// How long a write takes until it is durable: the average of the last writes, or the age of an unfinished write if
-    /// that is longer.
-    pub write_us: u64,
-    /// The longest time that a write of the last minute took until it was durable, or the age of an unfinished write if
-    /// that is longer.
-    pub slowest_write_us: u64,
-    /// For how many milliseconds of each second the member stood still lately. A member that gets too little processor
-    /// time does so although it answers in between.
-    pub still_ms: u64,
-    pub connections: u64,
-    /// Dead letters that wait until they can be stored.
-    pub dead_letters: u64,
-}
-
-/// A queue, or the metadata, that would have no majority if a zone failed now.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ZoneRisk {
-    pub zone: String,
-    /// `vhost/name`; empty for the metadata, without which nothing can be declared and nobody can log in.
-    pub queue: String,
-    /// The number of up-to-date copies that would be left, and the number that a majority needs.
-    pub left: u64,
-    pub needed: u64,
-}
-
 /// The user who sent a request.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Caller {
@@ -426,14 +350,6 @@ pub struct ExchangeDetail {
     pub figures: Option<ExchangeFigures>,
 }
 
-/// The messages that clients have published to an exchange.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ExchangeFigures {
-    pub published: Rate,
-    /// Each message counts once for each of its queues.
-    pub routed: Rate,
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueDetail {
     pub info: QueueInfo,
@@ -448,91 +364,6 @@ pub struct QueueDetail {
     pub is_late: bool,
 }
 
-/// The counts of a queue, by its leader. Bytes are those of the bodies.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct QueueFigures {
-    pub ready: u64,
-    pub ready_bytes: u64,
-    pub unacked: u64,
-    pub unacked_bytes: u64,
-    pub consumers: u64,
-    /// Messages that have left the queue and are not stored in all their target queues yet. Other members do not report
-    /// this while members of an earlier release belong to the cluster.
-    pub dead_letters: Option<u64>,
-    /// How long the oldest ready message has waited, in milliseconds, if that is known.
-    pub oldest_age_ms: Option<u64>,
-    pub published: Rate,
-    pub delivered: Rate,
-    pub redelivered: Rate,
-    pub acknowledged: Rate,
-    /// `None` if the leader has reported no details.
-    pub growth: Option<Growth>,
-}
-
-impl QueueFigures {
-    /// All messages that the queue holds.
-    pub fn messages(&self) -> u64 {
-        self.ready + self.unacked + self.dead_letters.unwrap_or_default()
-    }
-
-    /// Returns the same counts with all rates 0.
-    pub(super) fn without_rates(self) -> Self {
-        let still = |rate: Rate| Rate { per_1000_s: 0, ..rate };
-        Self {
-            published: still(self.published),
-            delivered: still(self.delivered),
-            redelivered: still(self.redelivered),
-            acknowledged: still(self.acknowledged),
-            growth: self.growth.map(|_| Growth::default()),
-            ..self
-        }
-    }
-}
-
-impl AddAssign<&QueueFigures> for QueueFigures {
-    fn add_assign(&mut self, other: &Self) {
-        self.ready += other.ready;
-        self.ready_bytes += other.ready_bytes;
-        self.unacked += other.unacked;
-        self.unacked_bytes += other.unacked_bytes;
-        self.consumers += other.consumers;
-        self.dead_letters = self.dead_letters.into_iter().chain(other.dead_letters).reduce(u64::add);
-        self.oldest_age_ms = self.oldest_age_ms.max(other.oldest_age_ms);
-        self.published = self.published + other.published;
-        self.delivered = self.delivered + other.delivered;
-        self.redelivered = self.redelivered + other.redelivered;
-        self.acknowledged = self.acknowledged + other.acknowledged;
-        if let Some(more) = other.growth {
-            let sum = self.growth.get_or_insert_default();
-            sum.ready += more.ready;
-            sum.unacked += more.unacked;
-        }
-    }
-}
-
-/// The figures of queues at some time in the past.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Sample {
-    pub ready: u64,
-    pub unacked: u64,
-    /// This field and the next three count what has happened since the previous sample.
-    pub published: u64,
-    pub delivered: u64,
-    pub redelivered: u64,
-    pub acknowledged: u64,
-}
-
-impl AddAssign for Sample {
-    fn add_assign(&mut self, other: Self) {
-        self.ready += other.ready;
-        self.unacked += other.unacked;
-        self.published += other.published;
-        self.delivered += other.delivered;
-        self.redelivered += other.redelivered;
-        self.acknowledged += other.acknowledged;
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VhostTotals {
     pub vhost: String,
@@ -541,119 +372,10 @@ pub struct VhostTotals {
     pub figures: Option<QueueFigures>,
 }
 
-/// A count since the start of the member that reports it, and how fast the count grows.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Rate {
-    pub total: u64,
-    /// The present rate, in counts per 1,000 seconds.
-    pub per_1000_s: u64,
-}
-
-impl Rate {
-    pub(crate) fn of(meter: &Meter, now_ms: u64) -> Self {
-        Self { total: meter.total, per_1000_s: meter.per_1000_s(now_ms) }
-    }
-}
-
-impl Add for Rate {
-    type Output = Self;
-
-    fn add(self, other: Self) -> Self {
-        Self { total: self.total + other.total, per_1000_s: self.per_1000_s + other.per_1000_s }
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClientsReport {
     /// The clients, each with the name of its member.
     pub clients: Vec<(String, ClientReport)>,
     /// The names of the members that did not answer.
     pub silent: Vec<String>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ClientReport {
-    /// The number of the connection on its member.
-    pub conn: u64,
-    /// The client's address and port.
-    pub peer: String,
-    pub user: String,
-    pub vhost: String,
-    pub tls: bool,
-    /// Whether an alarm has blocked the connection.
-    pub blocked: bool,
-    /// When the client connected, in milliseconds since 1970.
-    pub connected_ms: u64,
-    pub received_bytes: Rate,
-    pub sent_bytes: Rate,
-    /// Messages that the client has published, without those that a queue refused, and that it has got and
-    /// acknowledged.
-    pub published: Rate,
-    pub delivered: Rate,
-    pub acknowledged: Rate,
-    /// The properties that the client sent about itself at log-in.
-    pub properties: Arguments,
-    pub channels: Vec<ChannelReport>,
-    /// `None` if the client's member has reported no details.
-    pub details: Option<ClientDetails>,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ChannelReport {
-    pub number: u16,
-    pub confirms: bool,
-    pub transactional: bool,
-    /// The prefetch of the next consumer on the channel, and the prefetch that all its consumers share.
-    pub prefetch: (u16, u16),
-    pub unacked: u64,
-    /// Published messages that are not confirmed yet.
-    pub unconfirmed: u64,
-    pub consumers: Vec<ConsumerReport>,
-    /// `None` if the client has published nothing on the channel.
-    pub publishes: Option<ChannelPublishes>,
-    /// `None` if the client has neither consumed nor asked for messages on the channel.
-    pub deliveries: Option<ChannelDeliveries>,
-}
-
-/// Messages that a client has published on a channel.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChannelPublishes {
-    pub published: Rate,
-    pub confirmed: Rate,
-    /// Messages without a queue that went back to the client.
-    pub returned: Rate,
-    /// Messages without a queue that were dropped.
-    pub dropped: Rate,
-}
-
-/// Messages that a client has received on a channel, through a consumer (`consumed_…`) or by `basic.get` (`got_…`). The
-/// client must acknowledge those in `…_acked`, and need not acknowledge those in `…_unacked`.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ChannelDeliveries {
-    pub consumed_acked: Rate,
-    pub consumed_unacked: Rate,
-    pub got_acked: Rate,
-    pub got_unacked: Rate,
-    /// Requests for a message that found the queue empty.
-    pub got_empty: Rate,
-    pub redelivered: Rate,
-    /// Only what the client itself has acknowledged.
-    pub acknowledged: Rate,
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ConsumerReport {
-    pub tag: String,
-    pub queue: String,
-    pub no_ack: bool,
-    pub exclusive: bool,
-    /// The prefetch; 0 means no limit.
-    pub prefetch: u16,
-    pub unacked: u64,
-    /// The time within which a message must be acknowledged; 0 means no limit.
-    pub timeout_ms: u64,
-    /// `None` if the consumer's member has reported no details.
-    pub details: Option<ConsumerDetails>,
-    /// Found out by the member that gathers the reports. `None` if only the queue's leader can tell, and has not.
-    pub activity: Option<ConsumerActivity>,
 }

@@ -1,7 +1,7 @@
 //! The requests of the admin API as types, which the node maps to HTTP and JSON. To add a request, begin with an
 //! [`AdminAction`] here. `requests` carries them out; `reports` and `queue_reports` build the answers that describe the
 //! cluster. `management` contains the types of the management API, and `access` carries out its requests. `gathering`
-//! asks the other members for data that only they have; `member_report` and `details` describe these data, and
+//! asks the other members for data that only they have; `member_report` collects these data, and
 //! `last_known` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults`
 //! puts this into words. `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes
 //! a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions. `effort` tells
@@ -10,7 +10,6 @@
 mod access;
 mod access_reports;
 mod conditional_delete;
-mod details;
 mod effort;
 pub(crate) mod gathering;
 mod imported_bindings;
@@ -36,19 +35,19 @@ use crate::cluster::identity::MemberUuid;
 use crate::safekeeping::backup::{BarrierReport, BarrierRequest};
 use crate::safekeeping::queue_recovery::{QueuePlan, QueueScope};
 
-pub use access_reports::Which;
-pub use details::{
-    CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
-    SocketDetails, TlsDetails,
+pub use crate::figures::{
+    CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
+    ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures,
+    MessagePaths, PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
+    SocketDetails, TlsDetails, WaitingMessage, ZoneRisk,
 };
+pub use access_reports::Which;
 pub use effort::Effort;
 pub use management::{
-    AccessReport, Caller, ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ClientsReport,
-    ConsumerReport, Declared, ExchangeDetail, ExchangeFigures, GlobalParametersReport, ManagementAction,
-    ManagementReply, MemberFigures, MemberStatus, MembersReport, OwnQueue, PermissionRecord, QueueDetail, QueueFigures,
-    QueueName, Rate, RepairReport, SHOWN_BYTES, Sample, VhostReport, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
+    AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
+    ManagementReply, MemberStatus, MembersReport, OwnQueue, PermissionRecord, QueueDetail, QueueName, VhostReport,
+    VhostTotals, Vhosts,
 };
-pub use message_paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use zone_faults::ZoneFault;
 
 /// A member that the operator expects.

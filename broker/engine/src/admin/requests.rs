@@ -2,25 +2,24 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::Machine;
-use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{
     ExpectedMember as MetaExpected, MetaCommand, MetaReply, NewMember, NewUser, Standing, keys_not_honoured,
 };
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::gathering::Gatherings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::join::AfterIdentity;
 use crate::cx::Cx;
 use crate::member::Member;
 use crate::placement::Placer;
 use crate::seam::{AdminRequestId, Output};
+use crate::waiting::Waiter;
 
 /// The time after which requests that need a quorum are answered with an error.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -456,7 +455,7 @@ impl Member {
             AdminAction::DeleteQueue { vhost, name } => {
                 self.placement.delete_queue_by_admin(request, &vhost, &name, &mut self.cluster, &self.cx).map(|()| None)
             }
-            AdminAction::RestoreStep(step) => self.restore_step(request, *step),
+            AdminAction::RestoreStep(step) => self.in_place().restore_step(request, *step),
             AdminAction::Manage(action) => self.manage(request, action),
             AdminAction::Rebalance => match self.placement.rebalance_report(&self.cluster, &self.cx) {
                 Some(report) => Ok(Some(AdminReply::Rebalance(Box::new(report)))),

@@ -9,17 +9,18 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
+use crate::amqp::arguments::{arguments_of, refusal_of};
+use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Clients;
-use crate::clients::arguments::{arguments_of, refusal_of};
 use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
-use crate::clients::deletions::PendingDelete;
-use crate::clients::direct_replies::REPLY_QUEUE;
-use crate::clients::publishing::{group_of, topic_refused};
-use crate::clients::requests::{Declaration, Then, Waiter};
+use crate::clients::publishing::topic_refused;
 use crate::clients::short_lived::Object;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
+use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
+use crate::waiting::{Declaration, PendingDelete, Then, Waiter};
 
 struct Caller {
     user: String,

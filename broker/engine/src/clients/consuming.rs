@@ -13,9 +13,10 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::ChannelId;
 use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 
+use crate::amqp::messages::detached;
 use crate::clients::Clients;
 use crate::clients::ack_timeouts::AckTimeout;
-use crate::clients::sessions::Channel;
+use crate::clients::sessions::{Channel, Client};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::Attachment;
@@ -31,6 +32,12 @@ const CREDIT_WINDOW: u64 = 1000;
 const CREDIT_BYTES: u64 = 8 << 20;
 /// While more bytes wait for a client's socket, its consumers get no more credit.
 pub(crate) const BACKLOG_BYTES: u64 = 1 << 20;
+/// A body of at least this size is sent as a slice of its frame, without a copy. The slice keeps the whole frame in
+/// memory.
+const SLICED_BYTES: u32 = 16 << 10;
+/// A message that must wait for its client is copied if it is at most this large. Without the copy, it would keep its
+/// whole frame in memory, which may be much larger.
+const COPIED_BYTES: u32 = 1 << 20;
 /// Deliveries for which a client had no room are requested for at most this many of its consumers at the same time.
 const FED_AT_ONCE: usize = 4;
 /// After this time, missed deliveries are requested again.
@@ -568,5 +575,14 @@ fn with_delivery_count(properties: Bytes, count: u32) -> Bytes {
     match headers.with("x-delivery-count", FieldValue::I64(i64::from(count))) {
         Ok(headers) => list.with_headers(Some(&headers)).into_bytes(),
         Err(_) => properties,
+    }
+}
+
+impl Client {
+    /// Copies the message if it must wait until this client can get it.
+    fn to_keep(&self, channel: ChannelId, size: u32, content: Message) -> Message {
+        let is_held = self.session.channel_room(channel) == Some(0);
+        let waits = is_held || (size >= SLICED_BYTES && self.backlog() >= BACKLOG_BYTES);
+        if waits && size <= COPIED_BYTES { detached(content) } else { content }
     }
 }

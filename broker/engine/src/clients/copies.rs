@@ -4,11 +4,11 @@ use holdfast_queue::ids::{GroupId, QueueId, ReplicaId};
 use holdfast_queue::time::Duration;
 
 use crate::clients::Clients;
-use crate::clients::requests::Tracked;
 use crate::cluster::Cluster;
 use crate::cluster::leases::LEASE;
 use crate::cluster::peers::Peer;
 use crate::cx::Cx;
+use crate::waiting::Tracked;
 
 /// A publish that is on fewer disks than its queue requires is nacked after this time. A member can restart within it,
 /// and clients such as Kafka's producers and RabbitMQ's PerfTest wait longer for a confirm (30 s).

@@ -21,11 +21,12 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::ReplyCode;
 
 use crate::clients::Clients;
-use crate::clients::requests::{Then, Waiter};
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
-use crate::leaders::dead_letters::{count_of, wait_for_room};
+use crate::protocol::dead_letters::{count_of, wait_for_room};
 use crate::seam::{ConnId, Severity};
+use crate::waiting::{PendingDelete, Then, Waiter};
 
 /// How long a queue's group has for a delete. Groups elect a leader much faster, and clients wait longer.
 const DELETE_WITHIN: Duration = Duration::from_secs(10);
@@ -33,22 +34,8 @@ const DELETE_WITHIN: Duration = Duration::from_secs(10);
 /// How long a delete waits until the queue's dead letters are stored.
 const LAND_WITHIN: Duration = Duration::from_secs(5);
 
-/// A delete of a queue whose dead letters may not be stored yet.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct PendingDelete {
-    pub(crate) name: String,
-    queue: QueueId,
-    group: GroupId,
-    if_unused: bool,
-    if_empty: bool,
-    /// The metadata index when the delete was requested. The delete does not wait for dead letters that were unroutable
-    /// then or later, because they may stay unroutable.
-    metadata: u64,
-    until: Instant,
-}
-
 impl PendingDelete {
-    pub(crate) fn new(
+    pub(super) fn new(
         name: &str,
         queue: QueueId,
         group: GroupId,

@@ -4,10 +4,8 @@
 //! confirmed once the client's gateway has it, and nacked if that gateway cannot keep it or does not say so.
 
 use std::collections::BTreeMap;
-use std::fmt;
 
-use bytes::Bytes;
-use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{BootId, MemberId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
@@ -16,85 +14,22 @@ use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
 use holdfast_wire::{BasicProperties, Properties, ReplyCode, ShortStr};
 
+use crate::amqp::messages::Copies;
+use crate::amqp::reply_address::{MOST_REPLY_NAMES, REPLY_QUEUE, ReplyAddress};
 use crate::clients::Clients;
-use crate::clients::publishing::Copies;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::seam::{ConnId, Severity};
 
-pub(crate) const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
 /// This many bytes may always wait for a slow client. Further answers to it are refused while the member's budget for
 /// deliveries is used up.
 const MOST_WAITING_BYTES: u64 = 64 << 20;
-/// The most clients that get one message as their answer. Each gets a copy of its own.
-pub(crate) const MOST_REPLY_NAMES: usize = 16;
 /// An answer is nacked if its client's gateway has not said within this time that it has the answer.
 const TAKEN_WITHIN: Duration = Duration::from_secs(10);
 
-/// Where the answers to a request go: the gateway's boot, the client's connection and its channel. The key is random,
-/// so that nobody can guess the address.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct ReplyAddress {
-    boot: BootId,
-    conn: u64,
-    channel: u16,
-    generation: u32,
-    key: u64,
-}
-
-impl fmt::Display for ReplyAddress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { boot, conn, channel, generation, key } = self;
-        write!(f, "{REPLY_QUEUE}.{:x}-{conn:x}-{channel:x}-{generation:x}-{key:016x}", boot.0)
-    }
-}
-
-impl ReplyAddress {
-    /// Reads an address from a routing key or the name of a queue.
-    pub(crate) fn parse(name: &str) -> Option<Self> {
-        let mut parts = name.strip_prefix(REPLY_QUEUE)?.strip_prefix('.')?.split('-');
-        let mut next = || u64::from_str_radix(parts.next()?, 16).ok();
-        let (boot, conn) = (BootId(next()?), next()?);
-        let (channel, generation) = (u16::try_from(next()?).ok()?, u32::try_from(next()?).ok()?);
-        let address = Self { boot, conn, channel, generation, key: next()? };
-        parts.next().is_none().then_some(address)
-    }
-
-    /// The addresses among a message's routing key and the keys of its `CC` and `BCC` headers, each once. Like the names
-    /// of queues, they count only for the default exchange.
-    pub(crate) fn among(exchange: &[u8], key: &[u8], copies: &[Bytes]) -> Vec<Self> {
-        let keys = std::iter::once(key).chain(copies.iter().map(|key| &key[..]));
-        let keys = keys.filter(|key| exchange.is_empty() && key.starts_with(REPLY_QUEUE.as_bytes()));
-        let mut addresses: Vec<Self> = keys.filter_map(|key| Self::parse(std::str::from_utf8(key).ok()?)).collect();
-        addresses.sort_unstable();
-        addresses.dedup();
-        addresses
-    }
-
-    fn place(&self) -> (ConnId, ChannelId) {
-        (ConnId(self.conn), ChannelId { number: self.channel, generation: self.generation })
-    }
-}
-
-impl Codec for ReplyAddress {
-    fn encode(&self, out: &mut Writer) {
-        self.boot.encode(out);
-        self.conn.encode(out);
-        self.channel.encode(out);
-        self.generation.encode(out);
-        self.key.encode(out);
-    }
-
-    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self {
-            boot: Codec::decode(input)?,
-            conn: Codec::decode(input)?,
-            channel: Codec::decode(input)?,
-            generation: Codec::decode(input)?,
-            key: Codec::decode(input)?,
-        })
-    }
+fn place_of(address: &ReplyAddress) -> (ConnId, ChannelId) {
+    (ConnId(address.conn), ChannelId { number: address.channel, generation: address.generation })
 }
 
 /// The consumer through which a channel gets answers.
@@ -303,7 +238,7 @@ impl Clients {
     ) -> Replied {
         #[cfg(feature = "mutants")]
         let address = if is_planted(Mutant::RepliedByNumber) { self.by_number(address) } else { address };
-        let (conn, channel) = address.place();
+        let (conn, channel) = place_of(&address);
         if !self.awaits_reply(&address, cluster) {
             return Replied::Gone;
         }
@@ -351,7 +286,7 @@ impl Clients {
 
     /// Tells whether the client at this address is connected here and consumes answers.
     pub(crate) fn awaits_reply(&self, address: &ReplyAddress, cluster: &Cluster) -> bool {
-        let (conn, channel) = address.place();
+        let (conn, channel) = place_of(address);
         let open = self.connected.get(&conn).and_then(|client| client.channels.get(&channel));
         let replies = open.filter(|_| address.boot == cluster.boot).and_then(|open| open.replies.as_ref());
         replies.is_some_and(|replies| replies.key == address.key)
@@ -440,21 +375,4 @@ fn declared(name: &str) -> Reply {
 
 fn absent(name: &str) -> Reply {
     Reply::Failed(Refusal::new(ReplyCode::NotFound, format!("no queue '{name}': its client is gone")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_reply_address_is_parsed_and_other_names_are_not() {
-        let address = ReplyAddress { boot: BootId(0xfeed), conn: 12, channel: 3, generation: 4, key: 5 };
-        let name = address.to_string();
-        assert_eq!(name, "amq.rabbitmq.reply-to.feed-c-3-4-0000000000000005");
-        assert_eq!(ReplyAddress::parse(&name), Some(address));
-        let others = [REPLY_QUEUE, "amq.rabbitmq.reply-to.", "amq.rabbitmq.reply-to.nobody", "q"];
-        for other in others.into_iter().chain([name.replace("-3-", "-10000-").as_str(), &format!("{name}-1")]) {
-            assert_eq!(ReplyAddress::parse(other), None, "{other}");
-        }
-    }
 }

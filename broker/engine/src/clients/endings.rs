@@ -9,15 +9,15 @@ use holdfast_session::{ChannelId, Refusal, Reply};
 use holdfast_wire::ReplyCode;
 
 use crate::clients::Clients;
-use crate::clients::requests::{Tracked, Waiter};
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cluster::join::ENDED_AFTER;
 use crate::cluster::leases::LEASE;
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
-use crate::member::Member;
 use crate::seam::{ConnId, Output, Severity};
+use crate::waiting::{Tracked, Waiter};
 
 /// After this time, a client gets the answer to its close even if its exclusive queues still exist. Without a majority,
 /// the metadata cannot delete them, and many clients wait without a time limit.
@@ -260,41 +260,38 @@ impl Clients {
     }
 }
 
-impl Member {
-    /// Call this after [`Member::flush`], just before the outputs are carried out. After a slow round or a pause of the
-    /// process, messages for consumers here may already have gone to other consumers. In that case, the clients that
-    /// were about to get any bytes are disconnected instead.
-    pub fn outputs_leave(&mut self, now: Instant) {
-        if now < self.cluster.speaks_until(&self.cx) {
+impl Clients {
+    /// See [`crate::Member::outputs_leave`].
+    pub(crate) fn outputs_leave(&mut self, now: Instant, cluster: &mut Cluster, cx: &mut Cx) {
+        if now < cluster.speaks_until(cx) {
             return;
         }
         let mut conns = BTreeSet::new();
-        self.cx.outputs.retain(|output| {
+        cx.outputs.retain(|output| {
             let Output::ClientSend { conn, .. } = output else { return true };
             conns.insert(*conn);
             false
         });
-        let (count, seconds) = (conns.len(), now.since(self.cx.now).as_millis() / 1000);
+        let (count, seconds) = (conns.len(), now.since(cx.now).as_millis() / 1000);
         for conn in conns {
-            self.cx.outputs.push_back(Output::ClientClose { conn });
+            cx.outputs.push_back(Output::ClientClose { conn });
             // End the session at once. Otherwise, an acknowledgement with `multiple` could include messages that were
             // dropped here.
-            if let Some(client) = self.clients.connected.get_mut(&conn) {
+            if let Some(client) = self.connected.get_mut(&conn) {
                 client.closed_by_broker = true;
             }
-            self.clients.client_closed(conn, &mut self.cluster, &mut self.cx);
+            self.client_closed(conn, cluster, cx);
         }
         if count > 0 {
             let text = format!(
                 "this member stood still for {seconds} s: {count} clients are disconnected, since others may have got what was meant \
                  for them"
             );
-            self.cx.event(Severity::Warning, text);
+            cx.event(Severity::Warning, text);
         }
     }
 
-    /// The number of queues that open channels remember as sources of messages, for tests.
-    pub fn queues_read_by_clients(&self) -> usize {
-        self.clients.connected.values().flat_map(|client| client.channels.values()).map(|open| open.queues.len()).sum()
+    pub(crate) fn queues_read(&self) -> usize {
+        self.connected.values().flat_map(|client| client.channels.values()).map(|open| open.queues.len()).sum()
     }
 }

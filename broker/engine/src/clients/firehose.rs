@@ -12,14 +12,16 @@ use holdfast_queue::queue::{Delivery, QueueCommand};
 use holdfast_session::ChannelId;
 use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 
+use crate::amqp::arguments::arguments_of;
+use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached};
 use crate::clients::Clients;
-use crate::clients::arguments::arguments_of;
-use crate::clients::publishing::{COPIED_BYTES, Copies, OVERHEAD_BYTES, group_of};
-use crate::clients::requests::{Tracked, Waiter};
+use crate::clients::publishing::COPIED_BYTES;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
-use crate::leaders::contents::detached;
+use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
+use crate::waiting::{Tracked, Waiter};
 
 /// The most bytes of copies that may wait for their queues. Members with little memory allow less.
 const UNDER_WAY_BYTES: usize = 16 << 20;

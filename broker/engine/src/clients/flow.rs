@@ -7,17 +7,18 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, SessionId};
+use holdfast_queue::queue::QueueMachine;
 use holdfast_session::{Call, ChannelId, Refusal, Request};
 use holdfast_wire::ReplyCode;
 
+use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
-use crate::clients::publishing::{OVERHEAD_BYTES, group_of};
-use crate::clients::queue_limits::QueueLimit;
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::cx::budgets::Budgets;
 use crate::cx::metrics::Metrics;
-use crate::member::Member;
+use crate::protocol::groups::group_of;
 use crate::seam::{ConnId, Output, Severity};
 
 /// Reading from a connection stops when this many published bytes are unconfirmed. It continues at `RESUME_AT_BYTES`.
@@ -29,116 +30,13 @@ const MOST_COPIES: u64 = (PAUSE_AT_BYTES / OVERHEAD_BYTES) as u64;
 /// Reading from a connection stops when this many bytes of replies, confirms and returned messages wait for its client.
 /// It continues at half of that.
 const ANSWERS_BYTES: u64 = 4 << 20;
-/// The smallest budget for unconfirmed messages. With less, publishers would be slow on any disk.
-const LEAST_UNCONFIRMED_BYTES: usize = 4 << 20;
 
 /// About how many bytes of deliveries each connection may keep in memory until its prefetch has room. Further
 /// deliveries wait in the journal.
 const HELD_BYTES: usize = 1 << 20;
 
-/// One client may use this part (1/4) of the delivery budget that the others leave free.
-const BACKLOG_SHARE: u64 = 4;
-
 /// The most `basic.get`s of one connection that are answered at the same time.
 const GETS_AT_ONCE: usize = 16;
-
-/// Limits for all connections of a member together.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budgets {
-    /// The most connections. A further one is refused when it opens its virtual host.
-    pub connections: usize,
-    /// Published messages that their queues have not accepted yet. Above this limit, the member stops reading from the
-    /// connections that published them, until half of the budget is free.
-    pub unconfirmed_bytes: usize,
-    /// Messages of which only a part has arrived, and open transactions. Above this limit, the connections with the
-    /// most bytes are closed, because the rest may never arrive.
-    ///
-    /// Half as many bytes may be in complete messages that wait behind an unanswered call. Above that, the member stops
-    /// reading from their connections.
-    pub assembling_bytes: usize,
-    /// Deliveries that wait for clients to read them. Each client may use a quarter of the bytes that the others leave
-    /// free, so something always remains for clients that read.
-    pub backlog_bytes: u64,
-    /// Deliveries that wait for one client. Further deliveries stay in the journal until the client has read most of
-    /// the earlier ones.
-    pub client_backlog_bytes: u64,
-    /// Messages in this member's transient queues. Above this limit, the member stops reading from clients that publish
-    /// to these queues, until a quarter of the budget is free. Clients that also have messages of these queues to
-    /// acknowledge are still read from, because they make room.
-    pub transient_bytes: usize,
-    /// What the consumers of one connection may take, together with the queues, exchanges and bindings that it has
-    /// created and that end by themselves.
-    pub short_lived_bytes: usize,
-    /// At this limit, clients cannot declare new durable queues.
-    pub queues: QueueLimit,
-}
-
-impl Default for Budgets {
-    fn default() -> Self {
-        Self {
-            connections: usize::MAX,
-            unconfirmed_bytes: 256 << 20,
-            assembling_bytes: 512 << 20,
-            backlog_bytes: 256 << 20,
-            client_backlog_bytes: 8 << 20,
-            transient_bytes: 256 << 20,
-            short_lived_bytes: 64 << 20,
-            queues: QueueLimit::default(),
-        }
-    }
-}
-
-impl Budgets {
-    /// Budgets for a process that may use this much memory. Together they are about half of it, and none exceeds its
-    /// default.
-    pub fn within(memory_bytes: u64) -> Self {
-        let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX).max(4 << 20);
-        let most = Self::default();
-        Self {
-            connections: most.connections,
-            unconfirmed_bytes: most.unconfirmed_bytes.min(eighth),
-            assembling_bytes: most.assembling_bytes.min(eighth),
-            backlog_bytes: most.backlog_bytes.min(eighth as u64),
-            client_backlog_bytes: most.client_backlog_bytes,
-            transient_bytes: most.transient_bytes.min(eighth),
-            short_lived_bytes: most.short_lived_bytes.min(eighth.max(16 << 20)),
-            queues: QueueLimit::within(memory_bytes),
-        }
-    }
-
-    /// How many bytes of deliveries one client may have under way while the others use `others_bytes`.
-    fn client_share(&self, others_bytes: u64) -> u64 {
-        self.client_backlog_bytes.min(self.backlog_bytes.saturating_sub(others_bytes) / BACKLOG_SHARE)
-    }
-
-    /// How much of the budget for deliveries counts as used if this many bytes wait for each client. One large message
-    /// can exceed a client's [`Budgets::client_share`], but the client counts with at most this share. Otherwise, a few
-    /// clients that each leave a large message unread would leave nothing to the others.
-    fn counted_backlog(&self, mut clients_bytes: Vec<u64>) -> u64 {
-        clients_bytes.sort_unstable_by(|one, other| other.cmp(one));
-        clients_bytes.into_iter().fold(0, |taken, bytes| taken + bytes.min(self.client_share(taken)))
-    }
-
-    /// Limits the durable queues in the whole cluster, if `most` is given.
-    #[must_use]
-    pub fn with_queues(mut self, most: Option<u64>) -> Self {
-        self.queues = most.map_or(self.queues, QueueLimit::Queues);
-        self
-    }
-
-    /// Adapts the budgets to a disk on which publishers are stopped below `low_space_bytes` of free space; 0 means
-    /// never. Messages that were accepted before the stop are still written to every replica's disk. Each member may
-    /// therefore hold at most a quarter of this space in unconfirmed messages, so that three members together do not
-    /// fill the disk.
-    #[must_use]
-    pub fn with_disk_limit(mut self, low_space_bytes: u64) -> Self {
-        if low_space_bytes > 0 {
-            let quarter = usize::try_from(low_space_bytes / 4).unwrap_or(usize::MAX);
-            self.unconfirmed_bytes = self.unconfirmed_bytes.min(quarter.max(LEAST_UNCONFIRMED_BYTES));
-        }
-        self
-    }
-}
 
 /// Sums over all connections, from the last tick and estimated since.
 #[derive(Debug, Default)]
@@ -418,40 +316,36 @@ impl Clients {
     }
 }
 
-impl Member {
-    /// Adds up the sums in [`Flow`] again, and stops or resumes reading from the connections.
-    pub(crate) fn tick_flow(&mut self) {
-        let budgets = self.cx.config.budgets;
-        self.clients.flow.unconfirmed_bytes = self.clients.retained_bytes();
-        self.clients.flow.assembling_bytes =
-            self.clients.connected.values().map(|client| client.session.assembling_bytes()).sum();
-        self.clients.flow.waiting_bytes =
-            self.clients.connected.values().map(|client| client.session.waiting_bytes()).sum();
-        let enough =
-            if self.clients.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
-        self.clients.flow.crowded = self.clients.flow.waiting_bytes > enough;
+impl Clients {
+    /// Adds up the sums in [`Flow`] again, and stops or resumes reading from the connections. `transient` has
+    /// the transient queues of this member.
+    pub(crate) fn tick_flow(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &mut Cx) {
+        let budgets = cx.config.budgets;
+        self.flow.unconfirmed_bytes = self.retained_bytes();
+        self.flow.assembling_bytes = self.connected.values().map(|client| client.session.assembling_bytes()).sum();
+        self.flow.waiting_bytes = self.connected.values().map(|client| client.session.waiting_bytes()).sum();
+        let enough = if self.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
+        self.flow.crowded = self.flow.waiting_bytes > enough;
         let kept = |client: &Client| client.backlog() + client.session.held_delivery_bytes() as u64;
-        let kept: Vec<u64> = self.clients.connected.values().map(kept).filter(|bytes| *bytes > 0).collect();
-        self.clients.flow.backlog_bytes = kept.iter().sum();
-        self.clients.flow.counted_backlog_bytes = budgets.counted_backlog(kept);
-        if self.clients.flow.over && self.clients.flow.unconfirmed_bytes <= budgets.unconfirmed_bytes / 2 {
-            self.clients.flow.over = false;
+        let kept: Vec<u64> = self.connected.values().map(kept).filter(|bytes| *bytes > 0).collect();
+        self.flow.backlog_bytes = kept.iter().sum();
+        self.flow.counted_backlog_bytes = budgets.counted_backlog(kept);
+        if self.flow.over && self.flow.unconfirmed_bytes <= budgets.unconfirmed_bytes / 2 {
+            self.flow.over = false;
         }
-        let waited_for: BTreeSet<GroupId> =
-            self.clients.connected.values().filter_map(|client| client.waits_for).collect();
-        let full: Vec<GroupId> =
-            waited_for.into_iter().filter(|group| self.cluster.is_full_transient(*group)).collect();
-        for (conn, client) in &mut self.clients.connected {
+        let waited_for: BTreeSet<GroupId> = self.connected.values().filter_map(|client| client.waits_for).collect();
+        let full: Vec<GroupId> = waited_for.into_iter().filter(|group| cluster.is_full_transient(*group)).collect();
+        for (conn, client) in &mut self.connected {
             client.waits_for.take_if(|group| !full.contains(group));
             if client.paused || client.starved || !client.gets_waiting.is_empty() {
-                self.clients.touched.insert(*conn);
+                self.touched.insert(*conn);
             }
         }
-        if self.clients.flow.assembling_bytes > budgets.assembling_bytes {
-            self.clients.close_largest_uploads(&mut self.cx);
+        if self.flow.assembling_bytes > budgets.assembling_bytes {
+            self.close_largest_uploads(cx);
         }
-        if self.cluster.alarms.transient_full {
-            self.close_who_waits_for_itself();
+        if cluster.alarms.transient_full {
+            self.close_who_waits_for_itself(transient, cluster, cx);
         }
     }
 
@@ -459,59 +353,29 @@ impl Member {
     /// them. The member then stops reading from the client, which can therefore never begin to consume. Nothing is
     /// closed unless such queues take up at least a quarter of the budget for transient queues. The connection with the
     /// fullest queues is closed.
-    fn close_who_waits_for_itself(&mut self) {
-        let own = self.cluster.transient_group();
+    fn close_who_waits_for_itself(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &mut Cx) {
+        let own = cluster.transient_group();
         let waits = |(_, client): &(&ConnId, &Client)| client.waits_for == Some(own) && client.has_exclusive_queues;
         let waiting: BTreeMap<SessionId, ConnId> =
-            self.clients.connected.iter().filter(waits).map(|(conn, client)| (client.id, *conn)).collect();
-        let Some(meta) = self.cluster.metadata().filter(|_| !waiting.is_empty()) else { return };
+            self.connected.iter().filter(waits).map(|(conn, client)| (client.id, *conn)).collect();
+        let Some(meta) = cluster.metadata().filter(|_| !waiting.is_empty()) else { return };
         let mut unread: BTreeMap<ConnId, u64> = BTreeMap::new();
-        for (queue, stats) in self.leaders.transient_machine().queues().filter(|(_, stats)| stats.consumers == 0) {
+        for (queue, stats) in transient.queues().filter(|(_, stats)| stats.consumers == 0) {
             let owner = meta.queue(queue).and_then(|info| waiting.get(&info.exclusive?));
             if let Some(conn) = owner {
                 *unread.entry(*conn).or_default() += stats.ready_bytes;
             }
         }
-        let is_why = unread.values().sum::<u64>() >= self.cx.config.budgets.transient_bytes as u64 / 4;
+        let is_why = unread.values().sum::<u64>() >= cx.config.budgets.transient_bytes as u64 / 4;
         let Some((conn, _)) = unread.into_iter().max_by_key(|(_, bytes)| *bytes).filter(|_| is_why) else { return };
         let text =
             "it has filled its exclusive queues and consumes none of them; consume first, or publish less at a time";
-        let now = self.cx.now.0;
-        if let Some(client) = self.clients.connected.get_mut(&conn) {
+        let now = cx.now.0;
+        if let Some(client) = self.connected.get_mut(&conn) {
             let event = format!("closing the connection of {}: {text}", client.peer);
             client.session.close(Refusal::new(ReplyCode::ResourceError, text), now);
-            self.cx.event(Severity::Warning, event);
-            self.clients.touch(conn);
+            cx.event(Severity::Warning, event);
+            self.touch(conn);
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn unconfirmed_publishes_fit_into_the_free_disk_limit() {
-        let budgets = |limit| Budgets::default().with_disk_limit(limit).unconfirmed_bytes;
-        for limit in [64 << 20, 256 << 20, 700 << 20] {
-            assert!(3 * budgets(limit) < limit as usize);
-        }
-        assert_eq!(budgets(0), Budgets::default().unconfirmed_bytes, "publishers are never stopped");
-        assert_eq!(budgets(1), LEAST_UNCONFIRMED_BYTES);
-    }
-
-    #[test]
-    fn clients_that_never_read_leave_memory_to_others() {
-        let budgets = Budgets::within((1 << 30) / 10 * 6);
-        for size in [1 << 10, 5 << 20, 100 << 20] {
-            let left = |clients| budgets.client_share(budgets.counted_backlog(vec![size; clients]));
-            assert_eq!(left(1), budgets.client_backlog_bytes, "{size}");
-            assert!(left(10) > 1 << 20, "{size}: {} bytes", left(10));
-        }
-        assert_eq!(
-            budgets.counted_backlog(vec![1, 2 << 20, 3]),
-            (2 << 20) + 4,
-            "what is within the share counts in full"
-        );
     }
 }

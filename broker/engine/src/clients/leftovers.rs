@@ -9,10 +9,10 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::clients::Clients;
 use crate::clients::consuming::place_of;
-use crate::clients::requests::{Then, Tracked, Waiter};
 use crate::clients::sessions::Client;
 use crate::cx::Cx;
 use crate::seam::ConnId;
+use crate::waiting::{Then, Tracked, Waiter};
 
 /// How long commands wait for a leader before the useless ones are dropped.
 const KEPT_FOR: Duration = Duration::from_secs(10);

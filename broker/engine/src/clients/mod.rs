@@ -4,9 +4,8 @@
 //! | file | holds |
 //! |---|---|
 //! | `sessions`, `held`, `in_flight` | log-in; requests and answers in order; requests that wait for fresh metadata |
-//! | `certificates` | who may log in with a certificate |
 //! | `refused_log_ins` | the log lines about refused log-ins |
-//! | `calls`, `arguments`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
+//! | `calls`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
 //! | `publishing`, `transactions` | routes, `basic.return`, confirms |
 //! | `copies` | refuses publishes that would have too few copies |
 //! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
@@ -23,10 +22,8 @@
 //! | `short_lived` | the limit for a connection's consumers, and its queues, exchanges and bindings that end by themselves |
 
 pub(crate) mod ack_timeouts;
-pub(crate) mod arguments;
 pub(crate) mod busiest;
 mod calls;
-pub(crate) mod certificates;
 pub(crate) mod consuming;
 mod copies;
 mod deletions;

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use holdfast_queue::ids::GroupId;
 
 use crate::clients::Clients;
-use crate::clients::flow::Budgets;
 use crate::clients::requests::QueueSequence;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::cx::budgets::Budgets;
 
 /// The most bytes of copies that have left and are not confirmed, besides one batch.
 const UNDER_WAY_BYTES: usize = 16 << 20;

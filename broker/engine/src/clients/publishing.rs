@@ -1,42 +1,32 @@
 //! The publish path: checks the permission, finds the routes, sends one command for each queue, and confirms the
 //! publish once all of them are durable.
 
-use bytes::Bytes;
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{GroupId, QueueId};
-use holdfast_queue::meta::{MetaMachine, Permission, Placement};
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::Permission;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication, RouteError};
 use holdfast_session::{ChannelId, Publish, Refusal};
-use holdfast_wire::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};
+use holdfast_wire::{Properties, ReplyCode, ShortStr};
 
+use crate::amqp::arguments::arguments_of;
+use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::Clients;
-use crate::clients::arguments::arguments_of;
 use crate::clients::copies::Target;
 use crate::clients::direct_replies::{Answered, check_reply_names};
 use crate::clients::firehose::Event;
-use crate::clients::requests::{Tracked, Waiter};
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
-use crate::leaders::contents::detached;
-use crate::leaders::transient::transient_group_of;
+use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
-
-/// The bytes that budgets and batches count for each message besides its body, properties, exchange and routing key.
-pub(crate) const OVERHEAD_BYTES: usize = 128;
+use crate::waiting::{Tracked, Waiter};
 
 /// A message up to this size is copied if it must wait for a leader. Otherwise, it would keep the whole receive buffer
 /// in memory.
 pub(super) const COPIED_BYTES: usize = 32 << 10;
-
-pub(crate) fn group_of(meta: &MetaMachine, queue: QueueId) -> Option<GroupId> {
-    Some(match meta.queue(queue)?.placement {
-        Placement::Replicated { group } => group,
-        Placement::Transient { owner } => transient_group_of(owner.boot),
-    })
-}
 
 /// A message that was accepted and counted, and still has to be sent to each of its queues.
 #[derive(Debug)]
@@ -378,47 +368,6 @@ pub(crate) fn topic_refused(wish: &str, key: &ShortStr, exchange: &str, vhost: &
     Refusal::new(ReplyCode::AccessRefused, text)
 }
 
-/// The property that a consistent-hash exchange names as `hash-property`.
-pub(crate) fn property_of(properties: &Properties, name: &str) -> Option<Bytes> {
-    match name {
-        "message_id" => properties.message_id().map(ShortStr::into_bytes),
-        "correlation_id" => properties.correlation_id().map(ShortStr::into_bytes),
-        "timestamp" => Some(properties.view().ok()?.timestamp?.to_string().into()),
-        _ => None,
-    }
-}
-
 fn refusal_of(error: RouteError, vhost: &str, exchange: &str) -> Refusal {
-    crate::clients::arguments::refusal_of(error.refusal(vhost, exchange))
-}
-
-/// The routing keys of the `CC` and `BCC` headers (RabbitMQ's sender-selected distribution).
-#[derive(Default)]
-pub(crate) struct Copies {
-    pub(crate) keys: Vec<Bytes>,
-    /// The headers without `BCC`, if the message had this header.
-    pub(crate) rest: Option<FieldTable>,
-}
-
-impl Copies {
-    /// As in RabbitMQ, `CC` and `BCC` headers that are not lists are refused.
-    pub(crate) fn of(headers: &FieldTable) -> Result<Self, Refusal> {
-        let mut keys = Vec::new();
-        for name in ["CC", "BCC"] {
-            match headers.get(name) {
-                None => {}
-                Some(FieldValue::Array(array)) => keys.extend(array.iter().filter_map(|value| match value {
-                    FieldValue::LongStr(key) => Some(key),
-                    _ => None,
-                })),
-                Some(other) => {
-                    let reason = format!("{{unacceptable_type_in_header,\"{name}\",{}}}", other.type_name());
-                    let text = format!("invalid message: {reason}");
-                    return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
-                }
-            }
-        }
-        let rest = headers.get("BCC").map(|_| headers.without("BCC"));
-        Ok(Self { keys, rest })
-    }
+    crate::amqp::arguments::refusal_of(error.refusal(vhost, exchange))
 }

@@ -15,48 +15,11 @@ use holdfast_wire::ReplyCode;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::cx::budgets::QUEUE_BYTES;
 use crate::seam::Severity;
 
-/// The least memory of an idle durable queue on each member that holds it.
-pub(super) const QUEUE_BYTES: u64 = 8_000;
 /// The interval between log lines about refusals. A program that declares names without end is refused again and again.
 const SAID_EVERY: Duration = Duration::from_secs(60);
-
-/// The number of durable queues at which new ones are refused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum QueueLimit {
-    /// The most queues in the cluster.
-    Queues(u64),
-    /// The most replicas on any member.
-    Replicas(u64),
-}
-
-impl QueueLimit {
-    /// The limit for members that block publishers above `high_watermark_bytes` of memory. More queues would use up
-    /// this memory even if all were idle.
-    pub fn within(high_watermark_bytes: u64) -> Self {
-        Self::Replicas(high_watermark_bytes / QUEUE_BYTES)
-    }
-
-    /// If the limit is reached, returns the reason for a refusal, and what can be done about it.
-    fn reached(self, meta: &MetaMachine) -> Option<String> {
-        let queues = meta.replicated_queues();
-        let advice = match self {
-            Self::Queues(most) => {
-                (queues >= most).then_some("the most that limits.queues allows: delete unused ones, or raise it")
-            }
-            Self::Replicas(most) => (meta.most_replicas() >= most)
-                .then_some("all that its members have memory for: delete unused ones, or give the members more memory"),
-        };
-        advice.map(|advice| format!("the cluster has {queues} durable queues, {advice}"))
-    }
-}
-
-impl Default for QueueLimit {
-    fn default() -> Self {
-        Self::Queues(u64::MAX)
-    }
-}
 
 impl Cluster {
     /// Refuses a new queue if there is no room for it. `lasting` queues are durable and do not end with their clients.
@@ -127,23 +90,6 @@ pub(super) fn leads_to_lasting(meta: &MetaMachine, vhost: &str, binding: &Bindin
         }
         Destination::Exchange { name } => {
             meta.exchange(vhost, name).is_ok_and(|exchange| exchange.durable && !exchange.auto_delete)
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_default_queue_limit_fits_into_a_members_memory() {
-        // Measured: 43 MiB for a member without queues, and 78 MiB more for 10,000 idle queues.
-        let of_idle = |queues: u64| (43 << 20) + queues * (78 << 20) / 10_000;
-        for memory in [256 << 20, 1 << 30, 64 << 30_u64] {
-            let watermark = memory / 10 * 6;
-            let QueueLimit::Replicas(most) = QueueLimit::within(watermark) else { panic!("no limit") };
-            assert!(of_idle(most) >= watermark, "{memory}: nobody is stopped who can still publish");
-            assert!(of_idle(most) < memory, "{memory}: the member lives");
         }
     }
 }

@@ -2,172 +2,74 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use holdfast_queue::codec::Message;
-use holdfast_queue::ids::{BootId, ChannelRef, GroupId, MemberId, QueueId, SessionId};
-use holdfast_queue::meta::{MetaCommand, first_term_of};
+use holdfast_queue::ids::{ChannelRef, GroupId, MemberId, SessionId};
+use holdfast_queue::meta::first_term_of;
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
-use holdfast_queue::time::Instant;
-use holdfast_session::ChannelId;
 
+use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
-use crate::clients::deletions::PendingDelete;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::{Attachment, GatewaySequence};
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
-use crate::safekeeping::in_place;
-use crate::safekeeping::next_incarnation::{FIRST_LATER_TERM, incarnation_of_term};
-use crate::seam::{AdminRequestId, ConnId, LinkId};
-
-/// A command whose sender must be told when it is durable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Tracked {
-    /// A publish: its number in the session, its size, and whether its client uses confirms.
-    Publish { conn: ConnId, channel: ChannelId, seq: u64, size: u32, confirm: bool },
-    /// `number` is that of the settlement in [`crate::clients::sessions::Channel::settles`].
-    Settle { conn: ConnId, channel: ChannelId, number: u64 },
-    /// A dead letter from `group`, with its number there.
-    DeadLetter { group: GroupId, number: u64, attempt: u64 },
-    /// A dead letter of a transient queue. `to` is its target group.
-    HandedOver { to: GroupId, size: usize },
-    /// A copy for message tracing.
-    Trace { size: usize },
-    /// The end of a channel, or of all channels of a connection. `opened` is when the first of them was opened. If
-    /// nothing was sent to a group since then, the group does not know the channels, and this command can be dropped.
-    End { conn: ConnId, opened: Instant },
-}
-
-impl Tracked {
-    /// Dead letters leave under the budget of [`crate::clients::pacing`], because each may go to many queues.
-    fn is_paced(self) -> bool {
-        matches!(self, Tracked::DeadLetter { .. } | Tracked::HandedOver { .. })
-    }
-}
-
-/// Who waits for the answer to a request.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Waiter {
-    Nobody,
-    /// A channel's call; `then` says how it continues.
-    Call {
-        conn: ConnId,
-        channel: ChannelId,
-        then: Then,
-    },
-    Admin(AdminRequestId),
-    /// A step of an admin request, but not the last one. Nobody waits for the answer, but the step can be withdrawn.
-    AdminStep(AdminRequestId),
-    /// An administrator's delete with a condition, which the queue's group checks.
-    AdminDelete {
-        request: AdminRequestId,
-        queue: QueueId,
-    },
-    /// The leader that has sent a dead letter to a target queue. The fields are those of [`Tracked::DeadLetter`].
-    DeadLetter {
-        group: GroupId,
-        number: u64,
-        attempt: u64,
-    },
-    /// A client that has published to a queue that may refuse the message. The first three fields are those of
-    /// [`Tracked::Publish`].
-    Offer {
-        conn: ConnId,
-        channel: ChannelId,
-        seq: u64,
-        queue: QueueId,
-        exchange: Bytes,
-    },
-    /// A step of a restore in place.
-    InPlace {
-        request: AdminRequestId,
-        then: in_place::Then,
-    },
-    /// A client that has closed its connection. Its exclusive queues are being deleted.
-    Closing(ConnId),
-    /// This member, which is creating its cluster.
-    Bootstrap,
-    /// This member, which is registering this boot.
-    BootStarted(BootId),
-    /// A process without a cluster that is being added as a member.
-    Admit(LinkId),
-}
-
-/// A declare. It is repeated if it finds a queue that is being deleted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Declaration {
-    pub(crate) name: String,
-    pub(crate) exclusive: bool,
-    pub(crate) command: MetaCommand,
-    pub(crate) repeats: u8,
-}
-
-/// How a call continues after the answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Then {
-    /// Group 0 changes an exchange or a binding. Its answer ends the call.
-    Done,
-    /// Group 0 declares a queue.
-    Declare(Box<Declaration>),
-    /// The declared queue existed already. Its group sends the counts for the `declare-ok`.
-    Present {
-        declaration: Box<Declaration>,
-        queue: QueueId,
-    },
-    /// The group has already deleted the declared queue, so group 0 deletes it too. The declare is then repeated.
-    Again(Box<Declaration>),
-    /// The queue's group sends the counts for a passive declare.
-    Counts {
-        name: String,
-    },
-    Purge {
-        name: String,
-    },
-    /// The group tells how many dead letters of the queue are not stored yet. The queue is deleted once there are none.
-    DeleteOnceStored(Box<PendingDelete>),
-    /// The queue's group deletes the queue.
-    Delete {
-        name: String,
-        queue: QueueId,
-    },
-    /// The group has deleted the queue, which had this many messages. Group 0 deletes it too.
-    Deleted {
-        messages: u64,
-    },
-    Consume {
-        name: String,
-        consumer: u32,
-    },
-    Cancel {
-        consumer: u32,
-    },
-    Get {
-        name: String,
-        group: GroupId,
-    },
-}
-
-impl Then {
-    /// The queue that the call names, for the texts of refusals.
-    pub(crate) fn queue_name(&self) -> &str {
-        match self {
-            Self::Declare(declaration) | Self::Present { declaration, .. } | Self::Again(declaration) => {
-                &declaration.name
-            }
-            Self::Counts { name }
-            | Self::Purge { name }
-            | Self::Delete { name, .. }
-            | Self::Consume { name, .. }
-            | Self::Get { name, .. } => name,
-            Self::DeleteOnceStored(pending) => &pending.name,
-            Self::Done | Self::Deleted { .. } | Self::Cancel { .. } => "",
-        }
-    }
-}
+use crate::protocol::groups::{FIRST_LATER_TERM, incarnation_of_term};
+use crate::waiting::{Tracked, Waiter};
 
 pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
-pub(crate) type MetaSequence = GatewaySequence<MetaCommand, Tracked, Waiter>;
+
+impl Gateway for Clients {
+    fn tell_sized(&mut self, group: GroupId, command: QueueCommand, size: usize, cluster: &mut Cluster) {
+        self.sequence(group, cluster).push(command, size, None);
+    }
+
+    fn ask(&mut self, group: GroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
+        self.sequence(group, cluster).push(command, 128, Some(waiter));
+    }
+
+    fn track(
+        &mut self,
+        group: GroupId,
+        command: QueueCommand,
+        size: usize,
+        tracked: Tracked,
+        copies: u8,
+        cluster: &mut Cluster,
+    ) {
+        let sequence = self.sequence(group, cluster);
+        sequence.push_tracked(command, size, tracked, copies);
+        if tracked.is_paced() {
+            sequence.pace_last();
+        }
+    }
+
+    fn track_request(
+        &mut self,
+        group: GroupId,
+        command: QueueCommand,
+        size: usize,
+        (tracked, waiter): (Tracked, Waiter),
+        copies: u8,
+        cluster: &mut Cluster,
+    ) {
+        let sequence = self.sequence(group, cluster);
+        let seq = sequence.push_tracked(command, size, tracked, copies);
+        sequence.expect_answer(seq, waiter);
+        if tracked.is_paced() {
+            sequence.pace_last();
+        }
+    }
+
+    fn withdraw_dead_letters(&mut self, from: GroupId) {
+        self.withdraw_tracked(|tracked| matches!(tracked, Tracked::DeadLetter { group, .. } if *group == from));
+    }
+
+    fn send_as_reply(&mut self, address: ReplyAddress, message: Message, cluster: &mut Cluster, cx: &mut Cx) {
+        self.send_reply(address, message, cluster, cx);
+    }
+}
 
 impl Clients {
     fn sequence(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueSequence {
@@ -199,47 +101,6 @@ impl Clients {
         self.sequence(group, cluster).push(command, 64, None);
     }
 
-    /// As [`Clients::tell`], for a command that carries a message.
-    pub(crate) fn tell_sized(&mut self, group: GroupId, command: QueueCommand, size: usize, cluster: &mut Cluster) {
-        self.sequence(group, cluster).push(command, size, None);
-    }
-
-    /// Sends a command. `tracked` is reported once a majority of the group, and at least `copies` disks, have the
-    /// command.
-    pub(crate) fn track(
-        &mut self,
-        group: GroupId,
-        command: QueueCommand,
-        size: usize,
-        tracked: Tracked,
-        copies: u8,
-        cluster: &mut Cluster,
-    ) {
-        let sequence = self.sequence(group, cluster);
-        sequence.push_tracked(command, size, tracked, copies);
-        if tracked.is_paced() {
-            sequence.pace_last();
-        }
-    }
-
-    /// As [`Clients::track`], for a command that the group also answers.
-    pub(crate) fn track_request(
-        &mut self,
-        group: GroupId,
-        command: QueueCommand,
-        size: usize,
-        (tracked, waiter): (Tracked, Waiter),
-        copies: u8,
-        cluster: &mut Cluster,
-    ) {
-        let sequence = self.sequence(group, cluster);
-        let seq = sequence.push_tracked(command, size, tracked, copies);
-        sequence.expect_answer(seq, waiter);
-        if tracked.is_paced() {
-            sequence.pace_last();
-        }
-    }
-
     /// The number that the next command to a group gets.
     pub(crate) fn next_command(&mut self, group: GroupId, cluster: &mut Cluster) -> u64 {
         self.sequence(group, cluster).next_seq()
@@ -248,10 +109,6 @@ impl Clients {
     /// Makes the group apply all commands from number `from` to the newest one, or none of them.
     pub(crate) fn keep_together(&mut self, group: GroupId, from: u64, cluster: &mut Cluster) {
         self.sequence(group, cluster).keep_together(from);
-    }
-
-    pub(crate) fn ask(&mut self, group: GroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
-        self.sequence(group, cluster).push(command, 128, Some(waiter));
     }
 
     /// Sends the commands that wait in the sequences. Returns true if there were any.

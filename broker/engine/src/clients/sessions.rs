@@ -10,7 +10,6 @@ use holdfast_session::{
 };
 use holdfast_wire::{ReplyCode, ShortStr};
 
-use crate::admin::SocketDetails;
 use crate::clients::consuming::{BACKLOG_BYTES, Consumer};
 use crate::clients::direct_replies::ReplyConsumer;
 use crate::clients::flow::Answers;
@@ -21,7 +20,8 @@ use crate::clients::transactions::Commit;
 use crate::clients::{Clients, INTERNAL_PEER};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::member::Member;
+use crate::figures::SocketDetails;
+use crate::seam::certificates::CertifiedUser;
 use crate::seam::{ConnId, Output, PasswordToken, Severity};
 
 #[derive(Debug, Default)]
@@ -599,51 +599,52 @@ impl Clients {
     }
 }
 
-impl Member {
-    /// Whether a client has logged in and opened a virtual host.
-    pub fn is_logged_in(&self, conn: ConnId) -> bool {
-        self.clients.connected.get(&conn).is_some_and(|client| client.session.is_open())
+impl Clients {
+    pub(crate) fn is_logged_in(&self, conn: ConnId) -> bool {
+        self.connected.get(&conn).is_some_and(|client| client.session.is_open())
     }
 
     pub(crate) fn client_connected(
         &mut self,
         conn: ConnId,
         peer: String,
-        tls_subject: Option<crate::CertifiedUser>,
+        tls_subject: Option<CertifiedUser>,
         plain_port: bool,
+        cluster: &Cluster,
+        cx: &mut Cx,
     ) {
-        let external_user = tls_subject.map(|user| ShortStr::truncated(&user.name_in(self.cluster.metadata())));
+        let external_user = tls_subject.map(|user| ShortStr::truncated(&user.name_in(cluster.metadata())));
         let mut mechanisms = vec![Mechanism::Plain, Mechanism::AmqPlain];
         if external_user.is_some() {
             mechanisms.push(Mechanism::External);
         }
-        let anonymous_user = self.cx.config.anonymous_user.as_deref().map(ShortStr::truncated);
+        let anonymous_user = cx.config.anonymous_user.as_deref().map(ShortStr::truncated);
         if anonymous_user.is_some() {
             mechanisms.push(Mechanism::Anonymous);
         }
         let config = Config {
-            channel_max: self.cx.config.channel_max,
-            frame_max: self.cx.config.frame_max,
-            heartbeat_s: self.cx.config.heartbeat_s,
-            message_max_bytes: self.cx.config.max_message_bytes,
+            channel_max: cx.config.channel_max,
+            frame_max: cx.config.frame_max,
+            heartbeat_s: cx.config.heartbeat_s,
+            message_max_bytes: cx.config.max_message_bytes,
             mechanisms,
-            cluster_name: self.cluster.cluster_name(),
+            cluster_name: cluster.cluster_name(),
             external_user,
             anonymous_user,
             counts_returns: peer != INTERNAL_PEER,
-            tag_seed: self.cx.rng.next_u64(),
+            tag_seed: cx.rng.next_u64(),
             ..Config::default()
         };
         let client = Client {
-            session: Connection::new(config, self.cx.now.0),
-            id: SessionId { boot: self.cluster.boot, conn: conn.0 },
+            session: Connection::new(config, cx.now.0),
+            id: SessionId { boot: cluster.boot, conn: conn.0 },
             user: String::new(),
             vhost: String::new(),
             channels: BTreeMap::new(),
             failed: BTreeMap::new(),
             peer,
             plain_port,
-            connected_ms: self.cx.wall_ms,
+            connected_ms: cx.wall_ms,
             traffic: Traffic::default(),
             socket: None,
             login: None,
@@ -671,12 +672,9 @@ impl Member {
             ended: false,
             close_sent: false,
         };
-        self.cx.metrics.connections_opened += u64::from(client.peer != INTERNAL_PEER);
-        self.clients.connected.insert(conn, client);
-        self.clients.touch(conn);
-        if self.stopping() {
-            self.clients.close_client(conn, "broker shutting down", &self.cx);
-        }
+        cx.metrics.connections_opened += u64::from(client.peer != INTERNAL_PEER);
+        self.connected.insert(conn, client);
+        self.touch(conn);
     }
 }
 

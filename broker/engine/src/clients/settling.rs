@@ -5,11 +5,12 @@ use holdfast_queue::queue::{Outcome, QueueCommand, Span};
 use holdfast_session::{ChannelId, Settle};
 
 use crate::clients::Clients;
-use crate::clients::publishing::group_of;
-use crate::clients::requests::Tracked;
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
+use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
+use crate::waiting::Tracked;
 
 impl Clients {
     /// Requeues the messages of an ending channel that the client has never got. Must be called before the groups are

@@ -1,6 +1,6 @@
 //! Limits the objects that [`crate::clients::queue_limits`] always allows: consumers, queues and exchanges that are
-//! exclusive, `auto-delete` or not durable, and bindings to them. Each connection has an allowance of its own, so that a
-//! consumer can connect and declare what it needs however much the others have taken.
+//! exclusive, `auto-delete` or not durable, and bindings to them. Each connection has an allowance of its own, so that
+//! a consumer can connect and declare what it needs however much the others have taken.
 //!
 //! An object counts for the connection that created it, for as long as it exists.
 
@@ -13,10 +13,11 @@ use holdfast_queue::time::Instant;
 use holdfast_session::{ChannelId, Refusal};
 
 use crate::clients::Clients;
-use crate::clients::queue_limits::{QUEUE_BYTES, leads_to_lasting};
+use crate::clients::queue_limits::leads_to_lasting;
 use crate::clients::sessions::Channel;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::cx::budgets::QUEUE_BYTES;
 use crate::seam::ConnId;
 
 /// What a consumer, an exchange or a transient queue takes, without its arguments.
@@ -153,8 +154,8 @@ impl Clients {
         let (own, bytes) = (&mut client.short_lived, object.bytes(arguments, meta, &client.vhost));
         let (usual, is_scarce) = (cx.config.budgets.short_lived_bytes, cluster.memory_runs_out().is_some());
         let most = if is_scarce { usual.min(SCARCE_BYTES) } else { usual };
-        // A search that finds room is followed by the next one only after a sixteenth of the allowance, so that a client
-        // that stays near its limit does not cause a search with each request.
+        // A search that finds room is followed by the next one only after a sixteenth of the allowance, so that a
+        // client that stays near its limit does not cause a search with each request.
         if own.bytes + bytes > own.search_at.min(most + most / 16) {
             let now = (cx.now, cluster.meta_applied);
             if std::mem::replace(&mut own.searched, now) != now {

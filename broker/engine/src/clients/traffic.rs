@@ -6,12 +6,12 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::{Delivery, Meter};
 use holdfast_session::ChannelId;
 
-use crate::admin::{ChannelDeliveries, ChannelPublishes, Rate};
 use crate::clients::Clients;
 use crate::clients::busiest::Busiest;
 use crate::clients::copies::Target;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::figures::{ChannelDeliveries, ChannelPublishes, Rate};
 use crate::seam::ConnId;
 
 /// Deleted exchanges and queues are removed from the counts once there are this many entries, and again whenever their

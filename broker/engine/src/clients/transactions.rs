@@ -19,12 +19,14 @@ use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 use holdfast_wire::{Properties, ReplyCode};
 
+use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
 use crate::clients::copies::Target;
-use crate::clients::publishing::{OVERHEAD_BYTES, Outgoing, group_of};
+use crate::clients::publishing::Outgoing;
 use crate::clients::sessions::Channel;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
 
 /// The work of one step of a commit. Each publish and each of its copies counts 1, and so do [`WORK_BYTES`].

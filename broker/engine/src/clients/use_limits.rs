@@ -10,16 +10,8 @@ use holdfast_wire::ReplyCode;
 use crate::clients::{Clients, INTERNAL_PEER};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::figures::Uses;
 use crate::seam::ConnId;
-
-/// How many connections and channels a user has open in a virtual host on a member.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Uses {
-    pub(crate) vhost: String,
-    pub(crate) user: String,
-    pub(crate) connections: u64,
-    pub(crate) channels: u64,
-}
 
 fn sum(uses: &[Uses], is_meant: impl Fn(&Uses) -> bool, of: impl Fn(&Uses) -> u64) -> u64 {
     uses.iter().filter(|uses| is_meant(uses)).map(of).sum()

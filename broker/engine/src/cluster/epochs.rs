@@ -5,8 +5,6 @@ use crate::cluster::Cluster;
 use crate::cluster::hello::Hello;
 use crate::cluster::identity::Membership;
 use crate::cx::Cx;
-use crate::member::Member;
-use crate::seam::{Output, Severity};
 
 /// Explains how the epochs of this member and of another member of the same cluster differ. Returns `None` if they are
 /// the same. `awaited` means that the forced recovery relies on the disk with the earlier epoch, which must therefore
@@ -49,37 +47,6 @@ impl Cluster {
         let came = |uuid: &str| self.metadata().is_some_and(|meta| meta.has_come(uuid));
         let others = cx.config.recovered_with.iter().filter(|uuid| **uuid != self.identity.uuid);
         others.filter(|uuid| !came(&uuid.to_string())).map(|uuid| uuid.0).collect()
-    }
-}
-
-impl Member {
-    /// Stops this member if another member has a later epoch, because the cluster has then continued without this disk.
-    /// Several such members could otherwise form a majority, and confirm messages that the cluster never gets.
-    ///
-    /// The member keeps running if the forced recovery relies on this disk. The recovery can then be applied here too,
-    /// through the admin API. The member confirms nothing meanwhile.
-    pub(crate) fn look_at_epoch(&mut self, hello: &Hello) {
-        let Some(own) = &self.cluster.identity.membership else { return };
-        if hello.cluster_id.as_ref() != Some(&own.cluster_id) || hello.cluster_epoch <= own.cluster_epoch {
-            return;
-        }
-        if hello.awaits.contains(&self.cluster.identity.uuid.0) {
-            let text = format!(
-                "a forced recovery has begun epoch {} of cluster {} (as {} says) and counts on this disk, which is still of \
-                 epoch {}: this member stands still until the same plan is applied here too. Keep the disk",
-                hello.cluster_epoch, own.cluster_id, hello.name, own.cluster_epoch
-            );
-            self.cx.event(Severity::Error, text);
-            self.cx.outputs.push_back(Output::StandStill);
-            return;
-        }
-        let reason = format!(
-            "this data directory is of epoch {} of cluster {}, which was recovered without it and is at epoch {} (as {} \
-             says): move it away and start with an empty one, which joins anew",
-            own.cluster_epoch, own.cluster_id, hello.cluster_epoch, hello.name
-        );
-        self.cx.event(Severity::Error, reason.clone());
-        self.stop_left_behind(reason);
     }
 }
 

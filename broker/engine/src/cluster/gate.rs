@@ -9,7 +9,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::safekeeping::backup::{Led, Place};
+use crate::protocol::barrier::{Led, Place};
 
 /// The gate opens by itself after this time, in case the coordinator has failed. The coordinator gives up a little
 /// earlier.

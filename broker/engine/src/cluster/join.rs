@@ -9,7 +9,6 @@ use holdfast_queue::meta::{ExpectedMember, MemberInfo, MetaCommand, MetaMachine,
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{GroupBirth, HostConfig, group_key};
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::hosts::Hosts;
 use crate::cluster::identity::{MemberUuid, Membership};
@@ -18,6 +17,7 @@ use crate::cluster::peers::Peer;
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::seam::{LinkId, Output, Severity};
+use crate::waiting::Waiter;
 
 /// A boot that was silent for this long is declared ended.
 pub(crate) const ENDED_AFTER: Duration = Duration::from_secs(10);

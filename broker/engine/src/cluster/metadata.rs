@@ -9,12 +9,12 @@ use holdfast_queue::meta::{CLUSTER_NAME, MemberInfo, MetaCommand, MetaEffect, Me
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_replica::GroupStatus;
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::hello::Hello;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::seam::{Output, Severity};
+use crate::waiting::Waiter;
 
 impl Cx {
     fn is_elsewhere(&self, address: &str) -> bool {

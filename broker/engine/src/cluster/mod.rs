@@ -6,9 +6,10 @@
 //! | `identity`, `join`, `epochs` | this disk's identity; joining; members excluded by a forced recovery |
 //! | `hosts`, `workers` | all replicas, spread over workers that can run in parallel |
 //! | `metadata`, `leases`, `own_metadata` | the view of the metadata; the proof that it is fresh; the replica of group 0 |
-//! | `lease_facts` | what the simulator needs to check leases |
 //! | `peers`, `links`, `hello`, `peer_message`, `to_self` | links, heartbeats, suspicion, relays; the peer protocol |
 //! | `sequence`, `questions` | numbered commands to a leader, repeated until confirmed; the same for the metadata |
+//! | `gateway` | how parts other than `clients` send commands to the groups of queues |
+//! | `groups` | who has transient queues; replicas of an earlier incarnation |
 //! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
 //! | `alarms` | memory and disk alarms of this and other members |
 //! | `gate` | holds back the effects of the groups led here during a backup's barrier |
@@ -18,11 +19,12 @@ pub(crate) mod alarms;
 pub(crate) mod clocks;
 mod epochs;
 pub(crate) mod gate;
-mod hello;
+pub(crate) mod gateway;
+mod groups;
+pub(crate) mod hello;
 pub(crate) mod hosts;
 pub mod identity;
 pub(crate) mod join;
-pub(crate) mod lease_facts;
 pub(crate) mod leases;
 mod links;
 mod metadata;
@@ -40,10 +42,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_journal::{AnyReader, BatchId, Space};
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
-use holdfast_queue::meta::MetaEffect;
+use holdfast_queue::meta::{MetaCommand, MetaEffect};
 use holdfast_queue::time::Instant;
 
-use crate::clients::requests::MetaSequence;
+use crate::waiting::{Tracked, Waiter};
 use alarms::AlarmState;
 use clocks::Clocks;
 use gate::Gate;
@@ -52,6 +54,7 @@ use identity::Identity;
 use join::AfterIdentity;
 use leases::{Granter, Holder};
 use peers::Peers;
+use sequence::GatewaySequence;
 use timekeeping::Timekeeping;
 use to_self::ToSelf;
 use workers::{Crew, InTurn, Made};
@@ -93,7 +96,7 @@ pub(crate) struct Cluster {
     begun: BTreeSet<GroupId>,
     pub(crate) gate: Gate,
 
-    meta_sequence: MetaSequence,
+    meta_sequence: GatewaySequence<MetaCommand, Tracked, Waiter>,
     meta_dirty: bool,
     early_meta_effects: Vec<(u64, MetaEffect)>,
 
@@ -135,7 +138,7 @@ impl Cluster {
             was_ready: false,
             begun: BTreeSet::new(),
             gate: Gate::default(),
-            meta_sequence: MetaSequence::default(),
+            meta_sequence: GatewaySequence::default(),
             meta_dirty: false,
             early_meta_effects: Vec::new(),
             own_batches: 0,

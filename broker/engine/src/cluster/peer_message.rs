@@ -10,15 +10,15 @@ use holdfast_queue::ids::{BootId, ConsumerId, GroupId, Incarnation, MemberId, Qu
 use holdfast_queue::meta::MetaEffect;
 use holdfast_queue::queue::{QueueEffect, Room};
 
-use crate::admin::member_report::{Question, ReportPart};
-use crate::clients::direct_replies::ReplyAddress;
+use crate::amqp::reply_address::ReplyAddress;
 use crate::cluster::alarms::Alarms;
 use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
 use crate::cluster::timekeeping::ClockQuestion;
-use crate::leaders::dead_letters::room::RoomWanted;
-use crate::safekeeping::backup::BarrierMessage;
-use crate::safekeeping::queue_recovery::{CopyReport, put_lacking, put_reports, reports, with_lacking};
+use crate::protocol::barrier::BarrierMessage;
+use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
+use crate::protocol::dead_letters::RoomWanted;
+use crate::protocol::report::{Question, ReportPart};
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]

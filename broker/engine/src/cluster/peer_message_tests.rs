@@ -2,13 +2,12 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::MessageRef;
 
 use super::*;
-use crate::admin::{
+use crate::cx::rng::Rng;
+use crate::figures::{
     ChannelDeliveries, ChannelPlace, ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport,
     ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage, Rate,
-    RepairReport, Sample, WaitingMessage, ZoneRisk,
+    RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
 };
-use crate::clients::use_limits::Uses;
-use crate::cx::rng::Rng;
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -152,7 +151,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::AskReport { number: 3, question: Question::Counters },
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
-    samples.extend(crate::safekeeping::backup::samples().into_iter().map(PeerMessage::Barrier));
+    samples.extend(crate::protocol::barrier::samples().into_iter().map(PeerMessage::Barrier));
     samples
 }
 

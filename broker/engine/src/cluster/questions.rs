@@ -6,13 +6,13 @@ use holdfast_queue::ids::{GroupId, MemberId, SessionId};
 use holdfast_queue::meta::{MetaCommand, MetaEffect, MetaReply, Refusal};
 use holdfast_queue::time::Instant;
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cluster::sequence::Attachment;
 use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::seam::{AdminRequestId, Severity};
+use crate::waiting::Waiter;
 
 impl Cluster {
     pub(crate) fn metadata_led_by(&mut self, leader: MemberId, term: u64) {

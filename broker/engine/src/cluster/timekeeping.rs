@@ -52,6 +52,12 @@ fn in_words(offset_ms: i64) -> String {
 }
 
 impl Cluster {
+    /// The agreed time, or else that of the earliest clock. Until the clocks were compared, this is 0, which leaves the
+    /// time of a group as it is.
+    pub(crate) fn best_time_ms(&self, cx: &Cx) -> u64 {
+        self.clocks.agreed_ms(cx.now).or(self.clocks.earliest_ms(cx.now)).unwrap_or_default()
+    }
+
     /// Tells whether both builds know the question. It is also asked before the cluster has the version, since a member
     /// needs the time from its start on, and its metadata may be old then.
     fn can_ask(&self, member: MemberId, cx: &Cx) -> bool {

@@ -6,8 +6,8 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId, SessionId};
 use holdfast_queue::meta::{MetaCommand, MetaReply};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 
-use crate::clients::requests::{Tracked, Waiter};
 use crate::cluster::peer_message::PeerMessage;
+use crate::waiting::{Tracked, Waiter};
 
 pub(crate) enum ToSelf {
     Message(PeerMessage),

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use holdfast_queue::time::Duration;
 use holdfast_replica::HostConfig;
 
-use crate::clients::certificates::CertificateUsers;
-use crate::clients::flow::Budgets;
-use crate::cluster::identity::MemberUuid;
+use crate::cx::budgets::Budgets;
+use crate::protocol::uuid::MemberUuid;
+use crate::seam::certificates::CertificateUsers;
 
 #[derive(Clone, Debug)]
 pub struct MemberConfig {

@@ -1,5 +1,6 @@
-//! The context of all handlers: the time, the configuration, the outputs, counters and random numbers.
+//! The context of all handlers: the time, the configuration and budgets, the outputs, counters and random numbers.
 
+pub(crate) mod budgets;
 pub(crate) mod config;
 pub(crate) mod metrics;
 mod rates;
@@ -11,8 +12,7 @@ use holdfast_journal::Batch;
 use holdfast_queue::queue::Meter;
 use holdfast_queue::time::Instant;
 
-use crate::admin::{AdminError, AdminReply};
-use crate::seam::{AdminRequestId, Event, Output, Severity};
+use crate::seam::{Event, Output, Severity};
 use crate::subject::Subject;
 use config::MemberConfig;
 use metrics::Metrics;
@@ -61,10 +61,6 @@ impl Cx {
     pub(crate) fn event_about(&mut self, subject: impl Into<Subject>, severity: Severity, text: impl Into<String>) {
         let (subject, text) = (subject.into(), text.into());
         self.outputs.push_back(Output::Event(Event { subject, severity, text }));
-    }
-
-    pub(crate) fn admin_reply(&mut self, request: AdminRequestId, reply: Result<AdminReply, AdminError>) {
-        self.outputs.push_back(Output::AdminReply { request, reply });
     }
 
     pub(crate) fn write(&mut self, batch: Batch) {

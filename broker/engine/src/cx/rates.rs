@@ -1,10 +1,11 @@
-//! How fast some of the member's counters grow. They are compared at each tick, so that counting stays a plain addition.
+//! How fast some of the member's counters grow. They are compared at each tick, so that counting stays a plain
+//! addition.
 
 use holdfast_queue::queue::Meter;
 
-use crate::admin::{MemberCounters, Rate};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
+use crate::figures::{MemberCounters, Rate};
 
 const COUNTERS: usize = 11;
 

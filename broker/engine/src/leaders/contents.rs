@@ -1,41 +1,17 @@
 //! Adds messages to the effects that a group's leader sends to gateways. The messages come from the log, or from the
 //! memory of transient queues.
 
-use holdfast_queue::codec::{Codec, Message, message_at};
+use holdfast_queue::codec::{Message, message_at};
 use holdfast_queue::ids::{GroupId, MessageRef};
 use holdfast_queue::queue::{Delivery, QueueEffect, QueueReply};
 use holdfast_replica::PayloadError;
-use holdfast_session::ChannelId;
 
-use crate::clients::consuming::BACKLOG_BYTES;
-use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::GatewayEffect;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::reads::Asked;
 use crate::seam::Severity;
-
-/// A body of at least this size is sent as a slice of its frame, without a copy. The slice keeps the whole frame in
-/// memory.
-const SLICED_BYTES: u32 = 16 << 10;
-/// A message that must wait for its client is copied if it is at most this large. Without the copy, it would keep its
-/// whole frame in memory, which may be much larger.
-const COPIED_BYTES: u32 = 1 << 20;
-
-/// Returns a copy that does not keep the message's frame in memory.
-pub(crate) fn detached(message: Message) -> Message {
-    Message::from_bytes(&message.to_bytes()).unwrap_or(message)
-}
-
-impl Client {
-    /// Copies the message if it must wait until this client can get it.
-    pub(crate) fn to_keep(&self, channel: ChannelId, size: u32, content: Message) -> Message {
-        let is_held = self.session.channel_room(channel) == Some(0);
-        let waits = is_held || (size >= SLICED_BYTES && self.backlog() >= BACKLOG_BYTES);
-        if waits && size <= COPIED_BYTES { detached(content) } else { content }
-    }
-}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unread {

@@ -20,7 +20,7 @@ mod due;
 mod handing_over;
 mod numbers;
 mod parked;
-pub(crate) mod room;
+mod room;
 mod sending;
 mod under_way;
 
@@ -38,16 +38,17 @@ use holdfast_queue::{Machine, MachineVersion, Publication};
 use holdfast_wire::{FieldTable, Properties};
 use under_way::{Stored, UnderWay};
 
-use crate::clients::arguments::arguments_of;
-use crate::clients::direct_replies::{MOST_REPLY_NAMES, ReplyAddress};
-use crate::clients::publishing::{Copies, group_of, property_of};
-use crate::clients::requests::Tracked;
+use crate::amqp::arguments::arguments_of;
+use crate::amqp::messages::{Copies, property_of};
+use crate::amqp::reply_address::{MOST_REPLY_NAMES, ReplyAddress};
 use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
-use crate::member::Member;
+use crate::protocol::groups::group_of;
+use crate::waiting::Tracked;
 
 /// All waiting dead letters are checked again at this interval, including unreadable ones.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -263,18 +264,6 @@ impl DeadLetters {
     }
 }
 
-/// Reads the answer of [`Leaders::letters_on_their_way`]. Returns how many dead letters a delete of their queue must
-/// wait for. The delete does not wait if all letters were unroutable at the index `metadata` or a later one.
-pub(crate) fn count_of(told: Option<&Message>, metadata: u64) -> u64 {
-    let number = |bytes: &Bytes| bytes.as_ref().try_into().map_or(0, u64::from_be_bytes);
-    told.filter(|told| number(&told.routing_key) < metadata).map_or(0, |told| number(&told.body))
-}
-
-/// Reads the answer of [`Leaders::letters_on_their_way`]. Tells whether dead letters wait for room in a full queue.
-pub(crate) fn wait_for_room(told: Option<&Message>) -> bool {
-    told.is_some_and(|told| !told.exchange.is_empty())
-}
-
 struct Target {
     queue: QueueId,
     group: GroupId,
@@ -435,21 +424,29 @@ impl Leaders {
     }
 }
 
-impl Member {
+/// The leaders of this member as publishers: they send dead letters through its gateway.
+pub(crate) struct Publisher<'a> {
+    pub(crate) leaders: &'a mut Leaders,
+    pub(crate) gateway: &'a mut dyn Gateway,
+    pub(crate) cluster: &'a mut Cluster,
+    pub(crate) cx: &'a mut Cx,
+}
+
+impl Publisher<'_> {
     /// Publishes dead letters, and tells the machines which ones are stored. Returns true if there was anything to do.
     pub(crate) fn send_dead_letters(&mut self) -> bool {
         let mut any = self.tell_of_room();
         // Wait for fresh metadata. Old metadata could send a letter to a queue that is no longer bound, or drop it
         // although a queue is bound.
         if self.leaders.dead_letters.due.is_empty()
-            || self.cluster.gate_is_closed(&self.cx)
-            || !self.cluster.lease_fresh(&self.cx)
+            || self.cluster.gate_is_closed(self.cx)
+            || !self.cluster.lease_fresh(self.cx)
             || !self.cluster.registered()
         {
             return any;
         }
         for group in std::mem::take(&mut self.leaders.dead_letters.due) {
-            if self.cluster.lease_fresh_for(group, &self.cx) {
+            if self.cluster.lease_fresh_for(group, self.cx) {
                 any |= self.send_dead_letters_of(group);
             } else {
                 self.leaders.dead_letters.due.insert(group);
@@ -461,18 +458,15 @@ impl Member {
     /// Called when another member leads the group. That member publishes the dead letters, perhaps to other queues.
     /// Letters that still wait here for a target queue's leader are withdrawn, because they must not arrive later.
     pub(crate) fn stop_sending_dead_letters(&mut self, group: GroupId) {
-        let is_of_it = |tracked: &Tracked| matches!(tracked, Tracked::DeadLetter { group: from, .. } if *from == group);
         if self.leaders.dead_letters.forget(group) {
-            self.clients.withdraw_tracked(is_of_it);
+            self.gateway.withdraw_dead_letters(group);
         }
     }
 
     fn send_dead_letters_of(&mut self, group: GroupId) -> bool {
         let serves = group == self.cluster.transient_group() || self.cluster.led.contains_key(&group);
-        let Some(machine) = self
-            .leaders
-            .queue_machine(group, &self.cluster)
-            .filter(|machine| serves && machine.dead_letter_count() > 0)
+        let Some(machine) =
+            self.leaders.queue_machine(group, self.cluster).filter(|machine| serves && machine.dead_letter_count() > 0)
         else {
             self.leaders.dead_letters.forget(group);
             return false;
@@ -488,7 +482,7 @@ impl Member {
         any |= self.send_backlogs(group, stored);
         any |= self.send_line(group, &line, stored);
         any |= self.ask_for_room(group);
-        any |= self.leaders.report_stored(group, &line, &mut self.cluster, &mut self.cx);
+        any |= self.leaders.report_stored(group, &line, self.cluster, self.cx);
         any | self.park_dead_letters(group, &line)
     }
 
@@ -511,7 +505,7 @@ impl Member {
                         self.leaders.dead_letters.is_open(group, letter.number, self.cluster.meta_applied)
                     };
                     let rest: Vec<_> = line[at..].iter().filter(is_open).map(|letter| letter.message).collect();
-                    self.leaders.read_for(Asked::DeadLetters { group }, rest.into_iter(), &self.cluster, &mut self.cx);
+                    self.leaders.read_for(Asked::DeadLetters { group }, rest.into_iter(), self.cluster, self.cx);
                     break;
                 }
             }

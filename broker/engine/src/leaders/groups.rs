@@ -17,7 +17,6 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
-use crate::member::Member;
 use crate::seam::Severity;
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -340,35 +339,42 @@ impl Leaders {
     pub(crate) fn forget_payload(&mut self) {
         self.leaderships.forget_payload();
     }
-}
 
-impl Member {
-    pub(crate) fn take_commands(&mut self, group: GroupId, from: MemberId, batch: &Bytes) {
-        let is_transient = self.cluster.transient_group() == group;
-        if !is_transient && !self.cluster.led.contains_key(&group) {
-            return self.cluster.send(from, self.cluster.led_elsewhere(group), &mut self.cx);
+    /// Adds a gateway's batch to the group's next entry. A batch for the metadata that comes from no gateway is a plan
+    /// for the recovery of queues. It is not added, and the result is then true.
+    #[must_use]
+    pub(crate) fn take_commands(
+        &mut self,
+        group: GroupId,
+        from: MemberId,
+        batch: &Bytes,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> bool {
+        let is_transient = cluster.transient_group() == group;
+        if !is_transient && !cluster.led.contains_key(&group) {
+            cluster.send(from, cluster.led_elsewhere(group), cx);
+            return false;
         }
         // The boot that sent the batch. That member may have a new boot by now.
-        let origin = match Origin::of(batch) {
-            Ok(origin) => origin,
-            Err(error) => return self.cx.malformed(group, from, &error),
-        };
-        if let Some(boot) = origin.map(|origin| origin.boot)
-            && self.cluster.metadata().is_some_and(|meta| meta.has_ended(boot))
-        {
-            let effect = GatewayEffect { effect: QueueEffect::Ended { boot }, content: None, copies: 0 };
-            return self.cluster.send(from, PeerMessage::QueueEffect { group, effect }, &mut self.cx);
+        match Origin::of(batch).map(|origin| origin.map(|origin| origin.boot)) {
+            Err(error) => cx.malformed(group, from, &error),
+            Ok(Some(boot)) if cluster.metadata().is_some_and(|meta| meta.has_ended(boot)) => {
+                let effect = GatewayEffect { effect: QueueEffect::Ended { boot }, content: None, copies: 0 };
+                cluster.send(from, PeerMessage::QueueEffect { group, effect }, cx);
+            }
+            Ok(_) if is_transient => self.transient_encoded(batch, cx),
+            Ok(None) if group == GroupId::META => return true,
+            Ok(_) => self.push_encoded(group, from, batch, cluster, cx),
         }
-        if is_transient {
-            return self.leaders.transient_encoded(batch, &mut self.cx);
-        }
-        if group == GroupId::META && origin.is_none() {
-            return self.safekeeping.queue_recovery.decide_about(from, batch, &mut self.cluster, &self.cx);
-        }
-        if self.leaders.takes_no_more(group) {
+        false
+    }
+
+    fn push_encoded(&mut self, group: GroupId, from: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &mut Cx) {
+        if self.takes_no_more(group) {
             return;
         }
-        let Some(leading) = self.leaders.leaderships.led.get_mut(&group).filter(|leading| leading.adopted) else {
+        let Some(leading) = self.leaderships.led.get_mut(&group).filter(|leading| leading.adopted) else {
             return;
         };
         let pushed = if group == GroupId::META {
@@ -377,108 +383,106 @@ impl Member {
             leading.entry().push_encoded::<QueueCommand>(batch)
         };
         if let Err(error) = pushed {
-            return self.cx.malformed(group, from, &error);
+            return cx.malformed(group, from, &error);
         }
-        self.leaders.leaderships.dirty.push(group);
-        self.leaders.bound_entry(group, &mut self.cluster, &mut self.cx);
+        self.leaderships.dirty.push(group);
+        self.bound_entry(group, cluster, cx);
     }
 
-    /// Called when a replica here has applied an entry. If this member leads the group, it sends the effects to the
-    /// gateways.
-    pub(crate) fn applied(&mut self, group: GroupId, index: u64, leading: bool, effects: Vec<AnyEffect>) {
-        if group == GroupId::META {
-            return self.metadata_applied(index, leading, effects);
-        }
-        if !self.cluster.led.contains_key(&group) {
+    /// Called when the replica of a queue's group has applied an entry. If this member leads the group, it sends the
+    /// effects to the gateways.
+    pub(crate) fn applied(
+        &mut self,
+        group: GroupId,
+        index: u64,
+        leading: bool,
+        effects: Vec<AnyEffect>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        if !cluster.led.contains_key(&group) {
             return;
         }
-        self.leaders.end_late_runs(group, &effects, &mut self.cluster, &mut self.cx);
+        self.end_late_runs(group, &effects, cluster, cx);
         if !leading {
             return;
         }
-        let waits = self.cluster.gate.holds_back(group, self.cx.now);
+        let waits = cluster.gate.holds_back(group, cx.now);
         for effect in effects {
             match effect {
-                AnyEffect::Queue(effect) if waits => self.cluster.gate.hold_back(group, index, effect),
-                AnyEffect::Queue(effect) => {
-                    self.leaders.route_effect(group, index, effect, &mut self.cluster, &mut self.cx)
-                }
+                AnyEffect::Queue(effect) if waits => cluster.gate.hold_back(group, index, effect),
+                AnyEffect::Queue(effect) => self.route_effect(group, index, effect, cluster, cx),
                 AnyEffect::Meta(_) => {}
             }
         }
     }
 
-    /// Called when a group has a new leader or a new term.
-    pub(crate) fn leader_changed(&mut self, group: GroupId, term: u64, me_leading: bool) {
-        self.leaders.copies.stop_leading(group);
-        self.cluster.gate.forget(group);
-        self.leaders.reads.forget(group);
-        self.leaders.drifts.forget(group);
-        // Members with copies of an earlier incarnation may still elect a leader among themselves. Such a leader must
-        // not serve clients.
-        if !me_leading || self.cluster.is_of_earlier_incarnation(group) {
-            self.placement.stop_moving(group);
-            self.stop_sending_dead_letters(group);
-            return self.leaders.no_longer_leads(group, &mut self.cluster);
-        }
-        self.leaders.leaderships.led.insert(group, Leading::default());
-        self.cluster.led.insert(group, term);
-        self.placement.record_failover(group, &mut self.cluster, &mut self.cx);
-        if group == GroupId::META {
-            self.began_to_lead_metadata(term);
-            return self.serve_group(group);
-        }
-        self.leaders.leaderships.unadopted.insert(group);
-        self.leaders.sweep_boots_of(group, &self.cluster, &self.cx);
-        self.leaders.watch_copies(group, &mut self.cluster, &mut self.cx);
-        self.adopt_groups();
+    /// Forgets what belongs to the group's last term.
+    pub(crate) fn end_term(&mut self, group: GroupId, cluster: &mut Cluster) {
+        self.copies.stop_leading(group);
+        cluster.gate.forget(group);
+        self.reads.forget(group);
+        self.drifts.forget(group);
     }
 
-    /// Begins to accept commands of gateways for the group, and announces this.
-    fn serve_group(&mut self, group: GroupId) {
-        let me = self.cluster.me();
-        let Some(leading) = self.leaders.leaderships.led.get_mut(&group) else { return };
+    pub(crate) fn begin_to_lead(&mut self, group: GroupId, term: u64, cluster: &mut Cluster) {
+        self.leaderships.led.insert(group, Leading::default());
+        cluster.led.insert(group, term);
+    }
+
+    /// Makes a queue's group that is newly led here wait until it is compared with fresh metadata.
+    pub(crate) fn await_adoption(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        self.leaderships.unadopted.insert(group);
+        self.sweep_boots_of(group, cluster, cx);
+        self.watch_copies(group, cluster, cx);
+    }
+
+    /// Returns the groups that wait to be adopted, or `None` if there is nothing to compare with the metadata now.
+    pub(crate) fn take_unadopted(&mut self, cluster: &Cluster, cx: &Cx) -> Option<BTreeSet<GroupId>> {
+        let waits = !self.leaderships.unadopted.is_empty() || !self.leaderships.unswept.is_empty();
+        (waits && cluster.lease_fresh(cx) && cluster.clocks.were_compared())
+            .then(|| std::mem::take(&mut self.leaderships.unadopted))
+    }
+
+    /// Compares a group's queues with the metadata. Returns true if the group may now be served.
+    pub(crate) fn adopt(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        if cluster.is_of_earlier_incarnation(group) {
+            return false; // The group began a new incarnation while this leader was away.
+        }
+        if !cluster.lease_fresh_for(group, cx) {
+            self.leaderships.unadopted.insert(group);
+            return false; // It is not decided yet whether the group begins a new incarnation.
+        }
+        self.adopt_queues(group, cluster, cx);
+        true
+    }
+
+    /// Begins to accept commands of gateways for the group. Returns false if the group is not led here.
+    pub(crate) fn accept_commands(&mut self, group: GroupId) -> bool {
+        let Some(leading) = self.leaderships.led.get_mut(&group) else { return false };
         leading.adopted = true;
-        self.leaders.leaderships.news.push(group);
-        self.leaders.leaderships.dirty.push(group);
-        if let Some(term) = self.cluster.led.get(&group).copied() {
-            self.group_led_by(group, me, term);
-        }
-        self.placement.record_if_news(group, &mut self.cluster, &self.cx);
-        self.leaders.watch_deadline(group, &self.cluster);
-        if self.leaders.queue_machine(group, &self.cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
-            self.leaders.dead_letters.wait_in(group);
+        self.leaderships.news.push(group);
+        self.leaderships.dirty.push(group);
+        true
+    }
+
+    /// Takes up the deadlines and the dead letters that the group's last leader has left.
+    pub(crate) fn take_over_work(&mut self, group: GroupId, cluster: &Cluster) {
+        self.watch_deadline(group, cluster);
+        if self.queue_machine(group, cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
+            self.dead_letters.wait_in(group);
         }
     }
 
-    /// Compares new groups of this leader with the metadata, once the metadata are proven fresh. Old metadata could
-    /// lack a queue to which a gateway already publishes. They could also lack a new boot, whose sessions would then be
-    /// ended.
-    pub(crate) fn adopt_groups(&mut self) {
-        if (self.leaders.leaderships.unadopted.is_empty() && self.leaders.leaderships.unswept.is_empty())
-            || !self.cluster.lease_fresh(&self.cx)
-            || !self.cluster.clocks.were_compared()
-        {
-            return;
-        }
-        for group in std::mem::take(&mut self.leaders.leaderships.unadopted) {
-            if self.cluster.is_of_earlier_incarnation(group) {
-                continue; // The group began a new incarnation while this leader was away.
-            }
-            if !self.cluster.lease_fresh_for(group, &self.cx) {
-                self.leaders.leaderships.unadopted.insert(group);
-                continue; // It is not decided yet whether the group begins a new incarnation.
-            }
-            self.leaders.adopt_queues(group, &mut self.cluster, &mut self.cx);
-            self.serve_group(group);
-        }
-        let (now, applied) = (self.cx.now, self.cluster.meta_applied);
-        let unswept = std::mem::take(&mut self.leaders.leaderships.unswept);
+    /// Ends the boots that groups know and the metadata do not, where the metadata are fresh enough to tell.
+    pub(crate) fn sweep_boots(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        let (now, applied) = (cx.now, cluster.meta_applied);
+        let unswept = std::mem::take(&mut self.leaderships.unswept);
         let (ready, waiting): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            unswept.into_iter().partition(|(_, of)| self.cluster.lease.fresh_since(of.since, now, applied));
-        self.leaders.leaderships.unswept = waiting;
+            unswept.into_iter().partition(|(_, of)| cluster.lease.fresh_since(of.since, now, applied));
+        self.leaderships.unswept = waiting;
         for (group, known) in ready {
-            self.leaders.end_unknown_runs(group, &known.boots, &mut self.cluster, &mut self.cx);
+            self.end_unknown_runs(group, &known.boots, cluster, cx);
         }
     }
 }

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::queue::QueueMachine;
 
-use crate::admin::Sample;
-use crate::clients::publishing::group_of;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::figures::Sample;
 use crate::leaders::Leaders;
+use crate::protocol::groups::group_of;
 
 const KEPT_MS: u64 = 3_600_000;
 /// How often the sums of all queues are recorded.

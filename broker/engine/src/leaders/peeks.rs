@@ -6,15 +6,16 @@ use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, MemberId, MessageRef, QueueId};
 use holdfast_queue::queue::Ready;
 
-use crate::admin::member_report::ReportPart;
-use crate::admin::{SHOWN_BYTES, WaitingMessage};
-use crate::clients::publishing::group_of;
+use crate::amqp::messages::detached;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
+use crate::figures::{SHOWN_BYTES, WaitingMessage};
 use crate::leaders::Leaders;
-use crate::leaders::contents::{Unread, detached};
+use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
+use crate::protocol::groups::group_of;
+use crate::protocol::report::ReportPart;
 
 const MOST_MESSAGES: u64 = 100;
 

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_journal::{EntryReader, Location, ReadError};
+use holdfast_journal::{Location, ReadError};
 use holdfast_queue::ids::{BootId, ConsumerId, GroupId, MemberId, MessageRef, QueueId};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
@@ -17,6 +17,7 @@ use crate::leaders::Leaders;
 use crate::leaders::arrivals::OldMessage;
 use crate::leaders::heads::Head;
 use crate::leaders::peeks::Peek;
+use crate::seam::reading::{PayloadsRead, Reading};
 use crate::seam::{Output, Severity};
 
 /// The most bytes of payloads in one [`Reading`], unless a single payload is longer.
@@ -27,42 +28,6 @@ const SLOW_READ: Duration = Duration::from_secs(5);
 const TRY_AGAIN: Duration = Duration::from_secs(10);
 /// The most consumers that are remembered as reading from the disk. Deliveries to a forgotten consumer only get slower.
 const MOST_BEHIND: usize = 10_000;
-
-/// Payloads to read from the journal, on a thread that may wait for the disk.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Reading {
-    id: u64,
-    group: GroupId,
-    /// The indexes of the payloads' entries, and their places in the journal.
-    places: Vec<(u64, Location)>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PayloadsRead {
-    id: u64,
-    payloads: Vec<(Location, Result<Bytes, ReadError>)>,
-    /// A payload that cannot be read, with its group and the index of its entry.
-    lost: Option<(GroupId, u64, Location, ReadError)>,
-}
-
-impl Reading {
-    /// Reads the payloads, and waits for the disk. A payload that cannot be read is tried twice.
-    pub fn run(self, reader: &impl EntryReader) -> PayloadsRead {
-        let locations: Vec<Location> = self.places.iter().map(|(_, location)| *location).collect();
-        let (mut payloads, mut lost) = (Vec::with_capacity(locations.len()), None);
-        for (read, (index, location)) in reader.read_all(&locations).zip(self.places) {
-            let read = read.or_else(|_| reader.read(location));
-            lost = read.as_ref().err().map(|error| (self.group, index, location, error.clone()));
-            payloads.push((location, read));
-            if lost.is_some() {
-                // Read no more payloads now. Each bad block may take a disk many seconds, and the other payloads are
-                // not needed before this one is repaired.
-                break;
-            }
-        }
-        PayloadsRead { id: self.id, payloads, lost }
-    }
-}
 
 /// A request that is handled again once its messages were read.
 pub(crate) enum Asked {

@@ -56,11 +56,3 @@ impl Leaders {
         self.drifts.0.get(&group).map_or_else(|| cluster.best_time_ms(cx), |clock| clock.time_ms(cx.now))
     }
 }
-
-impl Cluster {
-    /// The agreed time, or else that of the earliest clock. Until the clocks were compared, this is 0, which leaves the
-    /// time of a group as it is.
-    pub(crate) fn best_time_ms(&self, cx: &Cx) -> u64 {
-        self.clocks.agreed_ms(cx.now).or(self.clocks.earliest_ms(cx.now)).unwrap_or_default()
-    }
-}

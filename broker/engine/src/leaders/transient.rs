@@ -6,20 +6,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, Codec, Entry, EntryBuilder, Message, message_at};
-use holdfast_queue::ids::{BootId, GroupId, MemberId, MessageRef};
+use holdfast_queue::ids::{BootId, MessageRef};
 use holdfast_queue::meta::Placement;
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueMachine};
 use holdfast_queue::time::{Duration, Instant, Stamp};
 use holdfast_queue::{ApplyMeta, Machine};
 
+use crate::amqp::messages::detached;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::leaders::contents::detached;
 use crate::leaders::queues::commands_to_create;
 use crate::seam::Severity;
 
-const TRANSIENT: u64 = 1 << 63;
 const SWEEP_MIN: usize = 256;
 /// How often memory is searched for room while publishers wait. A search visits all messages, so each message delays
 /// the next search by [`LATER_FOR_EACH_US`].
@@ -31,12 +30,6 @@ const MOSTLY_DEAD: usize = 4;
 /// A payload of this size is searched for equal messages of at least [`SHARED_MESSAGE_BYTES`].
 const SHARED_PAYLOAD_BYTES: usize = 128 << 10;
 const SHARED_MESSAGE_BYTES: usize = 8 << 10;
-
-/// The group id by which members address the transient queues of a boot. No Raft group has such an id. The next boot of
-/// the member has other queues, and another id.
-pub(crate) fn transient_group_of(boot: BootId) -> GroupId {
-    GroupId(TRANSIENT | boot.0)
-}
 
 #[derive(Default)]
 pub(crate) struct TransientHost {
@@ -99,8 +92,8 @@ impl TransientHost {
         self.judge(budget_bytes);
     }
 
-    /// Replaces the newest payload if it consists mostly of copies of a message for several queues. The copies then share
-    /// their bytes, also with a copy in the payload before. Each still counts in full towards the budget.
+    /// Replaces the newest payload if it consists mostly of copies of a message for several queues. The copies then
+    /// share their bytes, also with a copy in the payload before. Each still counts in full towards the budget.
     fn share_equal_messages(&mut self) {
         let index = self.index;
         let Some(payload) = self.payloads.get(&index).filter(|payload| payload.len() >= SHARED_PAYLOAD_BYTES) else {
@@ -206,21 +199,6 @@ impl TransientHost {
 fn size_of(message: &Message) -> usize {
     let Message { exchange, routing_key, properties, body } = message;
     256 + exchange.len() + routing_key.len() + properties.len() + body.len()
-}
-
-impl Cluster {
-    pub(crate) fn transient_group(&self) -> GroupId {
-        transient_group_of(self.boot)
-    }
-
-    /// The member that has these transient queues, while its boot is in the metadata.
-    pub(crate) fn transient_owner(&self, group: GroupId) -> Option<MemberId> {
-        if group.0 & TRANSIENT == 0 {
-            return None;
-        }
-        let holds = |boot: Option<BootId>| boot.is_some_and(|boot| transient_group_of(boot) == group);
-        self.metadata()?.members().find(|(_, info)| holds(info.boot)).map(|(member, _)| member)
-    }
 }
 
 impl Leaders {

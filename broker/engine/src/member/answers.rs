@@ -5,9 +5,9 @@ use holdfast_queue::meta::MetaReply;
 use holdfast_queue::queue::QueueReply;
 
 use crate::admin::AdminReply;
-use crate::clients::requests::Waiter;
 use crate::member::Member;
 use crate::seam::Severity;
+use crate::waiting::Waiter;
 
 impl Member {
     pub(crate) fn metadata_answered(&mut self, waiter: Waiter, reply: MetaReply) {
@@ -78,7 +78,7 @@ impl Member {
     /// Handles a group's answer to a request that this member made itself, not for a client.
     pub(crate) fn answered(&mut self, waiter: Waiter, reply: QueueReply) {
         match waiter {
-            Waiter::InPlace { request, then } => self.restore_answered(request, then, reply),
+            Waiter::InPlace { request, then } => self.in_place().restore_answered(request, then, reply),
             Waiter::DeadLetter { group, number, attempt } => {
                 self.leaders.dead_letters.replied(group, number, attempt, &reply)
             }

@@ -7,9 +7,8 @@ use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::{Change, MetaEffect};
 use holdfast_queue::queue::QueueCommand;
 
-use crate::leaders::transient::transient_group_of;
 use crate::member::Member;
-use crate::safekeeping::next_incarnation::incarnation_of;
+use crate::protocol::groups::{incarnation_of, transient_group_of};
 
 impl Member {
     pub(crate) fn after_replay(&mut self) {

@@ -77,7 +77,7 @@ impl Member {
             }
             HostOutput::Quarantined { group, why } => {
                 self.cx.metrics.replicas_quarantined += 1;
-                self.stop_sending_dead_letters(group);
+                self.publisher().stop_sending_dead_letters(group);
                 self.leaders.no_longer_leads(group, &mut self.cluster);
                 self.cx.event_about(group, Severity::Error, format!("the replica is quarantined: {why}"));
             }

@@ -6,12 +6,13 @@ use holdfast_queue::queue::QueueEffect;
 
 use crate::clients::consuming::place_of;
 use crate::clients::direct_replies::Replied;
+use crate::cluster::hello::Hello;
 use crate::cluster::peer_message::{Frame, PeerMessage};
 use crate::cluster::peers::Lane;
 use crate::cluster::to_self::ToSelf;
 use crate::member::Member;
 use crate::safekeeping::queue_recovery::QueueRecovery;
-use crate::seam::{ConnId, LinkId, Severity};
+use crate::seam::{ConnId, LinkId, Output, Severity};
 
 impl Member {
     /// Handles a whole frame. A link that sends messages before its hello is closed.
@@ -199,7 +200,7 @@ impl Member {
                 ToSelf::NotStored { group, number, attempt } => {
                     self.leaders.dead_letters.send_again(group, number, attempt)
                 }
-                ToSelf::SessionClosed(session, waiter) => self.session_closed(session, waiter),
+                ToSelf::SessionClosed(session, waiter) => self.publisher().session_closed(session, waiter),
                 ToSelf::Reply(waiter, reply) => self.answered(waiter, reply),
                 ToSelf::Retell(member) => {
                     self.leaders.announce_all_to(member, &mut self.cluster, &mut self.cx);
@@ -229,5 +230,34 @@ impl Member {
         {
             self.clients.gateway_effect(group, effect, &mut self.cluster, &mut self.cx);
         }
+    }
+
+    /// Stops this member if another member has a later epoch, because the cluster has then continued without this disk.
+    /// Several such members could otherwise form a majority, and confirm messages that the cluster never gets.
+    ///
+    /// The member keeps running if the forced recovery relies on this disk. The recovery can then be applied here too,
+    /// through the admin API. The member confirms nothing meanwhile.
+    fn look_at_epoch(&mut self, hello: &Hello) {
+        let Some(own) = &self.cluster.identity.membership else { return };
+        if hello.cluster_id.as_ref() != Some(&own.cluster_id) || hello.cluster_epoch <= own.cluster_epoch {
+            return;
+        }
+        if hello.awaits.contains(&self.cluster.identity.uuid.0) {
+            let text = format!(
+                "a forced recovery has begun epoch {} of cluster {} (as {} says) and counts on this disk, which is still of \
+                 epoch {}: this member stands still until the same plan is applied here too. Keep the disk",
+                hello.cluster_epoch, own.cluster_id, hello.name, own.cluster_epoch
+            );
+            self.cx.event(Severity::Error, text);
+            self.cx.outputs.push_back(Output::StandStill);
+            return;
+        }
+        let reason = format!(
+            "this data directory is of epoch {} of cluster {}, which was recovered without it and is at epoch {} (as {} \
+             says): move it away and start with an empty one, which joins anew",
+            own.cluster_epoch, own.cluster_id, hello.cluster_epoch, hello.name
+        );
+        self.cx.event(Severity::Error, reason.clone());
+        self.stop_left_behind(reason);
     }
 }

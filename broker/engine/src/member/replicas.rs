@@ -3,7 +3,7 @@
 use holdfast_queue::ids::GroupId;
 
 use crate::member::Member;
-use crate::safekeeping::next_incarnation::FIRST_LATER_TERM;
+use crate::protocol::groups::FIRST_LATER_TERM;
 
 impl Member {
     pub(super) fn tend_replica(&mut self, group: GroupId) {

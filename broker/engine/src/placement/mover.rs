@@ -14,13 +14,13 @@ use holdfast_queue::meta::{GroupInfo, MetaCommand, Target};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{CAUGHT_UP_LAG, GroupStatus, MembershipChange, ProposeError};
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::alarms::Alarms;
 use crate::cluster::peer_message::MoveNote;
 use crate::cluster::peers::Peer;
 use crate::cx::Cx;
 use crate::placement::Placer;
+use crate::waiting::Waiter;
 
 /// The permission to move a group is valid for this long. The leader of group 0 renews it several times in this period.
 const PERMIT_FOR: Duration = Duration::from_secs(1);

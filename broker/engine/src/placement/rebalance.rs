@@ -19,13 +19,13 @@ use refusals::Refusals;
 use relocations::Relocations;
 
 use crate::admin::{MoveReport, MoveState, RebalanceReport};
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::leases::RUN_OUT_AFTER;
 use crate::cluster::peer_message::{MoveNote, PeerMessage};
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::placement::replicas::is_given_up;
+use crate::waiting::Waiter;
 
 /// The number of groups that may change their replicas at a time because a policy or a leaving member requires it. Such
 /// a move is mostly waiting: 40 short queues take 4.8 s with this limit, and 13.8 s one by one. Moves that only spread

@@ -16,13 +16,13 @@ use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{GroupBirth, group_key};
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::join::AfterIdentity;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::Severity;
+use crate::waiting::Waiter;
 
 /// A request to replace a damaged replica is repeated only after this time.
 const RENEW_EVERY: Duration = Duration::from_secs(10);

@@ -9,11 +9,11 @@ use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::{AdminError, AdminErrorKind, QueueAction};
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::AdminRequestId;
+use crate::waiting::Waiter;
 
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 /// A request to the metadata is repeated at this interval.

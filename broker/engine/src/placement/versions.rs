@@ -4,10 +4,10 @@ use holdfast_queue::meta::{MetaCommand, Standing};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::placement::Placer;
+use crate::waiting::Waiter;
 
 /// All members must have been up with a build that supports the new version for this long. After the change, no member
 /// can return to its previous build. A fault that requires a return usually shows earlier.

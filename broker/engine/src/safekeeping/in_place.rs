@@ -11,20 +11,14 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 
 use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind, AdminReply};
-use crate::clients::publishing::{OVERHEAD_BYTES, group_of};
-use crate::clients::requests::Waiter;
+use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::cluster::Cluster;
-use crate::member::Member;
+use crate::cluster::gateway::Gateway;
+use crate::cx::Cx;
+use crate::placement::Placer;
+use crate::protocol::groups::group_of;
 use crate::seam::AdminRequestId;
-
-/// What this member does when the queue's group has answered.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Then {
-    /// Report how many messages the queue has.
-    Count,
-    /// If the queue has `messages` messages, open it for clients.
-    Complete { target: RestoreTarget, messages: u64 },
-}
+use crate::waiting::{RestoreThen, Waiter};
 
 type Stepped = Result<Option<AdminReply>, AdminError>;
 
@@ -53,27 +47,35 @@ impl Cluster {
     }
 }
 
-impl Member {
-    pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: Then, reply: QueueReply) {
+/// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
+pub(crate) struct InPlace<'a> {
+    pub(crate) gateway: &'a mut dyn Gateway,
+    pub(crate) placement: &'a mut Placer,
+    pub(crate) cluster: &'a mut Cluster,
+    pub(crate) cx: &'a mut Cx,
+}
+
+impl InPlace<'_> {
+    pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: RestoreThen, reply: QueueReply) {
         if !self.placement.is_expected(request) {
             return; // The request was already answered with a time-out error.
         }
         let gone = || refused(AdminErrorKind::NotFound, "the queue is not there any more", "begin again");
         let reply = match (then, reply) {
-            (Then::Count, QueueReply::Stats { stats }) => {
+            (RestoreThen::Count, QueueReply::Stats { stats }) => {
                 Ok(AdminReply::InPlace { messages: stats.ready, complete: false })
             }
-            (Then::Complete { target: RestoreTarget { vhost, name, id }, .. }, QueueReply::RestoreEnded) => {
+            (RestoreThen::Complete { target: RestoreTarget { vhost, name, id }, .. }, QueueReply::RestoreEnded) => {
                 let command = MetaCommand::CompleteQueueRestore { vhost, name, id };
                 return self.cluster.ask_metadata(command, Waiter::Admin(request));
             }
-            (Then::Complete { messages, .. }, QueueReply::Stats { stats }) => {
+            (RestoreThen::Complete { messages, .. }, QueueReply::Stats { stats }) => {
                 let error = format!("the queue holds {} messages, and should hold {messages}", stats.ready);
                 Err(refused(AdminErrorKind::Conflict, error, "send those that lack"))
             }
             _ => Err(gone()),
         };
-        self.placement.admin_reply(request, reply, &mut self.cx);
+        self.placement.admin_reply(request, reply, self.cx);
     }
 
     /// Returns the answer to a step, or `None` if the answer is sent later.
@@ -96,18 +98,18 @@ impl Member {
             RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),
             RestoreStep::CompleteQueue { target, messages } => {
                 let Some((group, queue)) = self.cluster.target_of(&target)? else { return Ok(Some(COMPLETE)) };
-                let then = Then::Complete { target, messages };
-                self.placement.expect_answer(request, &self.cx);
-                self.clients.ask(
+                let then = RestoreThen::Complete { target, messages };
+                self.placement.expect_answer(request, self.cx);
+                self.gateway.ask(
                     group,
                     QueueCommand::EndRestore { queue, messages },
                     Waiter::InPlace { request, then },
-                    &mut self.cluster,
+                    self.cluster,
                 );
                 return Ok(None);
             }
         };
-        self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+        self.placement.ask_for_admin(request, Some(request), command, self.cluster, self.cx)?;
         Ok(None)
     }
 
@@ -127,20 +129,20 @@ impl Member {
         }
         for (position, RestoredMessage { returns, message }) in (first..).zip(messages) {
             let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
-            self.clients.tell_sized(
+            self.gateway.tell_sized(
                 group,
                 QueueCommand::Restore { queue, position, returns, message },
                 size,
-                &mut self.cluster,
+                self.cluster,
             );
         }
-        self.placement.expect_answer(request, &self.cx);
+        self.placement.expect_answer(request, self.cx);
         // The group answers this request only after it has applied the messages above.
-        self.clients.ask(
+        self.gateway.ask(
             group,
             QueueCommand::Stat { queue },
-            Waiter::InPlace { request, then: Then::Count },
-            &mut self.cluster,
+            Waiter::InPlace { request, then: RestoreThen::Count },
+            self.cluster,
         );
         Ok(None)
     }

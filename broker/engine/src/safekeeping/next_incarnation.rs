@@ -19,7 +19,6 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_journal::GroupKey;
 use holdfast_queue::ids::{GroupId, Incarnation, ReplicaId};
 use holdfast_queue::meta::{FROM_A_COPY, GroupInfo, first_term_of};
 use holdfast_queue::queue::QueueMachine;
@@ -31,39 +30,13 @@ use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::Severity;
 
-/// If an incarnation began while the cluster ran, its first term is its counter times this number (see
-/// [`first_term_of`]). All other incarnations have lower terms.
-pub(crate) const FIRST_LATER_TERM: u64 = 1 << 32;
-
 #[derive(Default)]
 pub(crate) struct NextIncarnations {
     /// Incarnations that were to continue from an unusable copy of this member. Each case is reported only once.
     useless_copies: BTreeMap<GroupId, Incarnation>,
 }
 
-/// The counter of the incarnation to which a term belongs, or 0 if it did not begin while the cluster ran.
-pub(crate) fn incarnation_of_term(term: u64) -> u64 {
-    term / FIRST_LATER_TERM
-}
-
-pub(crate) fn incarnation_of(key: GroupKey) -> Incarnation {
-    Incarnation { counter: key.incarnation.counter, nonce: key.incarnation.nonce }
-}
-
 impl Cluster {
-    /// Returns the incarnation of this member's replica if the group has continued in a later one. The metadata may
-    /// also be older than the replica, and the result is then `None`.
-    fn earlier_incarnation(&self, group: GroupId) -> Option<Incarnation> {
-        let here = self.host.as_ref()?.key(group).map(incarnation_of)?;
-        let present = self.metadata()?.group(group)?.incarnation;
-        (group != GroupId::META && here.counter < present.counter).then_some(here)
-    }
-
-    /// Tells whether the group is known to have begun a later incarnation than that of the replica here.
-    pub(crate) fn is_of_earlier_incarnation(&self, group: GroupId) -> bool {
-        self.earlier_incarnation(group).is_some()
-    }
-
     fn is_next_incarnation_led(&self, group: GroupId, info: &GroupInfo) -> bool {
         let announced = self.announced.get(&group);
         announced.is_some_and(|(_, term)| *term >= first_term_of(info.incarnation.counter))

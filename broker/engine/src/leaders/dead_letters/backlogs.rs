@@ -1,8 +1,8 @@
 //! Dead letters for target queues that refuse messages while they are full (`reject-publish`).
 //!
 //! Each such queue has a backlog: the numbers of the letters that wait for it, in order. Letters are offered until the
-//! queue refuses one. From then on, its leader is asked for room ([`super::room`]), and only as many letters are offered
-//! as fit. So nothing is written to a log while the queue stays full.
+//! queue refuses one. From then on, its leader is asked for room ([`super::room`]), and only as many letters are
+//! offered as fit. So nothing is written to a log while the queue stays full.
 //!
 //! Backlogs are only in memory. A new leader finds them again when it checks the parked letters.
 
@@ -13,12 +13,11 @@ use holdfast_queue::queue::{DEAD_LETTER_WINDOW, Room, Span};
 use holdfast_queue::time::{Duration, Instant};
 
 use super::numbers::Numbers;
-use super::room::RoomWanted;
-use super::{DeadLetters, OWN_BYTES, SAY_AGAIN};
+use super::{DeadLetters, OWN_BYTES, Publisher, SAY_AGAIN};
 use crate::cluster::peer_message::PeerMessage;
 use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
-use crate::member::Member;
+use crate::protocol::dead_letters::RoomWanted;
 use crate::seam::Severity;
 
 /// The most bytes of unanswered offers to one queue, so that it leaves room for the letters to other queues.
@@ -113,7 +112,8 @@ impl Backlog {
         self.waiting.remove(number);
     }
 
-    /// Called for each answer to an offer. Returns true if further letters may follow, or if it is time to ask for room.
+    /// Called for each answer to an offer. Returns true if further letters may follow, or if it is time to ask for
+    /// room.
     pub(super) fn answered(&mut self, number: u64) -> bool {
         self.offered_bytes -= self.offered.remove(&number).map_or(0, |(size, _)| size);
         self.offered.is_empty()
@@ -162,7 +162,7 @@ impl DeadLetters {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Offers the letters of a group's backlogs to the queues that have room. Returns true if there were any.
     pub(super) fn send_backlogs(&mut self, group: GroupId, stored: Span) -> bool {
         let Some(letters) = self.leaders.dead_letters.groups.get_mut(&group) else { return false };
@@ -185,7 +185,7 @@ impl Member {
         for _ in 0..DEAD_LETTER_WINDOW {
             let Some(number) = self.next_of_backlog(group, queue) else { return any };
             let is_sent = self.leaders.dead_letters.is_complete(group, number);
-            let letter = self.leaders.queue_machine(group, &self.cluster).and_then(|it| it.dead_letter(number));
+            let letter = self.leaders.queue_machine(group, self.cluster).and_then(|it| it.dead_letter(number));
             match letter.filter(|_| !is_sent).map(|letter| self.send_dead_letter(group, &letter, stored)) {
                 Some(Err(Unread::OnDisk)) => {
                     self.read_backlog(group, queue);
@@ -213,12 +213,12 @@ impl Member {
 
     fn read_backlog(&mut self, group: GroupId, queue: QueueId) {
         let backlog = self.leaders.dead_letters.groups.get(&group).and_then(|letters| letters.backlogs.get(&queue));
-        let (Some(backlog), Some(machine)) = (backlog, self.leaders.queue_machine(group, &self.cluster)) else {
+        let (Some(backlog), Some(machine)) = (backlog, self.leaders.queue_machine(group, self.cluster)) else {
             return;
         };
         let next = backlog.waiting.iter().take(backlog.room.messages.min(READ_TOGETHER) as usize);
         let next: Vec<_> = next.filter_map(|number| Some(machine.dead_letter(number)?.message)).collect();
-        self.leaders.read_for(Asked::DeadLetters { group }, next.into_iter(), &self.cluster, &mut self.cx);
+        self.leaders.read_for(Asked::DeadLetters { group }, next.into_iter(), self.cluster, self.cx);
     }
 
     /// Asks the leaders of full queues for room, and forgets empty backlogs. Returns true if it has asked.
@@ -238,7 +238,7 @@ impl Member {
             }
             if let Some(leader) = self.cluster.known_leader_of(backlog.group) {
                 let wanted = RoomWanted { group: backlog.group, queue: *queue, from, bytes };
-                self.cluster.send_or_take(leader, PeerMessage::AskRoom(wanted), &mut self.cx);
+                self.cluster.send_or_take(leader, PeerMessage::AskRoom(wanted), self.cx);
                 any = true;
             }
         }

@@ -6,9 +6,9 @@ use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::DeadLetters;
-use crate::clients::requests::Waiter;
-use crate::member::Member;
+use crate::leaders::dead_letters::Publisher;
 use crate::seam::Severity;
+use crate::waiting::Waiter;
 
 /// Less than a client waits for the answer to its close.
 const LAND_WITHIN: Duration = Duration::from_secs(4);
@@ -35,7 +35,7 @@ impl DeadLetters {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Deletes the exclusive queues of a connection that has ended, once their dead letters have left.
     pub(crate) fn session_closed(&mut self, session: SessionId, waiter: Waiter) {
         self.end_or_wait(Closing { session, waiter, until: self.cx.now + LAND_WITHIN });

@@ -7,8 +7,7 @@ use holdfast_queue::meta::MetaMachine;
 use holdfast_wire::{FieldTable, FieldValue, Properties};
 
 use super::routes_of;
-use crate::clients::publishing::Copies;
-use crate::leaders::contents::detached;
+use crate::amqp::messages::{Copies, detached};
 
 /// Returns the message for its target queues, and these queues.
 pub(super) fn routed(

@@ -12,13 +12,12 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::{Duration, Instant};
 
-use super::{OWN_BYTES, Target, UNDER_WAY_BYTES};
-use crate::clients::requests::Tracked;
+use super::{OWN_BYTES, Publisher, Target, UNDER_WAY_BYTES};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
-use crate::member::Member;
 use crate::seam::Severity;
+use crate::waiting::Tracked;
 
 /// A group that has accepted no letter for this long is away. Letters for other targets no longer wait for it.
 const AWAY_AFTER: Duration = Duration::from_secs(10);
@@ -122,11 +121,11 @@ impl Leaders {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Sends a letter of about `size` bytes to the group of a target queue.
     pub(super) fn hand_letter_over(&mut self, to: GroupId, command: QueueCommand, size: usize) {
         self.leaders.dead_letters.handed.add(to, size, self.cx.now);
-        self.clients.track(to, command, size, Tracked::HandedOver { to, size }, 0, &mut self.cluster);
+        self.gateway.track(to, command, size, Tracked::HandedOver { to, size }, 0, self.cluster);
     }
 }
 

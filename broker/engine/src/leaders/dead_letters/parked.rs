@@ -5,10 +5,9 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::{DeadLetter, QueueCommand, Span};
 use holdfast_queue::time::{Duration, Instant};
 
-use super::{LOOK_EVERY, OfGroup, SAY_AGAIN, is_in};
+use super::{LOOK_EVERY, OfGroup, Publisher, SAY_AGAIN, is_in};
 use crate::leaders::contents::Unread;
 use crate::leaders::reads::Asked;
-use crate::member::Member;
 
 /// The most parked letters that are checked together. Each must be read from the journal.
 const LOOK_AT: usize = 256;
@@ -95,8 +94,8 @@ impl Round {
 
 impl OfGroup {
     /// Returns the letters that the group must be told to park. With `all`, these include all letters that are stuck at
-    /// this metadata index, or whose offers have no answer. A proposal may be lost, so letters that are still not parked
-    /// are returned again after a while.
+    /// this metadata index, or whose offers have no answer. A proposal may be lost, so letters that are still not
+    /// parked are returned again after a while.
     fn take_stuck(&mut self, all: bool, line: &[DeadLetter], metadata: u64, now: Instant) -> Vec<u64> {
         let mut taken = Vec::new();
         if all || (self.stuck.len() >= PARK_TOGETHER && !self.backlogs.is_empty()) {
@@ -115,19 +114,19 @@ impl OfGroup {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Parks letters that hold up others. Returns true if there were any.
     pub(super) fn park_dead_letters(&mut self, group: GroupId, line: &[DeadLetter]) -> bool {
         let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
         let has_more =
-            self.leaders.queue_machine(group, &self.cluster).is_some_and(|machine| machine.has_more_dead_letters());
+            self.leaders.queue_machine(group, self.cluster).is_some_and(|machine| machine.has_more_dead_letters());
         let letters = self.leaders.dead_letters.groups.entry(group).or_default();
         let moved = letters.take_stuck(has_more, line, metadata, now);
         if moved.is_empty() {
             return false;
         }
         let command = QueueCommand::MoveDeadLetters { spans: moved.into_iter().map(Span::one).collect() };
-        self.leaders.tell_machine(group, command, &mut self.cluster, &mut self.cx);
+        self.leaders.tell_machine(group, command, self.cluster, self.cx);
         true
     }
 
@@ -139,7 +138,7 @@ impl Member {
         let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
         let round = self.leaders.dead_letters.groups.get_mut(&group).map(|letters| &mut letters.round);
         let Some(from) = round.and_then(|round| round.go_on(metadata, now)) else { return false };
-        let parked: Vec<_> = match self.leaders.queue_machine(group, &self.cluster) {
+        let parked: Vec<_> = match self.leaders.queue_machine(group, self.cluster) {
             Some(machine) => machine.parked_dead_letters(from).take(LOOK_AT).collect(),
             None => return false,
         };
@@ -157,7 +156,7 @@ impl Member {
                 Err(Unread::Lost) => self.leaders.dead_letters.check_again(group, letter.own_number()),
                 Err(Unread::OnDisk) => {
                     let rest = parked[at..].iter().map(|letter| letter.message);
-                    self.leaders.read_for(Asked::DeadLetters { group }, rest, &self.cluster, &mut self.cx);
+                    self.leaders.read_for(Asked::DeadLetters { group }, rest, self.cluster, self.cx);
                     stopped_at = Some(at);
                     break;
                 }

@@ -1,45 +1,18 @@
-//! The leader of a full queue tells those who have dead letters for it when it has room again. The questions are only in
-//! memory, and askers repeat them.
+//! The leader of a full queue tells those who have dead letters for it when it has room again. The questions are only
+//! in memory, and askers repeat them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{GroupId, MemberId, QueueId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
-use crate::member::Member;
+use crate::leaders::dead_letters::Publisher;
+use crate::protocol::dead_letters::RoomWanted;
 
 /// A question that was not repeated for this long is dropped.
 const KEPT_FOR: Duration = Duration::from_secs(3);
-
-/// The group `from` has a dead letter with a body of `bytes` for `queue` in `group`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct RoomWanted {
-    pub(crate) group: GroupId,
-    pub(crate) queue: QueueId,
-    pub(crate) from: GroupId,
-    pub(crate) bytes: u64,
-}
-
-impl Codec for RoomWanted {
-    fn encode(&self, out: &mut Writer) {
-        self.group.encode(out);
-        self.queue.encode(out);
-        self.from.encode(out);
-        self.bytes.encode(out);
-    }
-
-    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Self {
-            group: Codec::decode(input)?,
-            queue: Codec::decode(input)?,
-            from: Codec::decode(input)?,
-            bytes: Codec::decode(input)?,
-        })
-    }
-}
 
 struct Asker {
     member: MemberId,
@@ -47,7 +20,8 @@ struct Asker {
     asked: Instant,
 }
 
-/// The groups that wait for room in one queue. They get it in turn, because the same room cannot take the letters of all.
+/// The groups that wait for room in one queue. They get it in turn, because the same room cannot take the letters of
+/// all.
 #[derive(Default)]
 struct OfQueue {
     askers: BTreeMap<GroupId, Asker>,
@@ -101,7 +75,7 @@ impl Cluster {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Tells the next asker of each queue that has room. Returns true if there was one.
     pub(super) fn tell_of_room(&mut self) -> bool {
         let mut any = false;
@@ -109,14 +83,14 @@ impl Member {
             let Some(mut queues) = self.leaders.dead_letters.questions.groups.remove(&group) else { continue };
             let serves = group == self.cluster.transient_group() || self.cluster.led.contains_key(&group);
             for (queue, OfQueue { askers, last_told }) in &mut queues {
-                let machine = self.leaders.queue_machine(group, &self.cluster).filter(|_| serves);
+                let machine = self.leaders.queue_machine(group, self.cluster).filter(|_| serves);
                 let Some(room) = machine.and_then(|it| it.room(*queue)).filter(|room| room.fits(0)) else { continue };
                 let later = askers.range(*last_told..).filter(|(from, _)| **from != *last_told);
                 let next = later.chain(askers.range(..=*last_told)).find(|(_, asker)| room.fits(asker.bytes));
                 let Some((from, member)) = next.map(|(from, asker)| (*from, asker.member)) else { continue };
                 askers.remove(&from);
                 *last_told = from;
-                self.cluster.send_or_take(member, PeerMessage::Room { from, queue: *queue, room }, &mut self.cx);
+                self.cluster.send_or_take(member, PeerMessage::Room { from, queue: *queue, room }, self.cx);
                 any = true;
             }
             self.leaders.dead_letters.questions.groups.insert(group, queues);

@@ -6,12 +6,11 @@ use holdfast_queue::queue::{DeadLetter, IfFull, QueueCommand, Span};
 
 use super::backlogs::{Backlog, Turn};
 use super::under_way::Attempt;
-use super::{Route, Target, Way};
-use crate::clients::publishing::OVERHEAD_BYTES;
-use crate::clients::requests::{Tracked, Waiter};
+use super::{Publisher, Route, Target, Way};
+use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::leaders::contents::Unread;
-use crate::member::Member;
 use crate::seam::Severity;
+use crate::waiting::{Tracked, Waiter};
 
 /// Stands for the clients that await a letter as a direct reply. No queue has this number.
 const REPLIES: QueueId = QueueId(0);
@@ -41,7 +40,7 @@ impl Sending {
     }
 }
 
-impl Member {
+impl Publisher<'_> {
     /// Routes a letter by the present metadata. Returns true if the letter has come any further. It may be called for
     /// the same letter any number of times.
     pub(super) fn send_dead_letter(
@@ -53,7 +52,7 @@ impl Member {
         let (number, metadata) = (letter.own_number(), self.cluster.meta_applied);
         let is_parked = letter.number != number;
         let Route { message, targets, replies, drops_refused, passes_limits } =
-            match self.leaders.way_of(group, letter, &mut self.cluster, &mut self.cx)? {
+            match self.leaders.way_of(group, letter, self.cluster, self.cx)? {
                 Way::To(route) => route,
                 Way::Unroutable(why) => {
                     if !is_parked {
@@ -107,7 +106,7 @@ impl Member {
         in_turn.iter().for_each(|target| self.send_in_turn(&mut sending, target));
         if has_replies {
             for address in replies {
-                self.clients.send_reply(address, sending.message.clone(), &mut self.cluster, &mut self.cx);
+                self.gateway.send_as_reply(address, sending.message.clone(), self.cluster, self.cx);
             }
             sending.attempts.push(Attempt::ended(REPLIES));
         }
@@ -137,10 +136,10 @@ impl Member {
         self.attempt(sending, target, target.most.map(|_| IfFull::GiveUp));
     }
 
-    /// As [`Member::send_at_once`], for a letter of a transient queue. Returns false if it must wait.
+    /// As [`Publisher::send_at_once`], for a letter of a transient queue. Returns false if it must wait.
     fn hand_over_at_once(&mut self, sending: &mut Sending, targets: Vec<Target>, if_full: Option<IfFull>) -> bool {
         let ended: Vec<Attempt> = targets.iter().map(|target| Attempt::ended(target.queue)).collect();
-        let Some(there) = self.leaders.with_room(targets, &self.cluster, &mut self.cx) else {
+        let Some(there) = self.leaders.with_room(targets, self.cluster, self.cx) else {
             if sending.is_parked {
                 self.leaders.dead_letters.check_again(sending.from, sending.number);
             }
@@ -188,7 +187,7 @@ impl Member {
         let (group, number, attempt) = (sending.from, sending.number, self.leaders.dead_letters.attempts);
         let awaited = (Tracked::DeadLetter { group, number, attempt }, Waiter::DeadLetter { group, number, attempt });
         let command = sending.command(target.queue, if_full);
-        self.clients.track_request(target.group, command, sending.size, awaited, target.copies, &mut self.cluster);
+        self.gateway.track_request(target.group, command, sending.size, awaited, target.copies, self.cluster);
         sending.attempts.push(Attempt::new(
             attempt,
             (target.group, target.queue),

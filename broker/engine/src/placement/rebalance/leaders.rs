@@ -7,11 +7,11 @@ use holdfast_queue::meta::{MetaCommand, Relocation};
 use holdfast_queue::time::Duration;
 
 use super::relocations::CALM_FOR;
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cluster::peers::STALLED;
 use crate::cx::Cx;
 use crate::placement::Placer;
+use crate::waiting::Waiter;
 
 impl Placer {
     /// Tells whether a member may get the leadership of a group now.

@@ -7,10 +7,10 @@ use holdfast_queue::meta::{GroupInfo, MetaCommand, Relocation};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::{MoveReport, MoveState};
-use crate::clients::requests::Waiter;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::placement::Placer;
+use crate::waiting::Waiter;
 
 /// All members must have been up for this long before replicas move. When one member restarts or joins, others often
 /// follow.

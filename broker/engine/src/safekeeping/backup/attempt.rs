@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
-use super::message::{Led, Place};
+use crate::protocol::barrier::{Led, Place};
 
 /// Every group must have a proven leader within this time. An election takes less.
 const PREPARE_WITHIN: Duration = Duration::from_secs(5);

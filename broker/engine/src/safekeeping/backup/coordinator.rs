@@ -9,14 +9,14 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::attempt::{Attempt, Step, View};
 use super::manifest::{Cut, Manifest, MemberPart, MissingGroup};
-use super::message::{BarrierMessage, Led, Place};
 use super::{Backup, BarrierReport};
 use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind, AdminReply};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::seam::{AdminRequestId, Severity};
+use crate::protocol::barrier::{BarrierMessage, Led, Place};
+use crate::seam::{AdminRequestId, Output, Severity};
 
 /// After this many attempts, the caller gets an error. An attempt fails if a group has no leader with a majority in
 /// time, or if its leader keeps changing.
@@ -388,7 +388,10 @@ impl Backup {
                 if seals.waiting.is_empty() {
                     let report = std::mem::take(report);
                     if let Some(own) = self.coordination.take() {
-                        cx.admin_reply(own.request, Ok(AdminReply::Barrier(report)));
+                        cx.outputs.push_back(Output::AdminReply {
+                            request: own.request,
+                            reply: Ok(AdminReply::Barrier(report)),
+                        });
                     }
                     return;
                 }
@@ -465,6 +468,6 @@ impl Backup {
         if !matches!(own.phase, Phase::Cutting(_)) {
             cluster.tell_all(&BarrierMessage::Release { barrier: own.barrier(), hold: own.id.clone() }, cx);
         }
-        cx.admin_reply(own.request, Err(error));
+        cx.outputs.push_back(Output::AdminReply { request: own.request, reply: Err(error) });
     }
 }

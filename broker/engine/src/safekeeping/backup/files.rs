@@ -18,8 +18,8 @@ use sha2::{Digest, Sha256};
 use super::manifest::{
     FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, StateEntry, hex,
 };
-use super::message::Place;
 use crate::cluster::identity::Identity;
+use crate::protocol::barrier::Place;
 
 /// The manifest's file in each hold.
 pub const MANIFEST: &str = "manifest.json";

@@ -7,7 +7,7 @@ use holdfast_queue::ids::{GroupId, Incarnation};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::message::Place;
+use crate::protocol::barrier::Place;
 
 /// Readers refuse any other format.
 pub const FORMAT: &str = "holdfast-backup/1";

@@ -12,12 +12,12 @@ use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::group_key;
 
-use super::message::{BarrierMessage, Place};
 use super::{Backup, HoldNews, HoldOrder};
 use crate::cluster::Cluster;
 use crate::cluster::gate::Engagement;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
+use crate::protocol::barrier::{BarrierMessage, Place};
 use crate::seam::{Output, Severity};
 
 /// The member waits at most this long until its replicas have applied their entries up to the cut. Then it makes the

@@ -5,7 +5,6 @@
 //! |---|---|
 //! | `plan` | which copy each group would continue from, and what would be lost |
 //! | `voters` | whether the remaining voters are a majority, and whether they have all that was confirmed |
-//! | `message` | the members' reports on their copies |
 //! | `begin` | asks the metadata's leader to carry a plan out, and answers the request |
 //! | `decision` | the metadata's leader: fences the queues, checks them again, and decides |
 //! | this file | surveys all members that answer, returns the plan, and has it carried out |
@@ -22,7 +21,6 @@
 
 mod begin;
 mod decision;
-mod message;
 mod plan;
 mod voters;
 
@@ -42,10 +40,10 @@ use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::placement::replicas::is_given_up;
-use crate::safekeeping::recovery::GroupIncarnation;
+use crate::protocol::copy_report::CopyReport;
+use crate::protocol::groups::GroupIncarnation;
 use crate::seam::{AdminRequestId, Severity};
 
-pub(crate) use message::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 pub use plan::{DamagedQueue, Held, KnownCopy, QueueGroupPlan, QueuePlan, QueueScope};
 
 /// All running members must report their copies within this time. Otherwise, the survey ends without a result.

@@ -8,10 +8,11 @@ use holdfast_queue::meta::{GroupInfo, MetaMachine, NextIncarnation, Standing};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::message::CopyReport;
 use super::voters::Memberships;
 use crate::placement::replicas::is_given_up;
-use crate::safekeeping::recovery::{GroupIncarnation, Outcome, Position, QueueSurvey, is_zero};
+use crate::protocol::copy_report::CopyReport;
+use crate::protocol::groups::GroupIncarnation;
+use crate::safekeeping::recovery::{Outcome, Position, QueueSurvey, is_zero};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]

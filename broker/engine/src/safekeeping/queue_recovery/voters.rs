@@ -6,7 +6,7 @@ use holdfast_queue::ids::ReplicaId;
 use holdfast_queue::meta::GroupInfo;
 use holdfast_replica::VoterHalves;
 
-use super::message::CopyReport;
+use crate::protocol::copy_report::CopyReport;
 
 /// The memberships of a group that may be in force, by the index of the change that led to each.
 pub(super) struct Memberships {

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::choice::{Copies, best_copy, is_party_to_all, whole_replicas};
 use super::plan_error::PlanError;
-use super::survey::{CopySurvey, GroupIncarnation, MetadataSurvey, PlacedGroup, QueueSurvey, Replica, Survey, is_zero};
+use super::survey::{CopySurvey, MetadataSurvey, PlacedGroup, QueueSurvey, Replica, Survey, is_zero};
+use crate::protocol::groups::GroupIncarnation;
 
 /// The same surveys give the same plan.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -10,8 +10,8 @@ use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{GroupCopy, Loss, group_key};
 
 use super::plan::{FoundCopy, GroupPlan, Outcome, Plan, Position};
-use super::survey::GroupIncarnation;
 use crate::cluster::identity::{Identity, IdentityError};
+use crate::protocol::groups::GroupIncarnation;
 
 /// The approximate size of a batch of message contents.
 const BATCH_BYTES: usize = 8 << 20;

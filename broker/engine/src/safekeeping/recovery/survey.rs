@@ -2,40 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_journal::{EntryReader, GroupKey, Inspection, RecoveredGroup};
+use holdfast_journal::{EntryReader, Inspection, RecoveredGroup};
 use holdfast_queue::AnyMachine;
-use holdfast_queue::ids::{GroupId, Incarnation, ReplicaId};
+use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_queue::meta::{MetaMachine, Placement};
 use holdfast_queue::queue::QueueSettings;
 use holdfast_replica::{GroupCopy, Loss};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::identity::{Identity, IdentityError};
-
-/// A group's incarnation, in the format of surveys and plans.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub struct GroupIncarnation {
-    pub counter: u32,
-    pub nonce: u64,
-}
-
-impl From<Incarnation> for GroupIncarnation {
-    fn from(from: Incarnation) -> Self {
-        Self { counter: from.counter, nonce: from.nonce }
-    }
-}
-
-impl From<GroupIncarnation> for Incarnation {
-    fn from(from: GroupIncarnation) -> Self {
-        Self { counter: from.counter, nonce: from.nonce }
-    }
-}
-
-impl From<GroupKey> for GroupIncarnation {
-    fn from(key: GroupKey) -> Self {
-        Self { counter: key.incarnation.counter, nonce: key.incarnation.nonce }
-    }
-}
+use crate::protocol::groups::GroupIncarnation;
 
 /// A replica, named by its member's Raft id and its generation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

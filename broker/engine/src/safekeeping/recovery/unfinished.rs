@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::choice::{is_party_to_all, whole_replicas};
 use super::plan::{GroupPlan, Outcome, Plan, Role, copies_of};
-use super::survey::{CopySurvey, GroupIncarnation, QueueSurvey, Replica, Survey};
+use super::survey::{CopySurvey, QueueSurvey, Replica, Survey};
+use crate::protocol::groups::GroupIncarnation;
 
 /// The end of a copy. Incarnations are compared first, because a later one continues an earlier one.
 fn end_of(copy: &CopySurvey) -> (GroupIncarnation, u64, u64) {

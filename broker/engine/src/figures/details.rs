@@ -2,11 +2,9 @@
 //! [`holdfast_queue::MachineVersion::DETAILED_REPORTS`]. Until then, they are known only of the member that is asked.
 
 use holdfast_queue::arguments::Arguments;
-use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
-use holdfast_queue::ids::{ConsumerId, QueueId};
+use holdfast_queue::ids::ConsumerId;
 
-use crate::admin::Rate;
-use crate::admin::member_report::{ReportPart, fields};
+use crate::figures::rate::Rate;
 
 /// How a queue is used, by its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -104,61 +102,4 @@ pub struct MemberCounters {
     pub dropped: Rate,
     /// Requests for a message that found the queue empty.
     pub got_empty: Rate,
-}
-
-/// The details in a part of a report, besides those in the figures of its queues, clients and consumers.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct PartDetails {
-    pub(crate) usages: Vec<(QueueId, QueueUsage)>,
-    /// The active consumers of queues that have only one.
-    pub(crate) single_active: Vec<(QueueId, ConsumerId)>,
-    pub(crate) counters: Option<MemberCounters>,
-}
-
-fields! {
-    PartDetails { usages, single_active, counters }
-    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag }
-    Growth { ready, unacked }
-    SocketDetails { local, tls }
-    TlsDetails { protocol, cipher, certificate }
-    CertificateDetails { subject, issuer, validity }
-    ClientDetails { mechanism, heartbeat_s, frame_max, channel_max, socket }
-    ConsumerDetails { id, arguments }
-    MemberCounters {
-        uptime_ms, connections_opened, connections_closed, channels_opened, channels_closed, queues_declared,
-        queues_created, queues_deleted, confirmed, returned, dropped, got_empty
-    }
-}
-
-impl ReportPart {
-    /// Encodes the part, and then the details that its plain encoding leaves out.
-    pub(crate) fn encode_with_details(&self, out: &mut Writer) {
-        self.encode(out);
-        self.details.encode(out);
-        for (_, figures) in &self.queues {
-            figures.growth.encode(out);
-            figures.dead_letters.encode(out);
-        }
-        for client in &self.clients {
-            client.details.encode(out);
-            let consumers = client.channels.iter().flat_map(|channel| &channel.consumers);
-            consumers.for_each(|consumer| consumer.details.encode(out));
-        }
-    }
-
-    pub(crate) fn decode_with_details(input: &mut Reader) -> Result<Self, DecodeError> {
-        let mut part = Self::decode(input)?;
-        part.details = Codec::decode(input)?;
-        for (_, figures) in &mut part.queues {
-            figures.growth = Codec::decode(input)?;
-            figures.dead_letters = Codec::decode(input)?;
-        }
-        for client in &mut part.clients {
-            client.details = Codec::decode(input)?;
-            for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
-                consumer.details = Codec::decode(input)?;
-            }
-        }
-        Ok(part)
-    }
 }

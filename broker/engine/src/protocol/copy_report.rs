@@ -6,7 +6,7 @@ use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_replica::{Membership, VoterHalves};
 
-use crate::safekeeping::recovery::GroupIncarnation;
+use crate::protocol::groups::GroupIncarnation;
 
 /// A copy of a group on a running member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,0 +1,11 @@
+//! What gateways and leaders both know about AMQP messages, since both publish them.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `arguments` | converts tables and refusals |
+//! | `messages` | what a message costs; the headers and properties that decide its routes |
+//! | `reply_address` | the names that stand for the client of a direct reply |
+
+pub(crate) mod arguments;
+pub(crate) mod messages;
+pub(crate) mod reply_address;

@@ -1,0 +1,186 @@
+//! The limits for all connections of a member together, and for the number of queues.
+
+use holdfast_queue::meta::MetaMachine;
+
+/// One client may use this part (1/4) of the delivery budget that the others leave free.
+const BACKLOG_SHARE: u64 = 4;
+/// The smallest budget for unconfirmed messages. With less, publishers would be slow on any disk.
+const LEAST_UNCONFIRMED_BYTES: usize = 4 << 20;
+/// The least memory of an idle durable queue on each member that holds it.
+pub(crate) const QUEUE_BYTES: u64 = 8_000;
+
+/// Limits for all connections of a member together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Budgets {
+    /// The most connections. A further one is refused when it opens its virtual host.
+    pub connections: usize,
+    /// Published messages that their queues have not accepted yet. Above this limit, the member stops reading from the
+    /// connections that published them, until half of the budget is free.
+    pub unconfirmed_bytes: usize,
+    /// Messages of which only a part has arrived, and open transactions. Above this limit, the connections with the
+    /// most bytes are closed, because the rest may never arrive.
+    ///
+    /// Half as many bytes may be in complete messages that wait behind an unanswered call. Above that, the member stops
+    /// reading from their connections.
+    pub assembling_bytes: usize,
+    /// Deliveries that wait for clients to read them. Each client may use a quarter of the bytes that the others leave
+    /// free, so something always remains for clients that read.
+    pub backlog_bytes: u64,
+    /// Deliveries that wait for one client. Further deliveries stay in the journal until the client has read most of
+    /// the earlier ones.
+    pub client_backlog_bytes: u64,
+    /// Messages in this member's transient queues. Above this limit, the member stops reading from clients that publish
+    /// to these queues, until a quarter of the budget is free. Clients that also have messages of these queues to
+    /// acknowledge are still read from, because they make room.
+    pub transient_bytes: usize,
+    /// What the consumers of one connection may take, together with the queues, exchanges and bindings that it has
+    /// created and that end by themselves.
+    pub short_lived_bytes: usize,
+    /// At this limit, clients cannot declare new durable queues.
+    pub queues: QueueLimit,
+}
+
+impl Default for Budgets {
+    fn default() -> Self {
+        Self {
+            connections: usize::MAX,
+            unconfirmed_bytes: 256 << 20,
+            assembling_bytes: 512 << 20,
+            backlog_bytes: 256 << 20,
+            client_backlog_bytes: 8 << 20,
+            transient_bytes: 256 << 20,
+            short_lived_bytes: 64 << 20,
+            queues: QueueLimit::default(),
+        }
+    }
+}
+
+impl Budgets {
+    /// Budgets for a process that may use this much memory. Together they are about half of it, and none exceeds its
+    /// default.
+    pub fn within(memory_bytes: u64) -> Self {
+        let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX).max(4 << 20);
+        let most = Self::default();
+        Self {
+            connections: most.connections,
+            unconfirmed_bytes: most.unconfirmed_bytes.min(eighth),
+            assembling_bytes: most.assembling_bytes.min(eighth),
+            backlog_bytes: most.backlog_bytes.min(eighth as u64),
+            client_backlog_bytes: most.client_backlog_bytes,
+            transient_bytes: most.transient_bytes.min(eighth),
+            short_lived_bytes: most.short_lived_bytes.min(eighth.max(16 << 20)),
+            queues: QueueLimit::within(memory_bytes),
+        }
+    }
+
+    /// How many bytes of deliveries one client may have under way while the others use `others_bytes`.
+    pub(crate) fn client_share(&self, others_bytes: u64) -> u64 {
+        self.client_backlog_bytes.min(self.backlog_bytes.saturating_sub(others_bytes) / BACKLOG_SHARE)
+    }
+
+    /// How much of the budget for deliveries counts as used if this many bytes wait for each client. One large message
+    /// can exceed a client's [`Budgets::client_share`], but the client counts with at most this share. Otherwise, a few
+    /// clients that each leave a large message unread would leave nothing to the others.
+    pub(crate) fn counted_backlog(&self, mut clients_bytes: Vec<u64>) -> u64 {
+        clients_bytes.sort_unstable_by(|one, other| other.cmp(one));
+        clients_bytes.into_iter().fold(0, |taken, bytes| taken + bytes.min(self.client_share(taken)))
+    }
+
+    /// Limits the durable queues in the whole cluster, if `most` is given.
+    #[must_use]
+    pub fn with_queues(mut self, most: Option<u64>) -> Self {
+        self.queues = most.map_or(self.queues, QueueLimit::Queues);
+        self
+    }
+
+    /// Adapts the budgets to a disk on which publishers are stopped below `low_space_bytes` of free space; 0 means
+    /// never. Messages that were accepted before the stop are still written to every replica's disk. Each member may
+    /// therefore hold at most a quarter of this space in unconfirmed messages, so that three members together do not
+    /// fill the disk.
+    #[must_use]
+    pub fn with_disk_limit(mut self, low_space_bytes: u64) -> Self {
+        if low_space_bytes > 0 {
+            let quarter = usize::try_from(low_space_bytes / 4).unwrap_or(usize::MAX);
+            self.unconfirmed_bytes = self.unconfirmed_bytes.min(quarter.max(LEAST_UNCONFIRMED_BYTES));
+        }
+        self
+    }
+}
+
+/// The number of durable queues at which new ones are refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueueLimit {
+    /// The most queues in the cluster.
+    Queues(u64),
+    /// The most replicas on any member.
+    Replicas(u64),
+}
+
+impl QueueLimit {
+    /// The limit for members that block publishers above `high_watermark_bytes` of memory. More queues would use up
+    /// this memory even if all were idle.
+    pub fn within(high_watermark_bytes: u64) -> Self {
+        Self::Replicas(high_watermark_bytes / QUEUE_BYTES)
+    }
+
+    /// If the limit is reached, returns the reason for a refusal, and what can be done about it.
+    pub(crate) fn reached(self, meta: &MetaMachine) -> Option<String> {
+        let queues = meta.replicated_queues();
+        let advice = match self {
+            Self::Queues(most) => {
+                (queues >= most).then_some("the most that limits.queues allows: delete unused ones, or raise it")
+            }
+            Self::Replicas(most) => (meta.most_replicas() >= most)
+                .then_some("all that its members have memory for: delete unused ones, or give the members more memory"),
+        };
+        advice.map(|advice| format!("the cluster has {queues} durable queues, {advice}"))
+    }
+}
+
+impl Default for QueueLimit {
+    fn default() -> Self {
+        Self::Queues(u64::MAX)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unconfirmed_publishes_fit_into_the_free_disk_limit() {
+        let budgets = |limit| Budgets::default().with_disk_limit(limit).unconfirmed_bytes;
+        for limit in [64 << 20, 256 << 20, 700 << 20] {
+            assert!(3 * budgets(limit) < limit as usize);
+        }
+        assert_eq!(budgets(0), Budgets::default().unconfirmed_bytes, "publishers are never stopped");
+        assert_eq!(budgets(1), LEAST_UNCONFIRMED_BYTES);
+    }
+
+    #[test]
+    fn clients_that_never_read_leave_memory_to_others() {
+        let budgets = Budgets::within((1 << 30) / 10 * 6);
+        for size in [1 << 10, 5 << 20, 100 << 20] {
+            let left = |clients| budgets.client_share(budgets.counted_backlog(vec![size; clients]));
+            assert_eq!(left(1), budgets.client_backlog_bytes, "{size}");
+            assert!(left(10) > 1 << 20, "{size}: {} bytes", left(10));
+        }
+        assert_eq!(
+            budgets.counted_backlog(vec![1, 2 << 20, 3]),
+            (2 << 20) + 4,
+            "what is within the share counts in full"
+        );
+    }
+
+    #[test]
+    fn the_default_queue_limit_fits_into_a_members_memory() {
+        // Measured: 43 MiB for a member without queues, and 78 MiB more for 10,000 idle queues.
+        let of_idle = |queues: u64| (43 << 20) + queues * (78 << 20) / 10_000;
+        for memory in [256 << 20, 1 << 30, 64 << 30_u64] {
+            let watermark = memory / 10 * 6;
+            let QueueLimit::Replicas(most) = QueueLimit::within(watermark) else { panic!("no limit") };
+            assert!(of_idle(most) >= watermark, "{memory}: nobody is stopped who can still publish");
+            assert!(of_idle(most) < memory, "{memory}: the member lives");
+        }
+    }
+}

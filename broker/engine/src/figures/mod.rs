@@ -1,0 +1,25 @@
+//! The figures that the parts count, that members tell each other, and that the management API shows.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `queues`, `clients`, `members`, `paths` | the figures of each of these |
+//! | `details` | the figures that members of machine version 8 do not know |
+//! | `rate` | a count, and how fast it grows |
+
+mod clients;
+mod details;
+mod members;
+mod paths;
+mod queues;
+mod rate;
+
+pub(crate) use clients::Uses;
+pub use clients::{ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ConsumerReport};
+pub use details::{
+    CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
+    SocketDetails, TlsDetails,
+};
+pub use members::{MemberFigures, RepairReport, ZoneRisk};
+pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
+pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};
+pub use rate::Rate;

@@ -1,0 +1,60 @@
+//! The ids of groups, and their incarnations.
+
+use holdfast_journal::GroupKey;
+use holdfast_queue::ids::{BootId, GroupId, Incarnation, QueueId};
+use holdfast_queue::meta::{MetaMachine, Placement};
+use serde::{Deserialize, Serialize};
+
+/// The bit that is set in the ids of [`transient_group_of`].
+pub(crate) const TRANSIENT: u64 = 1 << 63;
+
+/// If an incarnation began while the cluster ran, its first term is its counter times this number (see
+/// [`holdfast_queue::meta::first_term_of`]). All other incarnations have lower terms.
+pub(crate) const FIRST_LATER_TERM: u64 = 1 << 32;
+
+/// The group id by which members address the transient queues of a boot. No Raft group has such an id. The next boot of
+/// the member has other queues, and another id.
+pub(crate) fn transient_group_of(boot: BootId) -> GroupId {
+    GroupId(TRANSIENT | boot.0)
+}
+
+pub(crate) fn group_of(meta: &MetaMachine, queue: QueueId) -> Option<GroupId> {
+    Some(match meta.queue(queue)?.placement {
+        Placement::Replicated { group } => group,
+        Placement::Transient { owner } => transient_group_of(owner.boot),
+    })
+}
+
+/// The counter of the incarnation to which a term belongs, or 0 if it did not begin while the cluster ran.
+pub(crate) fn incarnation_of_term(term: u64) -> u64 {
+    term / FIRST_LATER_TERM
+}
+
+pub(crate) fn incarnation_of(key: GroupKey) -> Incarnation {
+    Incarnation { counter: key.incarnation.counter, nonce: key.incarnation.nonce }
+}
+
+/// A group's incarnation, in the format of surveys and plans.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct GroupIncarnation {
+    pub counter: u32,
+    pub nonce: u64,
+}
+
+impl From<Incarnation> for GroupIncarnation {
+    fn from(from: Incarnation) -> Self {
+        Self { counter: from.counter, nonce: from.nonce }
+    }
+}
+
+impl From<GroupIncarnation> for Incarnation {
+    fn from(from: GroupIncarnation) -> Self {
+        Self { counter: from.counter, nonce: from.nonce }
+    }
+}
+
+impl From<GroupKey> for GroupIncarnation {
+    fn from(key: GroupKey) -> Self {
+        Self { counter: key.incarnation.counter, nonce: key.incarnation.nonce }
+    }
+}

@@ -1,0 +1,16 @@
+//! What members tell each other: the contents of the messages in `cluster/peer_message.rs` that a part writes and
+//! reads, and the ids and numbers that all members must understand alike.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `groups`, `uuid` | the group that has a queue; the incarnation of a term; the UUID of a disk |
+//! | `barrier`, `copy_report` | the messages about a backup's barrier; the reports for the recovery of queues |
+//! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
+//! | `report` | the questions and reports for the management API |
+
+pub(crate) mod barrier;
+pub(crate) mod copy_report;
+pub(crate) mod dead_letters;
+pub(crate) mod groups;
+pub(crate) mod report;
+pub(crate) mod uuid;

@@ -1,0 +1,39 @@
+//! Orders to the driver about the files that are held for a backup, and its reports.
+
+use bytes::Bytes;
+
+use crate::protocol::barrier::Place;
+
+/// An order to the member's driver ([`crate::seam`]) about a hold. Orders, and batches for the journal, must be carried
+/// out in sequence.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldOrder {
+    /// Hold the journal's files as they are once all earlier batches are durable ([`holdfast_journal::Journal::hold`]),
+    /// and report [`HoldNews::Held`]. After that, on another thread, write the note
+    /// ([`crate::backup::files::set_note`]), read the files ([`crate::backup::files::describe`]), and report
+    /// [`HoldNews::Described`].
+    Make {
+        barrier: u64,
+        hold: String,
+        /// This member's name.
+        member: String,
+        /// In milliseconds since 1970.
+        expires_at_ms: u64,
+        places: Vec<Place>,
+    },
+    /// Store the manifest in a hold, durably.
+    Store { barrier: u64, hold: String, manifest: Bytes },
+    /// Remove the hold if this barrier made it.
+    Release { barrier: u64, hold: String },
+}
+
+/// The driver's report on an order.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum HoldNews {
+    /// The files are held.
+    Held { barrier: u64 },
+    /// The files were read. The part is a [`crate::backup::MemberPart`] as JSON, or the reason why no files are held.
+    Described { barrier: u64, part: Result<Bytes, String> },
+    /// The manifest is durable, or the reason why it is not.
+    Stored { barrier: u64, outcome: Result<(), String> },
+}
