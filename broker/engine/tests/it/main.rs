@@ -44,3 +44,4 @@ mod test_cluster;
 mod transactions;
 mod versions;
 mod waiting_letters;
+mod walls;
