@@ -317,7 +317,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let key = start.key;
         let generation = Some(start.generation);
         let id = GroupId(key.group);
-        match Group::new(start, &self.cx, &self.logger) {
+        match Group::new(start, &self.cx) {
             Ok(group) => {
                 self.replicas.insert(id, Replica::Running(Box::new(group)));
                 self.cx.active.insert(id);

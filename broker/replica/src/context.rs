@@ -10,6 +10,7 @@ use crate::api::HostOutput;
 use crate::config::HostConfig;
 use crate::envelope::{Body, Envelope, Generations};
 use crate::pace::Pace;
+use crate::raft_warnings::RaftWarnings;
 use crate::room::Room;
 use crate::writes::Writes;
 
@@ -49,6 +50,7 @@ pub(crate) struct Context<E> {
     /// Until this time, nothing is checkpointed, compacted or reported as dead. A backup is about to hold the journal's
     /// files, which must still show every group as it was at the barrier.
     pub history_until: Option<Instant>,
+    pub raft_warnings: RaftWarnings,
     pub room: Room,
     /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].
     pub reads_left: u64,

@@ -153,7 +153,7 @@ pub(crate) struct Start<M, R> {
 }
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
-    pub fn new<E>(start: Start<M, R>, cx: &Context<E>, logger: &slog::Logger) -> raft::Result<Self> {
+    pub fn new<E>(start: Start<M, R>, cx: &Context<E>) -> raft::Result<Self> {
         let me = ReplicaId { member: cx.me, generation: start.generation };
         let config = Config {
             id: me.raft_id(),
@@ -170,7 +170,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         };
         let (term, vote) = start.vote;
         let written_state = HardState { term, vote, commit: start.commit, ..HardState::default() };
-        let raw = RawNode::new(&config, start.log, logger)?;
+        let raw = RawNode::new(&config, start.log, &cx.raft_warnings.logger(GroupId(start.key.group)))?;
         let mut group = Self {
             key: start.key,
             id: GroupId(start.key.group),

@@ -7,7 +7,6 @@ use holdfast_journal::{Batch, BatchId, EntryReader, GroupKey, Location, Op, Writ
 use holdfast_queue::Machine;
 use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::time::Instant;
-use slog::Discard;
 use tracing::{info, trace};
 
 use crate::api::{
@@ -19,6 +18,7 @@ use crate::envelope::{Body, Envelope};
 use crate::group::Group;
 use crate::pace::Pace;
 use crate::parking::Parking;
+use crate::raft_warnings::RaftWarnings;
 use crate::replica::Replica;
 use crate::resigned::Resigned;
 use crate::room::Room;
@@ -31,7 +31,6 @@ pub struct Host<M: Machine, R: EntryReader> {
     pub(crate) cx: Context<M::Effect>,
     pub(crate) reader: R,
     pub(crate) parking: Parking,
-    pub(crate) logger: slog::Logger,
     /// Replicas that wait for lost records, for their restart after a panic, or for room on the disk.
     pub(crate) start_repairs: BTreeSet<GroupId>,
     /// Notices about replicas that ran and then went out of service. This member repeats them to the peers.
@@ -71,14 +70,13 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             disk_age: Duration::ZERO,
             left_slow_links: None,
             history_until: None,
+            raft_warnings: RaftWarnings::new(now),
         };
-        let logger = slog::Logger::root(Discard, slog::o!());
         Self {
             replicas: BTreeMap::new(),
             cx,
             reader,
             parking,
-            logger,
             start_repairs: BTreeSet::new(),
             resigned: BTreeMap::new(),
             last_tick: now,
@@ -511,6 +509,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.run_campaigns();
         self.retry_checkpoints();
         self.end_history();
+        self.cx.raft_warnings.tick(now);
         let tick = self.cx.config.tick;
         let missed = now.since(self.last_tick).as_micros() / tick.as_micros().max(1);
         if missed == 0 {

@@ -37,6 +37,7 @@
 //! | `room` | limits the disk space that copies of groups may take |
 //! | `upkeep` | handles the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
 //! | `encoding` | encodes large machine states on another thread |
+//! | `raft_warnings` | passes raft-rs' warnings on to the log |
 //! | `invariants` | checks of a replica between two calls |
 //! | `compaction`, `snapshot_send`, `snapshot_receive` | checkpoints; Raft snapshots, which bypass raft-rs' messages |
 //!
@@ -79,6 +80,7 @@ mod outdated;
 mod pace;
 mod parking;
 mod partial;
+mod raft_warnings;
 mod ready;
 mod rebuilding;
 mod receive;

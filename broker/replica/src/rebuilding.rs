@@ -91,12 +91,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     ///
     /// # Errors
     /// If the records on disk are not enough.
-    pub fn rebuilt<E>(
-        mut self,
-        checkpoint: Option<Checkpoint>,
-        cx: &Context<E>,
-        logger: &slog::Logger,
-    ) -> Result<Self, Unfit> {
+    pub fn rebuilt<E>(mut self, checkpoint: Option<Checkpoint>, cx: &Context<E>) -> Result<Self, Unfit> {
         let checkpoint = checkpoint.ok_or_else(|| "its checkpoint is not on disk".to_owned())?;
         let stored = StoredConf::decode(&checkpoint.conf).map_err(|_| "its membership cannot be read".to_owned())?;
         let machine = M::restore(&checkpoint.machine).map_err(|error| Unfit::unreadable("its checkpoint", &error))?;
@@ -128,7 +123,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             commit: state.commit,
             missing_up_to: stored.missing_up_to,
         };
-        let group = Group::new(start, cx, logger).map_err(|error| format!("raft refuses to go on: {error}"))?;
+        let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;
         Ok(Group { checkpoint_size: checkpoint.machine.len() as u64, deferred_dead, ..group })
     }
 }

@@ -237,7 +237,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
     ///
     /// # Errors
     /// If the replica cannot continue.
-    fn restarted<E>(self, cx: &Context<E>, logger: &slog::Logger) -> Result<Group<M, R>, String> {
+    fn restarted<E>(self, cx: &Context<E>) -> Result<Group<M, R>, String> {
         let mut before = self.group;
         let (state, conf) = (before.written_state.clone(), before.conf());
         if state.commit > before.log().last() {
@@ -258,7 +258,7 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             commit: state.commit,
             missing_up_to: before.missing_up_to,
         };
-        let group = Group::new(start, cx, logger).map_err(|error| format!("raft refuses to go on: {error}"))?;
+        let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;
         Ok(Group {
             change_known: before.change_known,
             checkpoint: before.checkpoint,
@@ -400,11 +400,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let again = std::mem::take(&mut repair.again);
         let (begun, news) = match repair.rebuild.take() {
             Some(rebuild) => {
-                let begin = || repair.group.rebuilt(rebuild.checkpoint.flatten(), &self.cx, &self.logger);
+                let begin = || repair.group.rebuilt(rebuild.checkpoint.flatten(), &self.cx);
                 (guarded(begin).unwrap_or_else(|why| Err(why.into())), HostOutput::Rebuilt { group: id })
             }
             None => {
-                let begun = repair.restarted(&self.cx, &self.logger).map_err(Unfit::from);
+                let begun = repair.restarted(&self.cx).map_err(Unfit::from);
                 (begun, HostOutput::Repaired { group: id, entries })
             }
         };

@@ -14,6 +14,7 @@ mod outdated;
 mod partial;
 mod probes;
 mod quiescence;
+mod raft_warnings;
 mod rebuilding;
 mod repair;
 mod resigned;
