@@ -89,7 +89,7 @@ impl<F> Clone for HoldKeeper<F> {
 impl<F: HoldingFileSystem> HoldKeeper<F> {
     /// Removes holds that an earlier process left unfinished or that have expired, and starts the thread. The thread
     /// reports to `inbox`.
-    pub fn start(files: F, inbox: Lane) -> std::io::Result<Self> {
+    pub(crate) fn start(files: F, inbox: Lane) -> std::io::Result<Self> {
         tell_expired(&remove_expired(&files, wall_ms(), true));
         let (jobs, todo) = channel();
         std::thread::Builder::new().name("holds".into()).spawn(move || keep(&files, &inbox, &todo))?;

@@ -50,7 +50,7 @@ fn trouble(path: &Path, what: &str, error: impl std::fmt::Display) -> Failure {
 ///
 /// # Errors
 /// The record cannot be read.
-pub fn record_of(data_dir: &Path) -> Result<Option<RestoreRecord>, Failure> {
+pub(crate) fn record_of(data_dir: &Path) -> Result<Option<RestoreRecord>, Failure> {
     let path = data_dir.join(JOURNAL).join(RECORD);
     match std::fs::read(&path) {
         Ok(bytes) => serde_json::from_slice(&bytes).map(Some).map_err(|error| trouble(&path, "cannot be read", error)),
@@ -80,7 +80,7 @@ pub fn tidy(data_dir: &Path) -> Result<(), Failure> {
 ///
 /// # Errors
 /// A disk error.
-pub fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failure> {
+pub(crate) fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failure> {
     tidy(data_dir)?;
     match is_blank {
         true => Ok(()),
@@ -92,7 +92,7 @@ pub fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failure> {
 
 /// Call this once the new journal is in use. Removes everything else that the restore has left. After an error, the
 /// next start removes the rest.
-pub fn clear_away(data_dir: &Path) {
+pub(crate) fn clear_away(data_dir: &Path) {
     if let Err(failure) = tidy_at_start(data_dir, false) {
         tracing::warn!("{failure}");
     }
@@ -127,7 +127,7 @@ pub fn refuse_used(data_dir: &Path) -> Result<u64, Failure> {
 
 /// The most space that the new journal can need, including its open segment and the next one.
 #[must_use]
-pub fn bytes_needed(manifest: &Manifest, members: &[&MemberEntry]) -> u64 {
+pub(crate) fn bytes_needed(manifest: &Manifest, members: &[&MemberEntry]) -> u64 {
     let read = members.iter().flat_map(|member| &member.files).map(|file| file.length).sum::<u64>();
     // The new journal contains only a part of the bytes that are read, but also a checkpoint for every group.
     read + CHECKPOINT_BYTES * manifest.totals.groups + SPARE_BYTES
@@ -137,7 +137,7 @@ pub fn bytes_needed(manifest: &Manifest, members: &[&MemberEntry]) -> u64 {
 ///
 /// # Errors
 /// The error says how much is needed.
-pub fn refuse_lack_of_room(dir: &Path, needed: u64) -> Result<(), Failure> {
+pub(crate) fn refuse_lack_of_room(dir: &Path, needed: u64) -> Result<(), Failure> {
     let stat = rustix::fs::statvfs(dir).map_err(|error| trouble(dir, "its free space cannot be read", error))?;
     let free = stat.f_bavail * stat.f_frsize;
     if free >= needed {

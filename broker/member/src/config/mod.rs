@@ -495,7 +495,7 @@ impl Config {
     }
 
     /// Returns the time after which queues recover by themselves, or `None` if this is turned off.
-    pub fn recover_after(&self) -> Option<Duration> {
+    pub(crate) fn recover_after(&self) -> Option<Duration> {
         (self.recover_after_seconds > 0).then(|| Duration::from_secs(self.recover_after_seconds))
     }
 

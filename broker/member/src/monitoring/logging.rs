@@ -45,7 +45,7 @@ const REMEMBERED: usize = 64;
 
 /// Writes the member's events to the log.
 #[derive(Debug, Default)]
-pub struct EventLog {
+pub(crate) struct EventLog {
     written: VecDeque<Written>,
 }
 

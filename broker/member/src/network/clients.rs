@@ -50,7 +50,7 @@ const REPLACED_WITHIN: Duration = Duration::from_secs(1);
 const UNANSWERED: Duration = Duration::from_secs(120);
 
 /// How the core reaches one client.
-pub struct ClientHandle {
+pub(crate) struct ClientHandle {
     pub out: Sender,
     /// True while the engine does not want the client to be read.
     pub paused: watch::Sender<bool>,
@@ -73,7 +73,7 @@ pub struct Clients {
 
 impl Clients {
     /// Allows `limit` connections at a time, including those that the engine refuses because there are too many.
-    pub fn new(inbox: Inbox, metrics: Arc<NodeMetrics>, limit: usize) -> Self {
+    pub(crate) fn new(inbox: Inbox, metrics: Arc<NodeMetrics>, limit: usize) -> Self {
         let room = Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS)));
         Self {
             inbox,
@@ -87,7 +87,7 @@ impl Clients {
     }
 
     #[must_use]
-    pub fn with_login_from(self, login_from: LoginFrom) -> Self {
+    pub(crate) fn with_login_from(self, login_from: LoginFrom) -> Self {
         Self { login_from, ..self }
     }
 
@@ -96,7 +96,7 @@ impl Clients {
     }
 
     /// Accepts connections for ever. With `tls`, each begins with a TLS handshake.
-    pub async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
+    pub(crate) async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
         loop {
             let (stream, from) = accept(&listener).await;
             let Some(permit) = self.make_room().await else {
@@ -261,7 +261,7 @@ impl Clients {
 
 /// The listener through which a client has come.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Port {
+pub(crate) enum Port {
     Plain,
     /// With TLS. `user` is the user whom the client's certificate names, if the client has presented one.
     Tls {

@@ -19,7 +19,7 @@ const MOST_REFUSED: u64 = 64;
 
 /// Maximum numbers of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Budget {
+pub(crate) struct Budget {
     pub clients: usize,
     /// Clients in addition to `clients`. They can log in, but only to be told that there are too many.
     pub refused: usize,

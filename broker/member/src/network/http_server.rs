@@ -82,7 +82,7 @@ pub async fn serve(listener: TcpListener, tls: Option<Acceptor>, router: Router,
 
 /// As [`serve`], but a connection is a stranger until a request calls [`Visitor::has_logged_in`], also with TLS. There
 /// can be `connections` strangers, and as many that are known.
-pub async fn serve_users(listener: TcpListener, tls: Option<Acceptor>, router: Router, connections: usize) {
+pub(crate) async fn serve_users(listener: TcpListener, tls: Option<Acceptor>, router: Router, connections: usize) {
     serve_with(Proof::LogIn, listener, tls, router, connections).await;
 }
 

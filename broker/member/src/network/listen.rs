@@ -80,7 +80,7 @@ pub fn listen(address: SocketAddr, purpose: &str) -> Result<TcpListener, Failure
 
 /// For a listener on 127.0.0.1, a second one on the same port of `[::1]`. Some clients connect only to the first
 /// address that `localhost` has, which is often the IPv6 address. `None` if that port is in use or there is no IPv6.
-pub fn on_ipv6_too(listener: &TcpListener) -> Option<TcpListener> {
+pub(crate) fn on_ipv6_too(listener: &TcpListener) -> Option<TcpListener> {
     let address = listener.local_addr().ok().filter(|address| address.ip() == Ipv4Addr::LOCALHOST)?;
     bind(SocketAddr::new(Ipv6Addr::LOCALHOST.into(), address.port())).ok()
 }

@@ -199,7 +199,7 @@ fn read_record(journal: &Path) -> Result<Option<Record>, Failure> {
 }
 
 /// The members that continue in the epoch that the last recovery of this data directory has begun.
-pub fn recovered_with(data_dir: &Path) -> Vec<MemberUuid> {
+pub(crate) fn recovered_with(data_dir: &Path) -> Vec<MemberUuid> {
     match read_record(&data_dir.join(JOURNAL)) {
         Ok(record) => record.iter().flat_map(|record| &record.parts).filter_map(|uuid| uuid.parse().ok()).collect(),
         Err(failure) => {
@@ -213,7 +213,7 @@ pub fn recovered_with(data_dir: &Path) -> Vec<MemberUuid> {
 
 /// At a start: removes journals that a recovery has built and not used. If the recovery is continued, it builds them
 /// again from the present contents.
-pub fn tidy_at_start(data_dir: &Path, epoch: u64) {
+pub(crate) fn tidy_at_start(data_dir: &Path, epoch: u64) {
     if let Err(failure) = remove_unfinished(data_dir, epoch) {
         tracing::warn!("{failure}");
     }

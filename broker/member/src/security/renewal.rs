@@ -72,7 +72,8 @@ pub struct CurrentTls(watch::Receiver<Arc<Configurations>>);
 
 impl CurrentTls {
     /// Configurations that never change.
-    pub fn fixed(certificates: &Certificates) -> Result<Self, Failure> {
+    #[cfg(test)]
+    pub(crate) fn fixed(certificates: &Certificates) -> Result<Self, Failure> {
         Ok(Self(watch::channel(Arc::new(Configurations::of(certificates, None)?)).1))
     }
 
@@ -129,7 +130,7 @@ impl Files {
     }
 }
 
-pub struct Renewal {
+pub(crate) struct Renewal {
     files: Files,
     /// The last files that were used or rejected.
     judged: Found,

@@ -93,7 +93,7 @@ impl Certificates {
     }
 
     /// Expiry of the certificate, in seconds since 1970. None if it cannot be read.
-    pub fn expires_s(&self) -> Option<u64> {
+    pub(crate) fn expires_s(&self) -> Option<u64> {
         // At the latest possible time, every certificate has expired. The verifier's error then contains the expiry.
         match self.verify_at(UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX))) {
             Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext { not_after, .. })) => {
@@ -127,7 +127,7 @@ impl Certificates {
     }
 
     /// For AMQP clients, which need no certificate.
-    pub fn server_for_clients(&self) -> Result<Arc<ServerConfig>, Failure> {
+    pub(crate) fn server_for_clients(&self) -> Result<Arc<ServerConfig>, Failure> {
         let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| mismatch(&error.to_string()))?
@@ -151,7 +151,7 @@ impl Certificates {
 }
 
 /// Whether the first certificate is valid for any of the hosts. The handshake has verified the chain.
-pub fn is_for_any_host<'a>(chain: &[CertificateDer<'_>], mut hosts: impl Iterator<Item = &'a str>) -> bool {
+pub(crate) fn is_for_any_host<'a>(chain: &[CertificateDer<'_>], mut hosts: impl Iterator<Item = &'a str>) -> bool {
     let Some(certificate) = chain.first().and_then(|first| ParsedCertificate::try_from(first).ok()) else {
         return false;
     };

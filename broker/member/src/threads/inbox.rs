@@ -21,7 +21,7 @@ use crate::network::peers::LinkHandle;
 /// Maximum number of arrivals in a lane.
 const LANE_ARRIVALS: usize = 256;
 /// Maximum number of arrivals that a round takes from one lane.
-pub const ROUND: usize = 256;
+pub(crate) const ROUND: usize = 256;
 /// Maximum number of bytes in the clients' lane.
 const CLIENT_BYTES: usize = 16 << 20;
 /// Maximum number of bytes in the peers' lane. A larger frame passes if it is alone.
@@ -31,7 +31,7 @@ const UNIT_BYTES: usize = 1024;
 /// How long a request for metrics waits for the core.
 const COUNTED_WITHIN: Duration = Duration::from_secs(1);
 
-pub enum Arrival {
+pub(crate) enum Arrival {
     /// An input for the member.
     Input(Input),
     /// Batches that became durable with one sync, in order, and the time at which they did.
@@ -47,7 +47,7 @@ pub enum Arrival {
 }
 
 /// An arrival in a lane. Dropping it frees the space that it takes in the lane.
-pub struct Queued {
+pub(crate) struct Queued {
     pub arrival: Arrival,
     _room: Option<OwnedSemaphorePermit>,
 }
@@ -65,7 +65,7 @@ pub struct CoreGone;
 
 /// The sending side of one lane.
 #[derive(Clone)]
-pub struct Lane {
+pub(crate) struct Lane {
     sender: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
     units: u32,
@@ -89,7 +89,7 @@ impl Lane {
     }
 
     /// The same as [`Lane::send`], for threads that may block.
-    pub fn send_blocking(&self, arrival: Arrival) -> Result<(), CoreGone> {
+    pub(crate) fn send_blocking(&self, arrival: Arrival) -> Result<(), CoreGone> {
         self.sender.blocking_send(Queued { arrival, _room: None }).map_err(|_| CoreGone)
     }
 }
@@ -97,15 +97,15 @@ impl Lane {
 /// The sending ends of all lanes.
 #[derive(Clone)]
 pub struct Inbox {
-    pub control: Lane,
-    pub peers: Lane,
-    pub clients: Lane,
+    pub(crate) control: Lane,
+    pub(crate) peers: Lane,
+    pub(crate) clients: Lane,
     checks: Lane,
     long: Lane,
 }
 
 /// The receiving ends, for the core.
-pub struct Lanes {
+pub(crate) struct Lanes {
     pub control: mpsc::Receiver<Queued>,
     pub peers: mpsc::Receiver<Queued>,
     pub clients: mpsc::Receiver<Queued>,
@@ -115,7 +115,7 @@ pub struct Lanes {
 
 /// Which lanes a round may read, besides those that it always reads.
 #[derive(Clone, Copy)]
-pub struct Open {
+pub(crate) struct Open {
     pub peers: bool,
     pub clients: bool,
     pub long: bool,
@@ -153,7 +153,7 @@ fn waiting(lane: &mut mpsc::Receiver<Queued>) -> impl Iterator<Item = Queued> {
 }
 
 impl Inbox {
-    pub fn new() -> (Self, Lanes) {
+    pub(crate) fn new() -> (Self, Lanes) {
         let (control, control_end) = Lane::new(CLIENT_BYTES);
         let (peers, peers_end) = Lane::new(PEER_BYTES);
         let (clients, clients_end) = Lane::new(CLIENT_BYTES);

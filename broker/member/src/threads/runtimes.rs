@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 /// Threads of each runtime.
 const THREADS: usize = 2;
 
-pub struct Runtimes {
+pub(crate) struct Runtimes {
     /// AMQP clients, probes and metrics, signals.
     pub sockets: Runtime,
     /// The links between members, and nothing else.
