@@ -11,7 +11,6 @@ use crate::api::v1alpha1::{BackupPhase, MessageQueueBackup};
 mod apply;
 pub mod build;
 pub mod classes;
-pub mod cover;
 pub mod observe;
 pub mod orphans;
 pub mod plan;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kube::{
     Api, ResourceExt,
-    api::{ApiResource, DynamicObject, GroupVersionKind},
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
 };
 
 use super::{Context, Doing, Error, blocker::Blocker};
@@ -12,6 +12,8 @@ use crate::api::v1alpha1::{
     BARRIER_ANNOTATION, BackupPhase, HOLDERS_ANNOTATION, LEFT_OUT_ANNOTATION, LeftOut, MANIFEST_ANNOTATION,
     MEMBER_LABEL, MessageQueueBackup, MessageQueueBackupStatus, Names, Reason, RecoverySource,
 };
+
+pub mod cover;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Source {
@@ -57,6 +59,34 @@ pub fn volume_snapshots() -> ApiResource {
 
 pub fn snapshot_kind(kind: &str, plural: &str) -> ApiResource {
     ApiResource::from_gvk_with_plural(&GroupVersionKind::gvk("snapshot.storage.k8s.io", "v1", kind), plural)
+}
+
+/// The snapshots of these backups that were deleted or are being deleted. `selector` is a label selector that finds
+/// most of the snapshots. The result is empty if the operator cannot read VolumeSnapshots.
+pub async fn gone(
+    ctx: &Context,
+    namespace: &str,
+    selector: &str,
+    backups: &[MessageQueueBackup],
+) -> Result<BTreeSet<String>, Error> {
+    let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &volume_snapshots());
+    let found = match api.list(&ListParams::default().labels(selector)).await {
+        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(BTreeSet::new()),
+        found => found.doing(|| format!("cannot list the VolumeSnapshots in {namespace}"))?,
+    };
+    let stays = |snapshot: &DynamicObject| snapshot.metadata.deletion_timestamp.is_none();
+    let there: BTreeSet<String> = found.iter().filter(|snapshot| stays(snapshot)).map(ResourceExt::name_any).collect();
+    let complete =
+        backups.iter().filter_map(|backup| backup.status.as_ref()).filter(|s| s.phase == BackupPhase::Completed);
+    let mut gone = BTreeSet::new();
+    for name in complete.flat_map(|status| &status.snapshots).map(|snapshot| &snapshot.name) {
+        // `selector` does not find a VolumeSnapshot that a person has created again without its labels.
+        if !there.contains(name) {
+            let found = api.get_opt(name).await.doing(|| format!("cannot read VolumeSnapshot {name}"))?;
+            gone.extend((!found.is_some_and(|snapshot| stays(&snapshot))).then(|| name.clone()));
+        }
+    }
+    Ok(gone)
 }
 
 /// The status of a completed backup, or why the backup cannot be used.

@@ -9,8 +9,11 @@ use kube::{
 };
 
 use super::{
-    super::{Context, Doing, Error, snapshots::volume_snapshots},
-    build, cover,
+    super::{
+        Context, Doing, Error,
+        snapshots::{cover, volume_snapshots},
+    },
+    build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
 };

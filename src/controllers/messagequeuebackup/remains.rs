@@ -1,11 +1,10 @@
 //! Checks whether the snapshots of a complete backup still exist, since users can delete them directly.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use jiff::Timestamp;
 use kube::{
     Api, Resource, ResourceExt,
-    api::{DynamicObject, ListParams},
     runtime::{controller::Action, events::EventType},
 };
 
@@ -13,7 +12,7 @@ use super::{
     super::{
         Context, Doing, Error,
         conditions::{Truth, Verdict, merged},
-        snapshots::volume_snapshots,
+        snapshots::gone,
         status::{announce, write_status},
     },
     status::completed,
@@ -25,34 +24,6 @@ use crate::api::v1alpha1::{
 
 /// Time between two checks of a complete backup. Its schedule also checks the snapshots before it deletes any backup.
 const LOOK: Duration = Duration::from_secs(600);
-
-/// The snapshots of these backups that were deleted or are being deleted. `selector` is a label selector that finds
-/// most of the snapshots. The result is empty if the operator cannot read VolumeSnapshots.
-pub async fn gone(
-    ctx: &Context,
-    namespace: &str,
-    selector: &str,
-    backups: &[MessageQueueBackup],
-) -> Result<BTreeSet<String>, Error> {
-    let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &volume_snapshots());
-    let found = match api.list(&ListParams::default().labels(selector)).await {
-        Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(BTreeSet::new()),
-        found => found.doing(|| format!("cannot list the VolumeSnapshots in {namespace}"))?,
-    };
-    let stays = |snapshot: &DynamicObject| snapshot.metadata.deletion_timestamp.is_none();
-    let there: BTreeSet<String> = found.iter().filter(|snapshot| stays(snapshot)).map(ResourceExt::name_any).collect();
-    let complete =
-        backups.iter().filter_map(|backup| backup.status.as_ref()).filter(|s| s.phase == BackupPhase::Completed);
-    let mut gone = BTreeSet::new();
-    for name in complete.flat_map(|status| &status.snapshots).map(|snapshot| &snapshot.name) {
-        // `selector` does not find a VolumeSnapshot that a person has created again without its labels.
-        if !there.contains(name) {
-            let found = api.get_opt(name).await.doing(|| format!("cannot read VolumeSnapshot {name}"))?;
-            gone.extend((!found.is_some_and(|snapshot| stays(&snapshot))).then(|| name.clone()));
-        }
-    }
-    Ok(gone)
-}
 
 /// Checks the snapshots of a complete backup, and asks for the next check after [`LOOK`]. If the backup is to be
 /// verified, the first check comes after the verification. Does nothing if the cluster belongs to another operator.

@@ -11,7 +11,6 @@ use super::{
         status::{announce, write_status},
     },
     apply::{Found, StepOutcome},
-    cover,
     observe::{BackedUpFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep},
 };
@@ -21,7 +20,7 @@ use crate::{
         MessageQueueBackupStatus, Reason, SnapshotStatus,
     },
     broker_admin::Barrier,
-    controllers::blocker::Blocker,
+    controllers::{blocker::Blocker, snapshots::cover},
 };
 
 /// Writes the status if it changed, and publishes Events.

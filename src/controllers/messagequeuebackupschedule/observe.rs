@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};
 
-use super::super::{Context, Doing, Error, messagequeuebackup::remains::gone};
+use super::super::{Context, Doing, Error, snapshots::gone};
 use crate::api::v1alpha1::{
     BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
     MessageQueueRestore, RecoverySource, Remains, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION, VerificationResult,

@@ -10,7 +10,7 @@ use kube::ResourceExt;
 use serde::Deserialize;
 
 use super::{
-    super::messagequeuebackup::cover::{among, cover},
+    super::snapshots::cover::{among, cover},
     observe::ObservedRestore,
 };
 use crate::{
