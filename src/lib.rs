@@ -22,5 +22,4 @@ pub mod broker_admin;
 pub mod certificates;
 pub mod controllers;
 pub mod lease;
-mod percent_encoding;
 pub mod telemetry;

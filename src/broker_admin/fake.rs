@@ -59,7 +59,8 @@ impl FakeState {
             .map(|(id, m)| KnownMember {
                 name: m.name.clone(),
                 id: Some(id),
-                zone: m.zone.clone(),
+                address: m.address.clone(),
+                zone: m.zone.clone().unwrap_or_default(),
                 live: true,
                 ready: true,
             })
@@ -68,7 +69,7 @@ impl FakeState {
         for member in &request.members {
             if let Some(health) = self.members.get_mut(&member.name) {
                 health.cluster_id = Some(request.cluster_id.clone());
-                health.zone = member.zone.clone();
+                health.zone = member.zone.clone().unwrap_or_default();
                 health.state = MemberState::Started;
                 health.ready = true;
                 health.quorum = true;
@@ -275,10 +276,10 @@ impl BrokerAdmin for FakeBrokers {
                 health.members.retain(|m| m.id.is_some() || members.iter().any(|wanted| wanted.name == m.name));
                 for wanted in members {
                     match health.members.iter_mut().find(|m| m.name == wanted.name) {
-                        Some(known) => known.zone = wanted.zone.clone(),
+                        Some(known) => known.zone = wanted.zone.clone().unwrap_or(known.zone.clone()),
                         None => health.members.push(KnownMember {
                             name: wanted.name.clone(),
-                            zone: wanted.zone.clone(),
+                            zone: wanted.zone.clone().unwrap_or_default(),
                             ..KnownMember::default()
                         }),
                     }
@@ -309,7 +310,7 @@ impl BrokerAdmin for FakeBrokers {
         let state = self.lock();
         let leads = state.members.get(&endpoint.member).is_some_and(|h| h.metadata_leader.as_ref() == Some(&h.name));
         let answer = match leads {
-            true => Ok(Rebalance { leaving: state.leaving.iter().cloned().collect(), moves: Vec::new() }),
+            true => Ok(Rebalance { leaving: state.leaving.iter().cloned().collect(), ..Rebalance::default() }),
             false => Err(silence(endpoint)),
         };
         futures::future::ready(answer).boxed()
@@ -347,7 +348,7 @@ impl BrokerAdmin for FakeBrokers {
     fn groups<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<Group>> {
         let state = self.lock();
         let answer = state.members.get(&endpoint.member).ok_or_else(|| silence(endpoint)).map(|health| {
-            let replica = |m: &KnownMember| Replica { name: m.name.clone(), voter: true };
+            let replica = |m: &KnownMember| Replica { name: m.name.clone(), voter: true, ..Replica::default() };
             let metadata = || Group {
                 leading: health.metadata_leader.as_deref() == Some(&endpoint.member),
                 in_sync_replicas: Some(health.members.len()),

@@ -31,10 +31,11 @@ async fn world() -> World {
         taken_at_ms: 1_800_000_000_000,
         pause_ms: 12,
         manifest_sha256: "5ea1".into(),
-        totals: BarrierTotals { queues: 3, messages: 1000, message_bytes: 4096 },
+        totals: BarrierTotals { queues: 3, messages: 1000, message_bytes: 4096, ..BarrierTotals::default() },
         missing: Vec::new(),
         members: everywhere.clone(),
         holders: vec![everywhere],
+        ..Barrier::default()
     });
     world.api.take_writes();
     world
@@ -567,7 +568,7 @@ async fn only_members_with_a_snapshot_keep_their_holds() {
 async fn only_a_partial_backup_leaves_out_queues_without_a_majority() {
     let world = world().await;
     let everywhere: BTreeSet<String> = (0..3).map(|n| format!("demo-{n}-0")).collect();
-    let missing = (0..25).map(|n| MissingGroup { queues: vec![format!("//q{n:02}")] }).collect();
+    let missing = (0..25).map(|n| MissingGroup { group: n + 1, queues: vec![format!("//q{n:02}")] }).collect();
     world.brokers.set_barrier(Barrier {
         missing,
         members: everywhere.clone(),

@@ -70,7 +70,9 @@ async fn a_roll_waits_for_a_silent_broker() {
 
 #[tokio::test]
 async fn a_pod_is_not_evicted_while_a_queue_lacks_voters_in_sync() {
-    let voters = |names: &[&str]| names.iter().map(|n| Replica { name: (*n).into(), voter: true }).collect::<Vec<_>>();
+    let voters = |names: &[&str]| {
+        names.iter().map(|n| Replica { name: (*n).into(), voter: true, ..Replica::default() }).collect::<Vec<_>>()
+    };
     let group = |names: &[&str], in_sync| Group {
         id: 7,
         leading: true,
@@ -107,7 +109,8 @@ async fn a_pod_is_not_evicted_while_a_queue_lacks_voters_in_sync() {
 async fn a_disturbance_does_not_restart_the_small_queue_wait() {
     let world = World::new(json!({ "rollout": { "smallQueueWaitSeconds": 40 } }));
     world.settle().await;
-    let replicas = ["demo-1-0", "demo-2-0"].map(|name| Replica { name: name.into(), voter: true }).to_vec();
+    let replicas =
+        ["demo-1-0", "demo-2-0"].map(|name| Replica { name: name.into(), voter: true, ..Replica::default() }).to_vec();
     let group = Group { id: 7, leading: true, in_sync_replicas: Some(2), replicas, ..Group::default() };
     world.brokers.set_groups("demo-2-0", vec![group]);
     world.set_spec("image", json!("broker:2"));
@@ -191,7 +194,9 @@ async fn a_refused_eviction_is_retried_only_after_asking_the_brokers() {
     world.pass().await.expect("a refusal is no failure");
     let evictions = || world.api.take_writes().iter().filter(|w| w.ends_with("/eviction")).count();
     assert_eq!(evictions(), 1);
-    let replicas = ["demo-0-0", "demo-1-0", "demo-2-0"].map(|name| Replica { name: name.into(), voter: true }).to_vec();
+    let replicas = ["demo-0-0", "demo-1-0", "demo-2-0"]
+        .map(|name| Replica { name: name.into(), voter: true, ..Replica::default() })
+        .to_vec();
     let group = Group { id: 7, leading: true, in_sync_replicas: Some(2), replicas, ..Group::default() };
     world.brokers.set_groups("demo-2-0", vec![group]);
     for _ in 0..3 {

@@ -20,6 +20,7 @@ pub fn plan(person: Option<&str>) -> RecoveryPlan {
     RecoveryPlan {
         plan_hash: "abc".into(),
         needed: true,
+        may_lose: true,
         person_needed: PersonNeeded { on_failure: person.map(str::to_owned), on_shutdown: None },
         plan: PlannedCluster {
             epoch: 1,

@@ -58,7 +58,7 @@ fn progress(state: RestoreState, present: u64) -> RestoreProgress {
         state,
         bytes_present: present << 20,
         bytes_needed: 90 << 20,
-        error: None,
+        ..RestoreProgress::default()
     }
 }
 

@@ -24,7 +24,7 @@ impl FakeBrokers {
 
 impl FakeState {
     pub(super) fn recover(&mut self, member: &str, part: &RecoveryPart) {
-        let body: Value = serde_json::from_slice(&part.body).unwrap_or_default();
+        let body: Value = serde_json::from_slice(&part.body.0).unwrap_or_default();
         let nonce = body["nonce"].as_str().and_then(|nonce| u64::from_str_radix(nonce, 16).ok()).unwrap_or_default();
         // A disk that has applied a plan keeps its nonce.
         self.recovered.entry(member.to_owned()).or_insert((part.plan_hash.clone(), nonce));

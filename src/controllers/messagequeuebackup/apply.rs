@@ -35,7 +35,7 @@ pub enum Found {
     #[default]
     Nothing,
     /// The barrier, and the snapshots to take.
-    Barrier(Barrier, Vec<SnapshotStatus>),
+    Barrier(Box<Barrier>, Vec<SnapshotStatus>),
     /// Every snapshotted member still holds its files.
     Held,
     /// A snapshotted member does not answer.
@@ -131,7 +131,7 @@ async fn take_barrier(
         return Ok(failed(Reason::BarrierFailed, "no member holds anything complete".into()));
     }
     let snapshots = plan::snapshots(backup, cluster, &members);
-    Ok(Found::Barrier(cut, snapshots))
+    Ok(Found::Barrier(Box::new(cut), snapshots))
 }
 
 async fn is_there(ctx: &Context, backup: &MessageQueueBackup) -> Result<bool, Error> {

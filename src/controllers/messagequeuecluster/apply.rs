@@ -267,7 +267,7 @@ async fn tell_brokers(
         match &plan.restore {
             None => {
                 ctx.brokers.bootstrap(endpoint, request).await?;
-                outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas);
+                outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas.into());
                 outcome.did(Reason::Bootstrapped, format!("{} founded cluster {cluster_id}", endpoint.member));
             }
             Some(Restore { discard, apply, source, idle, .. }) => {

@@ -68,8 +68,8 @@ pub fn build(
                 cluster_id: cluster_id.clone(),
                 members: super::plan::expected_members(cluster, observed),
                 user: secrets.user.clone(),
-                default_replication_factor: cluster.replication_factor,
-                default_min_in_sync_replicas: cluster.min_in_sync_replicas,
+                default_replication_factor: crate::broker_admin::replica_count(cluster.replication_factor),
+                default_min_in_sync_replicas: crate::broker_admin::replica_count(cluster.min_in_sync_replicas),
             })
         }
         _ => None,

@@ -426,7 +426,7 @@ pub fn expected_members(cluster: &ValidatedCluster, observed: &ObservedCluster) 
         here.or_else(|| known(n)).or_else(|| pod.filter(|p| p.node.is_some()).map(|_| String::new()))
     };
     let member = |n: u32| {
-        let zone = zone(n)?;
+        let zone = Some(zone(n)?);
         Some(ExpectedMember { name: cluster.names.pod(n), address: cluster.names.peer_address(n), zone })
     };
     cluster.members.iter().filter(|n| cluster.going != Some(**n)).filter_map(|n| member(*n)).collect()
@@ -444,7 +444,8 @@ fn membership(
     }
     let (_, health) = observed.quorum_member()?;
     let wanted = expected_members(cluster, observed);
-    let listed = |m: &ExpectedMember| health.members.iter().any(|k| k.name == m.name && k.zone == m.zone);
+    let listed =
+        |m: &ExpectedMember| health.members.iter().any(|k| k.name == m.name && Some(&k.zone) == m.zone.as_ref());
     let going = cluster.going.map(|number| cluster.names.pod(number));
     let all_known =
         health.members.iter().all(|k| going.as_ref() == Some(&k.name) || wanted.iter().any(|m| m.name == k.name));

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_admin::percent_encoded;
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
 use rand::{Rng, distr::Alphanumeric};
@@ -19,7 +20,6 @@ use super::{
 use crate::{
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
-    percent_encoding::percent_encoded,
 };
 
 const PASSWORD_LENGTH: usize = 24;

@@ -49,6 +49,7 @@ fn started(member: u32) -> Health {
         zone: ZONES[n as usize].into(),
         live: true,
         ready: true,
+        ..KnownMember::default()
     };
     Health {
         cluster_id: Some(ID.into()),
@@ -381,7 +382,7 @@ fn brokers_are_sent_changed_zones_but_not_unknown_ones() {
     let mut observed = seen(&mqc, started);
     pod(&mut observed, 2).zone = Some("zone-9".into());
     let told = decide(&mqc, &observed).membership.expect("told");
-    assert_eq!(told.iter().map(|m| m.zone.as_str()).collect::<Vec<_>>(), ["zone-1", "zone-2", "zone-9"]);
+    assert_eq!(told.iter().filter_map(|m| m.zone.as_deref()).collect::<Vec<_>>(), ["zone-1", "zone-2", "zone-9"]);
     // One unreadable zone does not change the list of members.
     pod(&mut observed, 2).zone = None;
     assert_eq!(decide(&mqc, &observed).membership, None);

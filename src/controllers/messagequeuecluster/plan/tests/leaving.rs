@@ -19,7 +19,7 @@ fn shrinking(wanted: i32, noted: Option<bool>, change: Change) -> (MessageQueueC
 }
 
 fn asked_to_leave(observed: &mut ObservedCluster) {
-    observed.leaving.moves = Some(Rebalance { leaving: vec!["demo-2-0".into()], moves: Vec::new() });
+    observed.leaving.moves = Some(Rebalance { leaving: vec!["demo-2-0".into()], ..Rebalance::default() });
 }
 
 fn unlisted(observed: &mut ObservedCluster) {
@@ -178,6 +178,7 @@ fn the_status_names_the_queue_that_delays_a_leaving_member() {
             from: vec!["demo-2-0".into()],
             state: "held".into(),
             why: "the disk of member 2 is nearly full".into(),
+            ..Move::default()
         };
         o.leaving.moves.as_mut().expect("moves").moves.push(held);
     });

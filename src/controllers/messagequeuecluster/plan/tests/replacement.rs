@@ -38,6 +38,7 @@ pub fn add(observed: &mut ObservedCluster, number: u32) {
         zone: ZONES[number as usize % 3].into(),
         live: true,
         ready: true,
+        ..KnownMember::default()
     };
     let mut members = health(observed, 0).members.clone();
     members.push(known);

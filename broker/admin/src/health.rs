@@ -25,8 +25,12 @@ pub struct Health {
     pub version: String,
     /// Settings that the broker knows, and that older ones ignore.
     pub features: Vec<String>,
+    /// Differs for each boot of the member.
+    pub boot_id: String,
     pub cluster_id: Option<String>,
     pub cluster_epoch: u64,
+    /// None if the member has no metadata yet.
+    pub machine_version: Option<u32>,
     pub state: MemberState,
     pub ready: bool,
     pub metadata_leader: Option<String>,
@@ -40,6 +44,8 @@ pub struct Health {
     pub failovers: u64,
     pub members: Vec<KnownMember>,
     pub alarms: Vec<Alarm>,
+    /// Connections to the broker that wait because of an alarm.
+    pub blocked_connections: u64,
     pub zone_fault_tolerant: bool,
     pub zone_fault_blocker: Option<String>,
     /// What `zone_fault_blocker` describes in a text. Empty if an older broker does not send it.
@@ -89,6 +95,8 @@ pub struct KnownMember {
     pub name: String,
     /// None if the member has not joined yet.
     pub id: Option<u64>,
+    /// `host:port` of its peer listener.
+    pub address: String,
     pub zone: String,
     pub live: bool,
     pub ready: bool,

@@ -1,18 +1,54 @@
-//! Queues with their policies (`GET /v1/queues`).
+//! Queues with their policies (`/v1/queues`).
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A queue in `GET /v1/queues`; only the fields that the operator uses.
+/// As in RabbitMQ's management API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct QueueAction {
+    /// `sync` or `cancel_sync`.
+    pub action: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Queues {
+    pub queues: Vec<Queue>,
+    /// Are there more queues than the request's limit?
+    #[serde(default)]
+    pub truncated: bool,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Queue {
     pub vhost: String,
     pub name: String,
+    /// None for a transient queue.
+    pub group: Option<u64>,
     pub policy: Option<String>,
     pub operator_policy: Option<String>,
     /// The definition that results from both policies.
     pub effective_policy: Option<Value>,
+    /// The member that leads the queue, or that holds a transient queue.
+    pub leader: Option<String>,
+    pub replicas_wanted: usize,
+    /// How many replicas must have a message on disk before it is confirmed; 0 stands for a majority.
+    pub min_in_sync_replicas: u32,
+    pub replicas: Vec<QueueReplica>,
+    /// The members to which its replicas will move.
+    pub moving_to: Vec<String>,
+    /// The members that should have a replica, but copy the queue only on request (`ha-sync-mode: manual`).
+    pub unsynchronised: Vec<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct QueueReplica {
+    pub name: String,
+    pub voter: bool,
+    /// Does it answer, and has it nearly caught up? None unless the asked member leads the queue.
+    pub synchronised: Option<bool>,
 }
 
 impl Queue {

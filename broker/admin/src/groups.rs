@@ -1,14 +1,53 @@
-//! Groups and their replicas (`GET /v1/groups`): can a member stop?
+//! Groups and their replicas (`/v1/groups`), and their leaders: can a member stop?
 
 use serde::{Deserialize, Serialize};
 
-/// A group in `GET /v1/groups`; only the fields that the operator uses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Transfer {
+    /// The member that should lead.
+    pub to: String,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct Drain {
+    pub deadline_ms: u64,
+}
+
+impl Default for Drain {
+    fn default() -> Self {
+        Self { deadline_ms: 5000 }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Drained {
+    /// How many groups the member still leads.
+    pub remaining: u64,
+}
+
+/// The groups that have a replica on the asked member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Groups {
+    pub groups: Vec<Group>,
+}
+
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Group {
     pub id: u64,
+    /// Its queues, as `vhost/name`; empty for the metadata group.
+    pub queues: Vec<String>,
+    /// How many voters it should have.
+    pub voters_expected: usize,
+    pub leader: Option<String>,
     /// Does the asked member lead the group? Only the leader knows which replicas have caught up.
     pub leading: bool,
+    pub term: u64,
+    pub commit: u64,
+    pub applied: u64,
+    pub quarantined: bool,
     /// Voters that answer and have nearly caught up.
     pub in_sync_replicas: Option<usize>,
     /// How many replicas must have a message on disk before it is confirmed; 0 stands for a majority.
@@ -17,10 +56,16 @@ pub struct Group {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Replica {
+    pub member_id: u64,
     pub name: String,
     pub voter: bool,
+    /// The highest index that is known to be on its disk; 0 if the asked member does not lead the group.
+    #[serde(rename = "match")]
+    pub matched: u64,
+    /// How many entries it is behind; 0 if unknown.
+    pub lag: u64,
 }
 
 /// The effect on a group when a member stops.
@@ -71,13 +116,14 @@ mod tests {
             (3, 2, 3, TooFewInSync { left: 1, needed: 2 }),
         ];
         for (voters, in_sync, copies, expected) in table {
-            let replica = |n| Replica { name: format!("demo-{n}-0"), voter: n < voters };
+            let replica = |n| Replica { name: format!("demo-{n}-0"), voter: n < voters, ..Replica::default() };
             let mut group = Group {
                 id: 1,
                 leading: true,
                 in_sync_replicas: Some(in_sync),
                 min_in_sync_replicas: copies,
                 replicas: (0..6).map(replica).collect(),
+                ..Group::default()
             };
             let row = (voters, in_sync, copies);
             assert_eq!(group.without("demo-0-0"), expected, "{row:?}");
