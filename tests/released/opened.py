@@ -5,6 +5,7 @@ Each release has a folder here, named after its commit. To add one, use the brok
 2. Pack the data with `tar -cJf dev-data.tar.xz data`.
 3. Run the folder's `read.py` with an unpacked copy, and store its output as expected.json.
 4. Write `manifests.yaml` with what the release added to the kinds.
+5. Record its answers with broker/admin/tests/released/record.py, and add them to released.rs beside that folder.
 
 usage: PYTHONPATH=tests/released python tests/released/COMMIT/read.py HOLDFAST-BROKER DATA-DIR
 

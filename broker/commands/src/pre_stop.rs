@@ -3,13 +3,11 @@
 
 use std::time::{Duration, Instant};
 
-use holdfast_member::admin::client::AdminClient;
+use holdfast_admin::{AdminClient, Drain, calls};
 use holdfast_member::config::{Config, host_and_port};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::network::listen::from_here;
 use holdfast_member::security::tls::Certificates;
-use http::Method;
-use serde_json::json;
 
 /// When a pod is deleted, Kubernetes runs this command, and at the same time removes the pod from its Services. Until
 /// every node has noticed the removal, new connections still arrive at this member, and would fail if it had stopped.
@@ -29,9 +27,9 @@ pub(crate) async fn drain(config: &Config, patience: Duration) -> Result<(), Fai
         if left.is_zero() {
             return Err(unfinished("leaderships remain"));
         }
-        let body = json!({ "deadlineMs": left.as_millis() as u64 });
-        match client.call(Method::POST, "/v1/drain-leaders", Some(&body), left + Duration::from_secs(1)).await {
-            Ok(answer) if answer["remaining"] == 0 => return Ok(()),
+        let body = Drain { deadline_ms: left.as_millis() as u64 };
+        match client.ask(calls::DrainLeaders { body }, left + Duration::from_secs(1)).await {
+            Ok(answer) if answer.remaining == 0 => return Ok(()),
             Ok(_) => {}
             Err(error) => return Err(unfinished(&error.to_string())),
         }
@@ -44,7 +42,7 @@ pub(crate) fn local_client(config: &Config) -> Result<AdminClient, Failure> {
     let off = || Failure::new(ExitKind::Config, "listeners.admin is off", "this command needs the admin listener");
     let listens = config.listeners.admin.address().ok_or_else(off)?;
     let (host, _) = host_and_port(&config.advertise.peer).unwrap_or_default();
-    Ok(AdminClient { address: from_here(listens), host: host.into(), tls: Certificates::load(&config.tls)?.client()? })
+    Ok(AdminClient::at(from_here(listens), host, Certificates::load(&config.tls)?.client()?))
 }
 
 fn unfinished(why: &str) -> Failure {

@@ -32,7 +32,7 @@ use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply};
+use holdfast_engine::admin::{AdminAction, Ask, ManagementAction};
 use holdfast_member::network::clients::Clients;
 use holdfast_member::network::listen::client_listeners;
 use holdfast_member::run::Running;
@@ -134,23 +134,16 @@ fn without_last_slash(mut request: Request) -> Request {
 }
 
 impl Management {
-    async fn ask(&self, action: AdminAction) -> Result<AdminReply, Refusal> {
-        match self.inbox.admin(AdminRequest { token: None, action }).await {
+    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+        match self.inbox.ask(None, ask).await {
             Ok(answer) => answer.map_err(Refusal::from),
             Err(_) => Err(Refusal::unavailable("this member is stopping")),
         }
     }
 
-    async fn manage(&self, action: ManagementAction) -> Result<ManagementReply, Refusal> {
-        match self.ask(AdminAction::Manage(action)).await? {
-            AdminReply::Management(reply) => Ok(*reply),
-            _ => Err(Refusal::surprise()),
-        }
-    }
-
     /// Makes a change that has no result except success or an error.
     async fn change(&self, action: ManagementAction) -> Result<(), Refusal> {
-        self.ask(AdminAction::Manage(action)).await.map(|_| ())
+        self.ask(AdminAction::Manage(action)).await
     }
 }
 

@@ -4,9 +4,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
+use holdfast_admin::AdminClient;
 use holdfast_e2e::kubernetes::eventually;
 use holdfast_e2e::load::{Endpoints, fixed_endpoints};
-use holdfast_member::admin::client::AdminClient;
 use holdfast_member::config::TlsFiles;
 use holdfast_member::security::authority::Authority;
 use holdfast_member::security::tls::Certificates;
@@ -107,7 +107,7 @@ impl Cluster {
     pub async fn call(&self, member: usize, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
         let address = self.members[member].admin();
         let tls = Certificates::load(&self.admin)?.client()?;
-        let client = AdminClient { address, host: host(member), tls };
+        let client = AdminClient::at(address, host(member), tls);
         client.call(method, path, body, CALL).await.with_context(|| format!("{path} of {}", self.members[member].name))
     }
 

@@ -8,19 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clap::Args;
+use holdfast_admin::{AdminClient, CallError, Encoded, StepDone, calls};
 use holdfast_engine::backup::{GroupEntry, Manifest, QueueEntry};
 use holdfast_engine::restore::{HoldCopy, OpenCopy, OpenQueue, RestoreError, some_queues, usable};
 use holdfast_journal::RealFileSystem;
-use holdfast_member::admin::client::{AdminClient, CallError};
 use holdfast_member::admin::in_place::name_trouble;
 use holdfast_member::backup::hold_dirs::{hold_in, member_of, read_manifest};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget};
 use holdfast_queue::meta::{MetaMachine, Placement, Vhost};
-use http::Method;
 use rustls::ClientConfig;
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep};
 
 use crate::backup::push::{AccessArgs, Attempts, SEE_THE_ADDRESS, admin_address};
@@ -364,13 +363,13 @@ impl Loader {
         self.told = None;
         'asked: loop {
             let answer = self.step(&RestoreStep::Progress { target: target.clone() }, true).await?;
-            let mut there = answer["messages"].as_u64().unwrap_or_default();
-            while answer["complete"] != true && there < total {
+            let mut there = answer.messages.unwrap_or_default();
+            while answer.complete != Some(true) && there < total {
                 let messages = queue.read(there, STEP_BYTES).map_err(damaged)?;
                 let step = RestoreStep::Messages { target: target.clone(), first: there, messages };
                 match self.once(&step, true).await {
-                    Ok(answer) if answer["complete"] == true => break,
-                    Ok(answer) => there = answer["messages"].as_u64().unwrap_or_default(),
+                    Ok(answer) if answer.complete == Some(true) => break,
+                    Ok(answer) => there = answer.messages.unwrap_or_default(),
                     Err(Trouble::Refused(failure)) => return Err(failure),
                     Err(Trouble::Passing(why)) if last.elapsed() >= self.attempts.patience => {
                         return Err(self.out_of_patience(&why));
@@ -385,7 +384,7 @@ impl Loader {
                 last = Instant::now();
                 self.tell(target, there, total);
             }
-            if answer["complete"] != true {
+            if answer.complete != Some(true) {
                 self.step(&RestoreStep::CompleteQueue { target: target.clone(), messages: total }, true).await?;
             }
             return Ok(());
@@ -396,10 +395,10 @@ impl Loader {
         let (mut last, mut seen) = (Instant::now(), None);
         loop {
             let answer = self.step(&RestoreStep::Progress { target: one.target.clone() }, true).await?;
-            if answer["complete"] == true {
+            if answer.complete == Some(true) {
                 return Ok(());
             }
-            let there = answer["messages"].as_u64();
+            let there = answer.messages;
             if seen != there {
                 (last, seen) = (Instant::now(), there);
             }
@@ -444,7 +443,7 @@ impl Loader {
 
     /// Sends a step until it is answered. `begun_elsewhere`: another command creates the target, which may not exist
     /// yet.
-    async fn step(&mut self, step: &RestoreStep, begun_elsewhere: bool) -> Result<Value, Failure> {
+    async fn step(&mut self, step: &RestoreStep, begun_elsewhere: bool) -> Result<StepDone, Failure> {
         self.answer(step, begun_elsewhere).await?
     }
 
@@ -465,7 +464,11 @@ impl Loader {
     }
 
     /// Sends a step until the cluster accepts or refuses it.
-    async fn answer(&mut self, step: &RestoreStep, begun_elsewhere: bool) -> Result<Result<Value, Failure>, Failure> {
+    async fn answer(
+        &mut self,
+        step: &RestoreStep,
+        begun_elsewhere: bool,
+    ) -> Result<Result<StepDone, Failure>, Failure> {
         let until = Instant::now() + self.attempts.patience;
         loop {
             match self.once(step, begun_elsewhere).await {
@@ -481,17 +484,11 @@ impl Loader {
     }
 
     /// Sends a step to one member. After a failure the next call uses the next member.
-    async fn once(&mut self, step: &RestoreStep, begun_elsewhere: bool) -> Result<Value, Trouble> {
+    async fn once(&mut self, step: &RestoreStep, begun_elsewhere: bool) -> Result<StepDone, Trouble> {
         let (host, port) = self.to[self.at].clone();
         let passing = |why: String| Trouble::Passing(format!("{host}:{port}: {why}"));
-        let outcome = match tokio::net::lookup_host((host.as_str(), port)).await.map(|mut found| found.next()) {
-            Ok(Some(address)) => {
-                let client = AdminClient { address, host: host.clone(), tls: self.tls.clone() };
-                client.send(Method::POST, "/v1/restore-in-place", (step.to_bytes(), self.token), ANSWER_WITHIN).await
-            }
-            Ok(None) => return Err(passing("it has no address".into())),
-            Err(error) => Err(CallError::Unreachable(error.to_string())),
-        };
+        let client = AdminClient::of_host(&host, port, self.tls.clone()).with_token(self.token);
+        let outcome = client.ask(calls::RestoreInPlace { body: Encoded(step.to_bytes()) }, ANSWER_WITHIN).await;
         let refused = |error: &str, hint: &str| {
             let remedy = if hint.is_empty() { "see the cluster; nothing else was changed" } else { hint };
             Trouble::Refused(Failure::new(ExitKind::Config, format!("the cluster refuses: {error}"), remedy))
@@ -542,7 +539,7 @@ mod tests {
                     }
                     _ => {
                         *restore = None;
-                        (StatusCode::OK, Json(Value::Null))
+                        (StatusCode::OK, Json(json!({})))
                     }
                 },
                 _ => refused(StatusCode::NOT_FOUND, "no restore has begun"),

@@ -13,23 +13,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
+use holdfast_admin::{AdminClient, Call, CallError, Encoded, ReceivedFiles, calls};
 use holdfast_engine::backup::FileEntry;
 use holdfast_journal::{FileSystem, RealFileSystem, StoredFile};
-use holdfast_member::admin::client::connect;
-use holdfast_member::admin::json::ErrorBody;
-use holdfast_member::admin::routes::TOKEN_HEADER;
 use holdfast_member::backup::hold_dirs::{hold_in, member_of, read_manifest, sha256_hex};
 use holdfast_member::config::{TlsFiles, host_and_port, without_scheme};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::security::tls::Certificates;
-use http::{Method, Request};
-use http_body_util::combinators::BoxBody;
-use http_body_util::{BodyExt, Full};
 use hyper::body::{Body, Frame, SizeHint};
-use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
-use serde_json::Value;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 /// Files are sent in pieces of this size.
 const PIECE_BYTES: usize = 256 << 10;
@@ -159,13 +152,10 @@ pub async fn push(args: &PushArgs) -> Result<(), Failure> {
     let (host, port) = admin_address(&args.to)?;
     let backup = args.backup.clone().unwrap_or_else(|| manifest.id.clone());
     let pusher = Pusher {
-        list: format!("/v1/restore/{backup}/members/{}/files", own.name),
         backup,
         member: own.name.clone(),
-        host,
-        port,
-        tls: args.access.tls()?,
-        token: args.access.token,
+        to: format!("{host}:{port}"),
+        client: AdminClient::of_host(host, port, args.access.tls()?).with_token(args.access.token),
         attempts: args.access.attempts(),
         hold,
     };
@@ -175,20 +165,11 @@ pub async fn push(args: &PushArgs) -> Result<(), Failure> {
 struct Pusher {
     backup: String,
     member: String,
-    /// The admin API's path for the files of this copy.
-    list: String,
-    host: String,
-    port: u16,
-    tls: Arc<ClientConfig>,
-    token: Option<u64>,
+    /// `host:port` of the member, for errors.
+    to: String,
+    client: AdminClient,
     attempts: Attempts,
     hold: RealFileSystem,
-}
-
-type Outgoing = BoxBody<Bytes, std::io::Error>;
-
-fn small(bytes: Bytes) -> Outgoing {
-    Full::new(bytes).map_err(|never| match never {}).boxed()
 }
 
 fn damaged(problem: String) -> Failure {
@@ -198,23 +179,23 @@ fn damaged(problem: String) -> Failure {
 
 impl Pusher {
     async fn push(&self, files: &[FileEntry], manifest: Vec<u8>) -> Result<(), Failure> {
-        let path = format!("/v1/restore/{}/manifest?sha256={}", self.backup, sha256_hex(&manifest));
-        let manifest = Bytes::from(manifest);
-        self.patiently(Method::PUT, &path, || small(manifest.clone())).await?;
+        let (sha256, body) = (sha256_hex(&manifest), Encoded(manifest.into()));
+        let begin = || calls::BeginRestore { backup: self.backup.clone(), sha256: sha256.clone(), body: body.clone() };
+        self.patiently(begin, body.0.len() as u64).await?;
         let total: u64 = files.iter().map(|file| file.length).sum();
         let (mut done, mut wrong) = (0, Vec::new());
-        let (mut here, mut looked) = (Value::Null, None::<Instant>);
+        let (mut here, mut looked) = (ReceivedFiles { needed: true, later: false, files: Vec::new() }, None::<Instant>);
         for (number, file) in files.iter().enumerate() {
             if looked.is_none_or(|at| at.elapsed() >= LOOK_EVERY) {
                 here = self.wait_for_turn().await?;
                 looked = Some(Instant::now());
                 self.tell(&format!("{number} of {} files, {done} of {total} bytes", files.len()));
             }
-            if here["needed"] == false {
+            if !here.needed {
                 self.tell("nothing more of it is needed");
                 return Ok(());
             }
-            if here["files"][number]["present"] != true {
+            if !here.files.get(number).is_some_and(|file| file.present) {
                 match self.send(file).await {
                     Err(failure) if failure.kind == ExitKind::Data => wrong.push(failure.problem),
                     sent => sent?,
@@ -233,11 +214,11 @@ impl Pusher {
     /// Waits while other commands send copies that together have everything that the member needs. If one of these
     /// copies turns out to be incomplete, this copy is needed after all. Returns the files of this copy, and which of
     /// them the member has already received.
-    async fn wait_for_turn(&self) -> Result<Value, Failure> {
+    async fn wait_for_turn(&self) -> Result<ReceivedFiles, Failure> {
         let mut told = false;
         loop {
-            let here = self.patiently(Method::GET, &self.list, || small(Bytes::new())).await?;
-            if here["later"] != true {
+            let here = self.received().await?;
+            if !here.later {
                 return Ok(here);
             }
             if !std::mem::replace(&mut told, true) {
@@ -247,13 +228,16 @@ impl Pusher {
         }
     }
 
+    async fn received(&self) -> Result<ReceivedFiles, Failure> {
+        self.patiently(|| calls::GetRestoreFiles { backup: self.backup.clone(), member: self.member.clone() }, 0).await
+    }
+
     fn tell(&self, what: &str) {
         println!("backup {}, member {}: {what}", self.backup, self.member);
     }
 
     /// Sends a file until it has arrived, or is found to be damaged.
     async fn send(&self, file: &FileEntry) -> Result<(), Failure> {
-        let path = format!("{}/{}", self.list, file.name);
         let until = Instant::now() + self.attempts.patience;
         loop {
             let unreadable = |error: std::io::Error| damaged(format!("{}: it cannot be read: {error}", file.name));
@@ -267,8 +251,11 @@ impl Pusher {
                 return Err(damaged(format!("{}: {what}", file.name)));
             }
             let failed = Arc::new(Mutex::new(None));
-            let body = Pieces { file: stored, at: 0, length: file.length, failed: failed.clone() }.boxed();
-            let why = match self.call(Method::PUT, &path, body).await {
+            let body = Pieces { file: stored, at: 0, length: file.length, failed: failed.clone() };
+            let (backup, member, name) = (self.backup.clone(), self.member.clone(), file.name.clone());
+            let sent =
+                self.client.upload(calls::PutRestoreFile { backup, member, name }, body, time_for(file.length)).await;
+            let why = match sent.map_err(|error| self.trouble(error)) {
                 Ok(_) => return Ok(()),
                 Err(Trouble::Refused(400, why)) => return Err(damaged(why)),
                 Err(Trouble::Refused(status, why)) => return Err(self.refused(status, &why).await),
@@ -284,18 +271,18 @@ impl Pusher {
             sleep(RETRY_EVERY).await;
             // A member that refuses a file closes the connection before it has read all of it. This request returns the
             // reason.
-            self.patiently(Method::GET, &self.list, || small(Bytes::new())).await?;
+            self.received().await?;
         }
     }
 
     async fn refused(&self, status: u16, why: &str) -> Failure {
         let health = match status {
-            409 => self.call(Method::GET, "/v1/health", small(Bytes::new())).await.ok(),
+            409 => self.client.ask(calls::GetHealth {}, SILENT_FOR).await.ok(),
             _ => None,
         };
         let (kind, remedy) = match status {
             400 => (ExitKind::Data, "use another copy of the manifest"),
-            409 if health.is_some_and(|health| health["clusterId"].is_string()) => (
+            409 if health.is_some_and(|health| health.cluster_id.is_some()) => (
                 ExitKind::Config,
                 "give --to a member with an empty directory; into a cluster that runs, `restore queue` and `restore vhost` bring \
                  parts of a backup",
@@ -313,11 +300,11 @@ impl Pusher {
         Failure::new(ExitKind::Unavailable, problem, SEE_THE_ADDRESS)
     }
 
-    /// Repeats a request until it is answered.
-    async fn patiently(&self, method: Method, path: &str, body: impl Fn() -> Outgoing) -> Result<Value, Failure> {
+    /// Repeats a request until it is answered. `bytes` is the size of its body.
+    async fn patiently<C: Call>(&self, call: impl Fn() -> C, bytes: u64) -> Result<C::Reply, Failure> {
         let until = Instant::now() + self.attempts.patience;
         loop {
-            match self.call(method.clone(), path, body()).await {
+            match self.client.ask(call(), time_for(bytes)).await.map_err(|error| self.trouble(error)) {
                 Ok(answer) => return Ok(answer),
                 Err(Trouble::Refused(status, why)) => return Err(self.refused(status, &why).await),
                 Err(Trouble::Passing(why)) if Instant::now() >= until => return Err(self.out_of_patience(&why)),
@@ -329,48 +316,21 @@ impl Pusher {
         }
     }
 
-    /// Sends one request, on a new connection.
-    async fn call(&self, method: Method, path: &str, body: Outgoing) -> Result<Value, Trouble> {
-        let passing = |error: &dyn std::fmt::Display| Trouble::Passing(format!("{}:{}: {error}", self.host, self.port));
-        // This limits the whole transfer. If nothing arrives for a minute, the member ends the transfer itself.
-        let bytes = body.size_hint().exact().unwrap_or_default();
-        let within = SILENT_FOR + Duration::from_secs(bytes / SLOWEST_BYTES_A_SECOND);
-        let (status, answer) = match timeout(within, self.exchange(method, path, body)).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(error)) => return Err(passing(&error)),
-            Err(_) => return Err(passing(&format!("no answer within {within:?}"))),
-        };
-        if (200..300).contains(&status) {
-            return serde_json::from_slice(&answer).map_err(|error| passing(&error));
+    fn trouble(&self, error: CallError) -> Trouble {
+        let passing = |why: String| Trouble::Passing(format!("{}: {why}", self.to));
+        match error {
+            CallError::Unreachable(why) => passing(why),
+            // A 503 means that the member's disk failed, or that the member is starting or stopping.
+            CallError::Refused { status: 500.., error, hint } => passing(format!("{error} ({hint})")),
+            CallError::Refused { status, error, hint } => Trouble::Refused(status, format!("{error} ({hint})")),
         }
-        let told: ErrorBody = serde_json::from_slice(&answer).unwrap_or_else(|_| ErrorBody {
-            error: String::from_utf8_lossy(&answer).into_owned(),
-            hint: String::new(),
-        });
-        let why = format!("{} ({})", told.error, told.hint);
-        // A 503 means that the member's disk failed, or that the member is starting or stopping.
-        if status >= 500 { Err(passing(&why)) } else { Err(Trouble::Refused(status, why)) }
     }
+}
 
-    async fn exchange(
-        &self,
-        method: Method,
-        path: &str,
-        body: Outgoing,
-    ) -> Result<(u16, Bytes), Box<dyn std::error::Error + Send + Sync>> {
-        let stream = connect((self.host.as_str(), self.port), &self.host, &self.tls).await?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        let driving = tokio::spawn(connection);
-        let mut request = Request::builder().method(method).uri(path).header(http::header::HOST, &self.host);
-        if let Some(token) = self.token {
-            request = request.header(TOKEN_HEADER, token);
-        }
-        let response = sender.send_request(request.body(body)?).await?;
-        let status = response.status().as_u16();
-        let bytes = response.into_body().collect().await?.to_bytes();
-        driving.abort();
-        Ok((status, bytes))
-    }
+/// The time limit for a whole request with a body of this size. If nothing arrives for a minute, the member ends the
+/// transfer itself.
+fn time_for(bytes: u64) -> Duration {
+    SILENT_FOR + Duration::from_secs(bytes / SLOWEST_BYTES_A_SECOND)
 }
 
 /// The body of a request that sends a file: the first `length` bytes of the file. The file may be longer, because the

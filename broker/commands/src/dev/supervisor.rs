@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use holdfast_member::admin::client::{AdminClient, CallError};
+use holdfast_admin::{AdminClient, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, calls};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::security::tls::Certificates;
-use http::Method;
 use rustix::process::{Pid, Signal, kill_process};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
@@ -54,11 +53,7 @@ impl Supervisor {
     /// Prepares to start the members, but starts nothing yet.
     pub fn new(layout: Layout, respawn: bool) -> Result<Self, Failure> {
         let tls = Certificates::load(&layout.admin)?.client()?;
-        let client = |member: &MemberPlan| AdminClient {
-            address: member.admin,
-            host: member.admin.ip().to_string(),
-            tls: tls.clone(),
-        };
+        let client = |member: &MemberPlan| AdminClient::at(member.admin, member.admin.ip().to_string(), tls.clone());
         let count = layout.members.len();
         let (exited, exits) = mpsc::channel(count);
         Ok(Self {
@@ -228,16 +223,16 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failur
     let until = Instant::now() + START;
     for (member, client) in layout.members.iter().zip(clients) {
         poll(until, &format!("member {} to answer", member.name), || async {
-            client.call(Method::GET, "/v1/health", None, CALL).await.map(|_| ()).map_err(|error| error.to_string())
+            client.ask(calls::GetHealth {}, CALL).await.map(|_| ()).map_err(|error| error.to_string())
         })
         .await?;
     }
     bootstrap(layout, clients, until).await?;
     for (member, client) in layout.members.iter().zip(clients) {
         poll(until, &format!("member {} to be ready", member.name), || async {
-            match client.call(Method::GET, "/v1/health", None, CALL).await {
-                Ok(health) if health["ready"] == true => Ok(()),
-                Ok(health) => Err(format!("its state is {}", health["state"])),
+            match client.ask(calls::GetHealth {}, CALL).await {
+                Ok(health) if health.ready => Ok(()),
+                Ok(health) => Err(format!("its state is {}", json!(health.state))),
                 Err(error) => Err(error.to_string()),
             }
         })
@@ -251,34 +246,37 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failur
 
 /// Corrects the addresses in the metadata, if an earlier run had others.
 async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), CallError> {
-    let known = client.call(Method::GET, "/v1/members", None, CALL).await?;
-    let known = known["members"].as_array().map(Vec::as_slice).unwrap_or_default();
     let (mut members, mut differs) = (BTreeMap::new(), false);
-    for member in known {
-        let planned = layout.members.iter().find(|planned| member["name"] == planned.name.as_str());
-        let address = planned.map_or_else(|| member["address"].clone(), |planned| json!(planned.peer));
-        differs |= address != member["address"];
+    for member in client.ask(calls::GetMembers {}, CALL).await?.members {
+        let planned = layout.members.iter().find(|planned| member.name == planned.name);
+        let address = planned.map_or_else(|| member.address.clone(), |planned| planned.peer.to_string());
+        differs |= address != member.address;
         // A member that is being replaced has the name of its successor.
-        members.insert(member["name"].as_str(), json!({ "name": member["name"], "address": address }));
+        members.insert(member.name.clone(), ExpectedMember { name: member.name, address, zone: None });
     }
     if differs {
-        let body = json!({ "members": members.into_values().collect::<Vec<_>>() });
-        client.call(Method::PUT, "/v1/members", Some(&body), CALL).await?;
+        let body = ExpectedMembers { members: members.into_values().collect() };
+        client.ask(calls::PutMembers { body }, CALL).await?;
     }
     Ok(())
 }
 
 /// Founds the cluster. Has no effect if the members already belong to the cluster with this id.
 async fn bootstrap(layout: &Layout, clients: &[AdminClient], until: Instant) -> Result<(), Failure> {
-    let member = |m: &MemberPlan| json!({ "name": m.name, "address": m.peer, "zone": m.zone });
-    let body: Value = json!({
-        "clusterId": layout.cluster_id,
-        "members": layout.members.iter().map(member).collect::<Vec<_>>(),
-        "user": { "name": "guest", "password": "guest" },
-        "defaultReplicationFactor": layout.members.len().min(3),
-    });
+    let member = |m: &MemberPlan| ExpectedMember {
+        name: m.name.clone(),
+        address: m.peer.to_string(),
+        zone: Some(m.zone.clone()),
+    };
+    let body = Bootstrap {
+        cluster_id: layout.cluster_id.clone(),
+        members: layout.members.iter().map(member).collect(),
+        user: Credentials { name: "guest".into(), password: "guest".into() },
+        default_replication_factor: layout.members.len().min(3) as u8,
+        default_min_in_sync_replicas: 0,
+    };
     loop {
-        match clients[0].call(Method::POST, "/v1/bootstrap", Some(&body), CALL).await {
+        match clients[0].ask(calls::FoundCluster { body: body.clone() }, CALL).await {
             Ok(_) => return Ok(()),
             Err(CallError::Refused { status: 409, error, hint }) => {
                 return Err(Failure::new(

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use holdfast_member::admin::client::{AdminClient, CallError};
+pub use holdfast_admin::percent_encoded as segment;
+use holdfast_admin::{AdminClient, CallError, Health, calls};
 use http::Method;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value as Json;
 
 use super::{FAILED, Trouble};
@@ -53,8 +53,8 @@ impl Api {
     }
 
     /// Returns the member's report about itself, which needs no majority of the cluster.
-    pub async fn health(&self) -> Result<Json, Trouble> {
-        self.member.call(Method::GET, "/v1/health", None, self.patience).await.map_err(Trouble::from)
+    pub async fn health(&self) -> Result<Health, Trouble> {
+        self.member.ask(calls::GetHealth {}, self.patience).await.map_err(Trouble::from)
     }
 
     /// Returns whether a health check has passed, and what it answered.
@@ -69,10 +69,4 @@ impl Api {
             }
         }
     }
-}
-
-/// Percent-encodes a name, which may contain any character, as one segment of a path.
-pub fn segment(name: &str) -> String {
-    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-    utf8_percent_encode(name, RESERVED).to_string()
 }

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use holdfast_member::admin::client::CallError;
+use holdfast_admin::{CallError, QueueAction, WantedWatermark, calls};
 use http::Method;
 use serde_json::{Value as Json, json};
 
@@ -87,7 +87,7 @@ pub async fn make(asked: &Asked, api: &Api) -> Result<String, Trouble> {
         ("clear_global_parameter", [name]) => api.remove(&format!("global-parameters/{}", segment(name))).await,
         ("set_vm_memory_high_watermark", wanted) => {
             let body = watermark(wanted)?;
-            let call = api.member.call(Method::PUT, "/v1/memory-watermark", Some(&body), api.patience);
+            let call = api.member.ask(calls::PutWatermark { body }, api.patience);
             call.await.map(drop).map_err(Trouble::from)
         }
         ("set_cluster_name", [name]) => api.put("cluster-name", json!({ "name": name })).await,
@@ -96,9 +96,9 @@ pub async fn make(asked: &Asked, api: &Api) -> Result<String, Trouble> {
         ("delete_queue", [name]) => delete_queue(asked, api, name).await,
         ("purge_queue", [name]) => api.remove(&format!("queues/{vhost}/{}/contents", segment(name))).await,
         (command @ ("sync_queue" | "cancel_sync_queue"), [name]) => {
-            let path = format!("/v1/queues/{vhost}/{}/actions", segment(name));
-            let body = json!({ "action": command.trim_end_matches("_queue") });
-            match api.member.call(Method::POST, &path, Some(&body), api.patience).await {
+            let body = QueueAction { action: command.trim_end_matches("_queue").to_owned() };
+            let call = calls::ActOnQueue { vhost: asked.vhost.clone(), name: (*name).to_owned(), body };
+            match api.member.ask(call, api.patience).await {
                 // As in RabbitMQ, it is no error if there is nothing to cancel.
                 Err(CallError::Refused { status: 409, error, .. }) if command == "cancel_sync_queue" => {
                     return Ok(asked.progress(&format!("There is nothing to cancel: {error}")));
@@ -130,14 +130,14 @@ fn password(given: &[&str]) -> Result<String, Trouble> {
 }
 
 async fn delete_queue(asked: &Asked, api: &Api, name: &str) -> Result<(), Trouble> {
-    let (vhost, name, Asked { if_empty, if_unused, .. }) = (segment(&asked.vhost), segment(name), asked);
-    let path = format!("/v1/queues/{vhost}/{name}?if-empty={if_empty}&if-unused={if_unused}");
-    match api.member.call(Method::DELETE, &path, None, api.patience).await {
+    let &Asked { if_empty, if_unused, .. } = asked;
+    let call = calls::DeleteQueue { vhost: asked.vhost.clone(), name: name.to_owned(), if_empty, if_unused };
+    match api.member.ask(call, api.patience).await {
         Ok(_) => Ok(()),
         // RabbitMQ has this exit code for a condition that is not met.
         Err(CallError::Refused { status: 409, error, .. }) => Err(Trouble::usage(error)),
         Err(CallError::Refused { status: 404, error, .. }) => Err(Trouble::failed(error)),
-        Err(CallError::Refused { status: 503, error, .. }) if *if_empty || *if_unused => Err(Trouble::failed(format!(
+        Err(CallError::Refused { status: 503, error, .. }) if if_empty || if_unused => Err(Trouble::failed(format!(
             "{error}. The queue may still be deleted once its replicas answer, if it meets the condition then"
         ))),
         Err(error) => Err(error.into()),
@@ -145,10 +145,10 @@ async fn delete_queue(asked: &Asked, api: &Api, name: &str) -> Result<(), Troubl
 }
 
 /// The body for `/v1/memory-watermark`: from a part such as `0.4`, or `absolute` and a size such as `2GB`.
-fn watermark(wanted: &[&str]) -> Result<Json, Trouble> {
+fn watermark(wanted: &[&str]) -> Result<WantedWatermark, Trouble> {
     let body = match wanted {
-        ["absolute", size] => size_bytes(size).map(|bytes| json!({ "bytes": bytes })),
-        [part] => part.parse::<f64>().ok().map(|part| json!({ "relative": part })),
+        ["absolute", size] => size_bytes(size).map(WantedWatermark::Bytes),
+        [part] => part.parse::<f64>().ok().map(WantedWatermark::Relative),
         _ => None,
     };
     body.ok_or_else(|| Trouble::usage("name a part of the memory, such as 0.4, or `absolute` and a size, such as 2GB"))

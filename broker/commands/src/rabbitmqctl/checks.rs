@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use holdfast_admin::Health;
 use holdfast_member::RABBITMQ_VERSION;
 use holdfast_member::config::Config;
 use holdfast_member::network::listen;
@@ -125,8 +126,8 @@ fn reason(body: &Json) -> String {
     body["reason"].as_str().unwrap_or("the check has failed").to_owned()
 }
 
-fn running(command: &str, node: &str, health: &Json) -> Found {
-    let is_ready = health["ready"] == true;
+fn running(command: &str, node: &str, health: &Health) -> Found {
+    let is_ready = health.ready;
     let line = match (command, is_ready) {
         ("is_booting", true) => "is fully booted (check with is_running), stopped or has not started booting yet",
         ("is_booting", false) => "is booting",
@@ -136,13 +137,13 @@ fn running(command: &str, node: &str, health: &Json) -> Found {
     Found::new(is_ready || command != "check_running", format!("RabbitMQ on node {node} {line}"))
 }
 
-fn alarms(command: &str, node: &str, health: &Json) -> Found {
+fn alarms(command: &str, node: &str, health: &Health) -> Found {
     let is_local = command == "check_local_alarms";
     let mut lines = Vec::new();
-    for alarms in health["alarms"].as_array().into_iter().flatten() {
-        let member = alarms["member"].as_str().unwrap_or_default();
-        for (field, name) in [("memory", "Memory"), ("disk", "Free disk space")] {
-            if alarms[field] == true && (!is_local || member == node) {
+    for alarms in &health.alarms {
+        let member = &alarms.member;
+        for (is_on, name) in [(alarms.memory, "Memory"), (alarms.disk, "Free disk space")] {
+            if is_on && (!is_local || member == node) {
                 lines.push(format!("{name} alarm on node {member}"));
             }
         }

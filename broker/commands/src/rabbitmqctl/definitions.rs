@@ -2,8 +2,9 @@
 
 use std::io::Read;
 
+use holdfast_admin::Answer;
 use holdfast_member::config::text_file;
-use http::Method;
+use http::Request;
 use serde_json::Value as Json;
 
 use super::changes::read;
@@ -40,7 +41,8 @@ async fn import(api: &Api, file: &str) -> Result<(), Trouble> {
         )));
     }
     let body = read(&text)?.to_string().into();
-    let (status, answer) = api.member.answer(Method::POST, "/api/definitions", (body, None), api.patience).await?;
+    let Answer { status, body: answer } =
+        api.member.answer(Request::post("/api/definitions"), body, api.patience).await?;
     match serde_json::from_slice(&answer) {
         _ if (200..300).contains(&status) => Ok(()),
         Ok(answer) => Err(Trouble::failed(refusal(&answer))),

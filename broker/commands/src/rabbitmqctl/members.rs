@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
+use holdfast_admin::{Health, KnownMember, calls};
 use holdfast_member::RABBITMQ_VERSION;
-use holdfast_member::admin::client::CallError;
-use http::Method;
-use hyper::body::Bytes;
 use serde_json::{Value as Json, json};
 use tokio::time::{Instant, sleep};
 
 use super::options::Formatter;
-use super::{Api, Asked, FAILED, RETRY_AFTER, Trouble, segment};
+use super::{Api, Asked, FAILED, RETRY_AFTER, Trouble};
 
 /// How long `await_online_nodes` waits unless `--timeout` is given, as in RabbitMQ.
 const WAIT: Duration = Duration::from_secs(300);
@@ -32,14 +30,10 @@ pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
     Ok(asked.progress(&format!("{}: done", asked.command)))
 }
 
-fn members_in(report: &Json) -> impl Iterator<Item = &Json> {
-    report["members"].as_array().into_iter().flatten()
-}
-
 /// The member that a name such as `orders-0-0`, `rabbit@orders-0-0` or `rabbit@orders-0-0.orders-nodes` stands for.
-fn member_named<'a>(report: &'a Json, node: &str) -> Option<&'a str> {
+fn member_named<'a>(report: &'a Health, node: &str) -> Option<&'a str> {
     let host = node.rsplit('@').next().unwrap_or_default();
-    let names = || members_in(report).filter_map(|member| member["name"].as_str());
+    let names = || report.members.iter().map(|member| member.name.as_str());
     [node, host, host.split('.').next().unwrap_or_default()].iter().find_map(|form| names().find(|name| name == form))
 }
 
@@ -59,8 +53,8 @@ async fn await_online(api: &Api, count: &str, patience: Duration) -> Result<(), 
     let wanted = wanted.ok_or_else(|| Trouble::usage(format!("the count must be at least 1, not {count}")))?;
     let until = Instant::now() + patience;
     loop {
-        let is_online = |member: &&Json| member["live"] == true && member["ready"] == true;
-        match api.health().await.map(|health| members_in(&health).filter(is_online).count()) {
+        let is_online = |member: &&KnownMember| member.live && member.ready;
+        match api.health().await.map(|health| health.members.iter().filter(is_online).count()) {
             Ok(online) if online >= wanted => return Ok(()),
             _ if Instant::now() < until => sleep(RETRY_AFTER).await,
             online => {
@@ -75,9 +69,9 @@ async fn forget(api: &Api, node: &str) -> Result<String, Trouble> {
     let health = api.health().await?;
     let name = member_named(&health, node).unwrap_or(node);
     // A member that an operator has ever called refuses the lowest token.
-    let (path, lowest_token) = (format!("/v1/members/{}", segment(name)), Some(0));
-    match api.member.send(Method::DELETE, &path, (Bytes::new(), lowest_token), api.patience).await {
-        Err(CallError::Refused { status: 409, error, .. }) if error.starts_with("token ") => {
+    let lowest = api.member.clone().with_token(Some(0));
+    match lowest.ask(calls::RemoveMember { name: name.to_owned() }, api.patience).await {
+        Err(error) if error.newer_token().is_some() => {
             return Err(Trouble::failed(
                 "an operator manages this cluster, and would add the member again: lower spec.members of the \
                  MessageQueueCluster. A member that is lost is replaced after spec.health.replaceAfterSeconds",
@@ -111,10 +105,10 @@ async fn await_startup(api: &Api) -> Result<(), Trouble> {
 
 /// Stops the member's process, and waits until it has ended. Kubernetes starts it again at once.
 async fn stop(api: &Api) -> Result<(), Trouble> {
-    let boot = api.health().await?["bootId"].clone();
-    api.member.call(Method::POST, "/v1/restart", None, api.patience).await?;
+    let boot = api.health().await?.boot_id;
+    api.member.ask(calls::Restart {}, api.patience).await?;
     let until = Instant::now() + api.patience;
-    while api.health().await.is_ok_and(|health| health["bootId"] == boot) {
+    while api.health().await.is_ok_and(|health| health.boot_id == boot) {
         if Instant::now() > until {
             return Err(Trouble { code: FAILED, message: "the member still runs: see its log".to_owned() });
         }

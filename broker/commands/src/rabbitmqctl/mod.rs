@@ -8,7 +8,7 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::CommandFactory;
-use holdfast_member::admin::client::CallError;
+use holdfast_admin::CallError;
 use holdfast_member::config::Config;
 
 use crate::pre_stop::local_client;

@@ -5,13 +5,12 @@ use std::fmt::Write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use holdfast_admin::{AdminClient, Call, CallError, QueueRecovery, QueueRecoveryPlan, calls};
 use holdfast_engine::queue_recovery::{DamagedQueue, QueueGroupPlan, QueuePlan};
 use holdfast_engine::recovery::Outcome;
-use holdfast_member::admin::client::{AdminClient, CallError};
 use holdfast_member::clock::utc;
 use holdfast_member::failure::{ExitKind, Failure};
-use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::backup::push::{AccessArgs, admin_address};
 use crate::recovery::cluster::Format;
@@ -68,17 +67,16 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
         runtime.map_err(|error| Failure::new(ExitKind::Internal, format!("cannot start: {error}"), "try again"))?;
     match command {
         RecoverQueuesCommand::Plan(args) => {
-            let answer = runtime.block_on(args.ask("plan", args.body()))?;
+            let answer = runtime.block_on(args.ask(calls::PlanQueueRecovery { body: args.body() }))?;
             match args.output {
-                Format::Json => println!("{answer:#}"),
+                Format::Json => println!("{:#}", json!(answer)),
                 Format::Text => print!("{}", in_words(&answer)?),
             }
-            Ok(answer["needed"] != true)
+            Ok(!answer.needed)
         }
         RecoverQueuesCommand::Apply { args, plan_hash } => {
-            let mut body = args.body();
-            body["planHash"] = json!(plan_hash);
-            runtime.block_on(args.ask("apply", body))?;
+            let body = QueueRecovery { plan_hash: Some(plan_hash.clone()), ..args.body() };
+            runtime.block_on(args.ask(calls::ApplyQueueRecovery { body }))?;
             match args.output {
                 Format::Json => println!("{:#}", json!({ "planHash": plan_hash })),
                 Format::Text => println!("done: the queues serve as soon as their copies are written anew"),
@@ -89,26 +87,18 @@ pub fn recover_queues(command: &RecoverQueuesCommand) -> Result<bool, Failure> {
 }
 
 impl QueuesArgs {
-    fn body(&self) -> Value {
-        let mut body = json!({ "evenIfAway": self.even_if_away });
-        if let Some(queue) = &self.queue {
-            (body["queue"], body["vhost"]) = (json!(queue), json!(self.vhost));
-        }
-        body
+    fn body(&self) -> QueueRecovery {
+        let (queue, even_if_away) = (self.queue.clone(), self.even_if_away);
+        QueueRecovery { vhost: queue.as_ref().map(|_| self.vhost.clone()), queue, even_if_away, plan_hash: None }
     }
 
-    async fn ask(&self, what: &str, body: Value) -> Result<Value, Failure> {
+    async fn ask<C: Call>(&self, call: C) -> Result<C::Reply, Failure> {
         let (host, port) = admin_address(&self.to)?;
         let unreachable = |why: String| {
             Failure::new(ExitKind::Unavailable, format!("{}: {why}", self.to), "ask another member, or try again")
         };
-        let found = tokio::net::lookup_host((host.as_str(), port)).await;
-        let address = found.map_err(|error| unreachable(error.to_string()))?.next();
-        let address = address.ok_or_else(|| unreachable("it has no address".into()))?;
-        let client = AdminClient { address, host, tls: self.access.tls()? };
-        let path = format!("/v1/recovery/queues/{what}");
-        let body = (body.to_string().into(), self.access.token);
-        client.send(Method::POST, &path, body, ANSWER_WITHIN).await.map_err(|error| match error {
+        let client = AdminClient::of_host(host, port, self.access.tls()?).with_token(self.access.token);
+        client.ask(call, ANSWER_WITHIN).await.map_err(|error| match error {
             CallError::Refused { status, error, hint } if status < 500 => {
                 Failure::new(ExitKind::Config, format!("the cluster refuses: {error}"), hint)
             }
@@ -117,8 +107,8 @@ impl QueuesArgs {
     }
 }
 
-fn in_words(answer: &Value) -> Result<String, Failure> {
-    let plan: QueuePlan = serde_json::from_value(answer["plan"].clone()).map_err(|error| {
+fn in_words(answer: &QueueRecoveryPlan) -> Result<String, Failure> {
+    let plan: QueuePlan = serde_json::from_value(answer.plan.clone()).map_err(|error| {
         let problem = format!("the answer does not fit: {error}");
         Failure::new(ExitKind::Data, problem, "use the program of the cluster's version")
     })?;

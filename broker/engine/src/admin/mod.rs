@@ -5,10 +5,11 @@
 //! `last_known` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and `zone_faults`
 //! puts this into words. `imported_bindings` recognises a binding that exists already, and `conditional_delete` deletes
 //! a queue if it is empty or unused. `access_reports` describes users, virtual hosts and permissions. `effort` tells
-//! the driver which requests are much work.
+//! the driver which requests are much work, and `ask` which reply each request gets.
 
 mod access;
 mod access_reports;
+pub mod ask;
 mod conditional_delete;
 mod effort;
 pub(crate) mod gathering;
@@ -42,6 +43,7 @@ pub use crate::figures::{
     SocketDetails, TlsDetails, WaitingMessage, ZoneRisk,
 };
 pub use access_reports::Which;
+pub use ask::Ask;
 pub use effort::Effort;
 pub use management::{
     AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
@@ -269,17 +271,6 @@ pub enum MemberState {
     /// The member has an identity, but its replicas have not yet reached the commit indexes that they had at its start.
     Joining,
     Started,
-}
-
-impl MemberState {
-    /// Returns the state's name in the admin API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Blank => "blank",
-            Self::Joining => "joining",
-            Self::Started => "started",
-        }
-    }
 }
 
 /// One user of `GET /v1/users`, without the password's hash.

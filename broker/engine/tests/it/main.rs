@@ -36,6 +36,7 @@ mod policies;
 mod queue_limits;
 mod rebalance;
 mod relays;
+mod replies;
 mod sessions;
 mod short_lived;
 mod synchronising;

@@ -1,7 +1,8 @@
 //! Samples of the past, for charts. As in RabbitMQ, a query asks for them with `lengths_age` and `lengths_incr`, or
 //! `msg_rates_age` and `msg_rates_incr`: how far back, and how far apart, in seconds.
 
-use holdfast_engine::admin::{ManagementAction, ManagementReply, QueueFigures, Sample};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{QueueFigures, Sample};
 use serde_json::{Value as Json, json};
 
 use crate::Management;
@@ -46,10 +47,7 @@ impl Management {
         if of_lengths.is_none() && of_stats.is_none() {
             return Ok(());
         }
-        let ManagementReply::History { now_ms, samples } = self.manage(ManagementAction::History { queue }).await?
-        else {
-            return Err(Refusal::surprise());
-        };
+        let (now_ms, samples) = self.ask(manage::History { queue }).await?;
         if let Some(span) = of_lengths {
             let kinds: [(&str, Value); 3] = [
                 ("messages_details", |it| it.ready + it.unacked),

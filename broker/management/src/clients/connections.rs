@@ -7,9 +7,10 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
 use axum::routing::get;
+use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{
     ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerActivity, ConsumerReport, ManagementAction,
-    ManagementReply, PathEnd,
+    PathEnd,
 };
 use holdfast_member::threads::runtimes::long_work;
 use serde_json::{Value as Json, json};
@@ -49,10 +50,7 @@ enum Parts {
 
 impl Management {
     pub(crate) async fn clients(&self) -> Result<ClientsReport, Refusal> {
-        match self.manage(ManagementAction::Clients).await? {
-            ManagementReply::Clients(report) => Ok(report),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Clients {}).await
     }
 
     async fn seen_by(&self, caller: &Caller) -> Result<Vec<Known>, Refusal> {
@@ -86,10 +84,8 @@ impl Management {
 
     /// The consumers of a queue that the caller sees.
     pub(crate) async fn consumers_of(&self, caller: &Caller, vhost: &str, queue: &str) -> Result<Vec<Json>, Refusal> {
-        let action = ManagementAction::Consumers { vhost: vhost.to_owned(), name: queue.to_owned() };
-        let ManagementReply::Clients(ClientsReport { mut clients, .. }) = self.manage(action).await? else {
-            return Err(Refusal::surprise());
-        };
+        let action = manage::Consumers { vhost: vhost.to_owned(), name: queue.to_owned() };
+        let ClientsReport { mut clients, .. } = self.ask(action).await?;
         clients.retain(|(_, client)| client.vhost == vhost && (caller.is_monitor() || client.user == caller.name));
         let consumers = consumers_among(&clients).filter(|(_, _, consumer)| consumer.queue == queue);
         Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, out))).collect())

@@ -3,9 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_engine::admin::{
-    ChannelPlace, ManagementAction, ManagementReply, MessagePaths, PathDeliveries, PathEnd, Rate,
-};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
 use serde_json::{Value as Json, json};
 
 use crate::Management;
@@ -40,9 +39,7 @@ impl Management {
         if flag(asked, "disable_stats") || !asked.get("columns").is_none_or(is_wanted) {
             return Ok(None);
         }
-        let ManagementReply::Paths(reports) = self.manage(ManagementAction::Paths(end)).await? else {
-            return Err(Refusal::surprise());
-        };
+        let reports = self.ask(manage::Paths { end }).await?;
         let mut all = Paths::default();
         let sees = |place: &ChannelPlace| caller.is_monitor() || place.user == caller.name;
         for (member, MessagePaths { published, filled, routed, delivered }) in reports {

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use futures::future::join_all;
+use holdfast_admin::TOKEN_HEADER;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts};
-use holdfast_member::admin::routes::TOKEN_HEADER;
 use holdfast_queue::meta::{Limits, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
@@ -196,7 +196,7 @@ impl Import {
     async fn take_policy(&self, object: &Json) -> Result<(), Refusal> {
         let (kind, vhost, name) = (PolicyKind::User, self.vhost_of(object)?, text(object, "name")?);
         let policy = read::<PolicyBody>(object)?.into_policy()?;
-        self.management.ask(AdminAction::PutPolicy { kind, vhost, name, policy }).await.map(|_| ())
+        self.management.ask(AdminAction::PutPolicy { kind, vhost, name, policy }).await
     }
 
     async fn take_vhost(&self, object: &Json, before: &Before) -> Result<(), Refusal> {

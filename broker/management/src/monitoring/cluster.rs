@@ -9,7 +9,8 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
-use holdfast_engine::admin::{ManagementAction, ManagementReply, MembersReport, RepairReport, ZoneRisk};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{MembersReport, RepairReport, ZoneRisk};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -45,18 +46,13 @@ async fn route(
     caller.sees(&vhost)?;
     let Message { routing_key, headers } = parse(&body)?;
     let (exchange, headers) = (exchange_name(&name).to_owned(), tables::from_json(&headers)?);
-    match management.manage(ManagementAction::Route { vhost, exchange, routing_key, headers }).await? {
-        ManagementReply::Route(queues) => answer(json!({ "queues": queues })),
-        _ => Err(Refusal::surprise()),
-    }
+    let queues = management.ask(manage::Route { vhost, exchange, routing_key, headers }).await?;
+    answer(json!({ "queues": queues }))
 }
 
 impl Management {
     pub(crate) async fn members_report(&self) -> Result<MembersReport, Refusal> {
-        match self.manage(ManagementAction::Members).await? {
-            ManagementReply::Members(report) => Ok(report),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Members {}).await
     }
 }
 

@@ -9,7 +9,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_engine::Alarms;
-use holdfast_engine::admin::{AdminAction, AdminReply, Vhosts};
+use holdfast_engine::admin::{Vhosts, ask};
 use holdfast_member::network::listen::listener_protocol;
 use holdfast_queue::ids::GroupId;
 use holdfast_wire::{FieldTable, Method, Properties};
@@ -114,9 +114,7 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
     let (member, live) = (management.member.as_str(), management.live().await?);
     let mut critical = Vec::new();
     // The first group is that of the metadata.
-    let AdminReply::Groups(groups) = management.ask(AdminAction::Groups { limit: 1 }).await? else {
-        return Err(Refusal::surprise());
-    };
+    let groups = management.ask(ask::Groups { limit: 1 }).await?;
     let metadata = groups.iter().filter(|group| group.group == GroupId::META).flat_map(|group| &group.replicas);
     if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
         critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{
-    AdminAction, AdminReply, Health, ManagementAction, ManagementReply, MemberCounters, QueueFigures, Rate,
-};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{Health, MemberCounters, QueueFigures, Rate, ask};
 use holdfast_member::RABBITMQ_VERSION;
 use serde_json::{Map, Value as Json, json};
 
@@ -31,18 +30,12 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 
 impl Management {
     pub(crate) async fn health(&self) -> Result<Health, Refusal> {
-        match self.ask(AdminAction::Health).await? {
-            AdminReply::Health(health) => Ok(*health),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(ask::Health {}).await
     }
 
     /// The names and counters of the members that answer.
     async fn counters(&self) -> Result<Vec<(String, MemberCounters)>, Refusal> {
-        match self.manage(ManagementAction::Counters).await? {
-            ManagementReply::Counters(counters) => Ok(counters),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Counters {}).await
     }
 
     pub(crate) fn listeners(&self) -> Vec<Json> {

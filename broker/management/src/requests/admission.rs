@@ -12,7 +12,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
-use holdfast_engine::admin::{ManagementAction, ManagementReply};
+use holdfast_engine::admin::ask::manage;
 use holdfast_queue::meta::Permission;
 use tokio::sync::Semaphore;
 
@@ -156,8 +156,8 @@ impl Management {
         }
         // No object has a longer name, and patterns are not made for longer ones.
         crate::traffic::amqp::short(name)?;
-        let may = ManagementAction::May { user: user.clone(), vhost: vhost.into(), permission, name: name.into() };
-        if self.manage(may).await? == ManagementReply::May(true) {
+        let may = manage::May { user: user.clone(), vhost: vhost.into(), permission, name: name.into() };
+        if self.ask(may).await? {
             return Ok(());
         }
         let wish = match permission {

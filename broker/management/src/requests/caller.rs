@@ -9,7 +9,8 @@ use axum::http::request::Parts;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use holdfast_engine::RefusedLogIns;
-use holdfast_engine::admin::{ManagementAction, ManagementReply, Vhosts, Which};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{Vhosts, Which};
 use holdfast_member::clock::Clock;
 use holdfast_member::network::http_server::{ByCertificate, Visitor};
 use holdfast_member::security::passwords::Door;
@@ -125,10 +126,8 @@ impl FromRequestParts<Arc<Management>> for Caller {
 
     async fn from_request_parts(parts: &mut Parts, management: &Arc<Management>) -> Result<Self, Refusal> {
         let user = LoggedIn::from_request_parts(parts, management).await?;
-        match management.manage(ManagementAction::Caller { name: user.0.name.clone() }).await? {
-            ManagementReply::Caller(found) => Ok(user.with(found.vhosts)),
-            _ => Err(Refusal::surprise()),
-        }
+        let found = management.ask(manage::Caller { name: user.0.name.clone() }).await?;
+        Ok(user.with(found.vhosts))
     }
 }
 

@@ -6,7 +6,8 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{GlobalParametersReport, ManagementAction, ManagementReply};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{GlobalParametersReport, ManagementAction};
 use holdfast_queue::meta::CLUSTER_NAME;
 use serde_json::{Map, Value as Json, json};
 
@@ -34,10 +35,7 @@ fn parameter_json((name, value): &(String, String)) -> Json {
 
 impl Management {
     async fn global_report(&self) -> Result<GlobalParametersReport, Refusal> {
-        match self.manage(ManagementAction::GlobalParameters).await? {
-            ManagementReply::GlobalParameters(report) => Ok(report),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::GlobalParameters {}).await
     }
 
     /// The name that was set for the cluster, or else its id.

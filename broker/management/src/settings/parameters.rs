@@ -69,7 +69,7 @@ impl Management {
             (OPERATOR_POLICY, _) => {
                 let policy = serde_json::from_value::<PolicyBody>(value.clone());
                 let policy = policy.map_err(|error| Refusal::bad(error.to_string()))?.into_policy()?;
-                self.ask(AdminAction::PutPolicy { kind: PolicyKind::Operator, vhost, name, policy }).await.map(drop)
+                self.ask(AdminAction::PutPolicy { kind: PolicyKind::Operator, vhost, name, policy }).await
             }
             (VHOST_LIMITS, LIMITS) => {
                 let value = value.as_object().ok_or_else(|| Refusal::bad("the limits must be an object"))?;

@@ -6,7 +6,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{AdminAction, AdminReply, PolicyReport};
+use holdfast_engine::admin::{AdminAction, PolicyReport, ask};
 use holdfast_member::admin::policies::{definition_of, policy as policy_json};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use serde::Deserialize;
@@ -62,10 +62,7 @@ impl PolicyBody {
 
 impl Management {
     pub(crate) async fn policies(&self, kind: PolicyKind) -> Result<Vec<PolicyReport>, Refusal> {
-        match self.ask(AdminAction::Policies { kind }).await? {
-            AdminReply::Policies(policies) => Ok(policies),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(ask::Policies { kind }).await
     }
 }
 

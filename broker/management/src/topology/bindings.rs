@@ -8,7 +8,8 @@ use axum::extract::{Path, State};
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
-use holdfast_engine::admin::{ManagementAction, ManagementReply, Vhosts};
+use holdfast_engine::admin::Vhosts;
+use holdfast_engine::admin::ask::manage;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{Binding, Destination};
@@ -219,10 +220,7 @@ impl Management {
         vhosts: Vhosts,
         destination: Option<Destination>,
     ) -> Result<Vec<(String, Binding)>, Refusal> {
-        match self.manage(ManagementAction::Bindings { vhosts, destination }).await? {
-            ManagementReply::Bindings(bindings) => Ok(bindings),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Bindings { vhosts, destination }).await
     }
 
     async fn binding(

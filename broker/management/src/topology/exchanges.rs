@@ -6,7 +6,8 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::get;
-use holdfast_engine::admin::{ExchangeDetail, ManagementAction, ManagementReply, PathEnd, Vhosts};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{ExchangeDetail, PathEnd, Vhosts};
 use holdfast_wire::Method;
 use serde_json::Value as Json;
 
@@ -34,10 +35,7 @@ pub(crate) fn exchange_name(in_path: &str) -> &str {
 
 impl Management {
     pub(crate) async fn exchanges(&self, vhosts: Vhosts, counted: bool) -> Result<Vec<ExchangeDetail>, Refusal> {
-        match self.manage(ManagementAction::Exchanges { vhosts, counted }).await? {
-            ManagementReply::Exchanges(exchanges) => Ok(exchanges),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Exchanges { vhosts, counted }).await
     }
 
     async fn exchange(

@@ -8,9 +8,10 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
+use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{
-    AdminAction, AdminReply, Growth, ManagementAction, ManagementReply, MemberHealth, PathEnd, QueueAction,
-    QueueDetail, QueueFigures, QueueName, QueueUsage, Rate, VhostTotals, Vhosts,
+    AdminAction, Growth, MemberHealth, PathEnd, QueueAction, QueueDetail, QueueFigures, QueueName, QueueUsage, Rate,
+    VhostTotals, Vhosts, ask,
 };
 use holdfast_member::threads::runtimes::long_work;
 use holdfast_queue::meta::QueueType;
@@ -42,25 +43,16 @@ impl Management {
         name: Option<String>,
         counted: bool,
     ) -> Result<Vec<QueueDetail>, Refusal> {
-        match self.manage(ManagementAction::Queues { vhosts, name, counted }).await? {
-            ManagementReply::Queues(queues) => Ok(queues),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Queues { vhosts, name, counted }).await
     }
 
     /// The number of queues in each virtual host, and the sums of their counts unless the query leaves out statistics.
     pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, asked: &Asked) -> Result<Vec<VhostTotals>, Refusal> {
-        match self.manage(ManagementAction::Totals { vhosts, counted: with_totals(asked) }).await? {
-            ManagementReply::Totals(totals) => Ok(totals),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Totals { vhosts, counted: with_totals(asked) }).await
     }
 
     pub(crate) async fn members(&self) -> Result<Vec<MemberHealth>, Refusal> {
-        match self.ask(AdminAction::Members).await? {
-            AdminReply::Members(members) => Ok(members),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(ask::Members {}).await
     }
 
     /// The names of the members that can be reached.
@@ -78,18 +70,12 @@ impl Management {
         // The names decide which queues are on the page, so nobody needs to describe or count the others.
         let (queues, counts) = {
             let _turn = turn().await;
-            let ManagementReply::QueueNames(names) = self.manage(ManagementAction::QueueNames { vhosts }).await? else {
-                return Err(Refusal::surprise());
-            };
+            let names = self.ask(manage::QueueNames { vhosts }).await?;
             let chosen = long_work(|| listing.choose(&names, write_name)).await?;
             (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
         };
-        match self.manage(ManagementAction::SomeQueues { queues, counted }).await? {
-            ManagementReply::Queues(page) => {
-                long_work(|| listing.answer_with(counts, page.iter().collect(), write)).await
-            }
-            _ => Err(Refusal::surprise()),
-        }
+        let page = self.ask(manage::SomeQueues { queues, counted }).await?;
+        long_work(|| listing.answer_with(counts, page.iter().collect(), write)).await
     }
 
     async fn has_queue(&self, caller: &Caller, vhost: &str, name: &str) -> Result<bool, Refusal> {

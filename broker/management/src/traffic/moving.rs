@@ -12,7 +12,8 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_engine::MOVES_MESSAGES;
-use holdfast_engine::admin::{ManagementAction, ManagementReply, WaitingMessage};
+use holdfast_engine::admin::WaitingMessage;
+use holdfast_engine::admin::ask::manage;
 use holdfast_wire::{FieldTable, FieldValue, Method, Properties};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
@@ -54,11 +55,9 @@ async fn messages(
         Some(text) => text.parse().map_err(|_| Refusal::bad(format!("`{key}` must be a number"))),
     };
     let (skip, count) = (number("skip", 0)?, number("count", 20)?);
-    let action = ManagementAction::Messages { vhost, name, user: caller.name, skip, count };
-    match management.manage(action).await? {
-        ManagementReply::Messages(waiting) => answer(Json::Array(waiting.iter().map(waiting_json).collect())),
-        _ => Err(Refusal::surprise()),
-    }
+    let action = manage::Messages { vhost, name, user: caller.name, skip, count };
+    let waiting = management.ask(action).await?;
+    answer(Json::Array(waiting.iter().map(waiting_json).collect()))
 }
 
 fn waiting_json(waiting: &WaitingMessage) -> Json {
@@ -317,10 +316,8 @@ impl Queue<'_> {
     async fn reach(&self, errand: &mut Errand) -> Result<Option<u64>, Refusal> {
         let Some(messages) = errand.chosen().map(|chosen| chosen.places()) else { return Ok(None) };
         let (vhost, name, user) = (self.vhost.to_owned(), self.name.to_owned(), self.caller.name.clone());
-        match self.management.manage(ManagementAction::Reach { vhost, name, user, messages }).await? {
-            ManagementReply::Reach(reach) => Ok(Some(reach)),
-            _ => Err(Refusal::surprise()),
-        }
+        let reach = self.management.ask(manage::Reach { vhost, name, user, messages }).await?;
+        Ok(Some(reach))
     }
 }
 

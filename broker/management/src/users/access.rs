@@ -10,8 +10,9 @@ use axum::http::StatusCode;
 use axum::routing::{get, post};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{
-    AccessReport, AdminAction, ManagementAction, ManagementReply, PermissionRecord, VhostReport, VhostTotals, Which,
+    AccessReport, AdminAction, ManagementAction, PermissionRecord, VhostReport, VhostTotals, Which,
 };
 use holdfast_member::security::passwords::{self, Door, RABBITMQ_HASHES};
 use holdfast_queue::meta::{Limits, NewUser};
@@ -48,18 +49,12 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 
 impl Management {
     pub(crate) async fn access(&self) -> Result<AccessReport, Refusal> {
-        match self.manage(ManagementAction::Access).await? {
-            ManagementReply::Access(report) => Ok(report),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::Access {}).await
     }
 
     /// Returns a part of what [`Self::access`] returns, at the cost of that part.
     pub(crate) async fn access_of(&self, users: Which, vhosts: Which) -> Result<AccessReport, Refusal> {
-        match self.manage(ManagementAction::AccessOf { users, vhosts }).await? {
-            ManagementReply::Access(report) => Ok(report),
-            _ => Err(Refusal::surprise()),
-        }
+        self.ask(manage::AccessOf { users, vhosts }).await
     }
 
     /// What a user may do in a virtual host. Fails with RabbitMQ's answer if one of them does not exist.

@@ -16,22 +16,18 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::{post, put};
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
+use holdfast_admin::{Barrier, BarrierTotals, Hold, HoldRenewal, Holds, MissingGroup, calls};
+use holdfast_engine::admin::{AdminErrorKind, ask};
 use holdfast_engine::backup::files::HoldNote;
-use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, is_hold_name};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use holdfast_engine::backup::{BarrierReport, BarrierRequest, Manifest, Totals, is_hold_name};
 
-use super::routes::{Admin, Answer, Refusal, done, parse, surprise};
+use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::routes::{Admin, parse};
 use crate::backup::holds::{HoldKeeper, HoldState};
 use crate::clock::wall_ms;
 use crate::storage::measured_files::MeasuredFiles;
 use crate::threads::inbox::Inbox;
 
-/// How long a hold lasts by default: enough to snapshot cloud volumes.
-const DEFAULT_HOLD_SECONDS: u64 = 600;
 /// The longest time that one request can ask for.
 const LONGEST_HOLD_SECONDS: u64 = 24 * 3600;
 
@@ -45,33 +41,15 @@ type Shared = State<Arc<Backup>>;
 /// The routes, for a server that has verified the caller's certificate.
 pub fn router(inbox: Inbox, data_dir: PathBuf, holds: HoldKeeper<MeasuredFiles>) -> Router {
     Router::new()
-        .route("/v1/backup/barriers", post(begin).get(list))
-        .route("/v1/backup/barriers/{id}", put(renew).delete(end))
+        .serve(begin)
+        .serve(list)
+        .serve(renew)
+        .serve(end)
         .with_state(Arc::new(Backup { admin: Admin::new(inbox, data_dir), holds }))
 }
 
-fn default_hold_seconds() -> u64 {
-    DEFAULT_HOLD_SECONDS
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct BarrierBody {
-    id: String,
-    #[serde(default = "default_hold_seconds")]
-    hold_seconds: u64,
-    #[serde(default)]
-    allow_partial: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct RenewBody {
-    hold_seconds: u64,
-}
-
-async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let BarrierBody { id, hold_seconds, allow_partial } = parse(&body)?;
+async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::TakeBarrier> {
+    let holdfast_admin::BarrierRequest { id, hold_seconds, allow_partial } = parse(&body)?;
     if is_hold_name(&id) {
         check_token(&backup, &headers).await?;
         match backup.holds.manifest(id.clone()).await.map_err(|error| failed(&error))? {
@@ -84,38 +62,34 @@ async fn begin(State(backup): Shared, headers: HeaderMap, body: Bytes) -> Answer
             }
         }
     }
-    let action = AdminAction::Barrier(BarrierRequest { id, hold_seconds, allow_partial });
-    match backup.admin.ask(&headers, action).await? {
-        AdminReply::Barrier(report) => {
-            let BarrierReport { manifest, manifest_sha256, .. } = *report;
-            Ok(axum::Json(barrier(&manifest, &manifest_sha256)).into_response())
-        }
-        _ => Err(surprise()),
-    }
+    let request = BarrierRequest { id, hold_seconds, allow_partial };
+    let BarrierReport { manifest, manifest_sha256, .. } = backup.admin.ask(&headers, ask::Barrier { request }).await?;
+    reply(barrier(manifest, manifest_sha256))
 }
 
 /// The answer to a repeated request, in case the caller did not get the first one. Holds on other members may have
 /// ended since; the caller finds that out when it renews them.
-fn answered_before(bytes: &[u8]) -> Answer {
+fn answered_before(bytes: &[u8]) -> Answer<calls::TakeBarrier> {
     let manifest = Manifest::from_file(bytes)
         .map_err(|error| failed(&std::io::Error::other(format!("its manifest is damaged: {error}"))))?;
     let (_, sha256) = manifest.to_file();
-    Ok(axum::Json(barrier(&manifest, &sha256)).into_response())
+    reply(barrier(manifest, sha256))
 }
 
-fn barrier(manifest: &Manifest, manifest_sha256: &str) -> Value {
-    json!({
-        "id": manifest.id,
-        "clusterId": manifest.cluster_id,
-        "clusterEpoch": manifest.cluster_epoch,
-        "takenAtMs": manifest.taken_at_ms,
-        "pauseMs": manifest.pause_ms,
-        "manifestSha256": manifest_sha256,
-        "totals": manifest.totals,
-        "missing": manifest.missing,
-        "members": manifest.members.iter().map(|member| &member.name).collect::<Vec<_>>(),
-        "holders": holder_sets(manifest),
-    })
+fn barrier(manifest: Manifest, manifest_sha256: String) -> Barrier {
+    let Totals { groups, queues, messages, message_bytes, files, file_bytes } = manifest.totals;
+    Barrier {
+        holders: holder_sets(&manifest).into_iter().map(|set| set.iter().cloned().collect()).collect(),
+        id: manifest.id,
+        cluster_id: manifest.cluster_id,
+        cluster_epoch: manifest.cluster_epoch,
+        taken_at_ms: manifest.taken_at_ms,
+        pause_ms: manifest.pause_ms,
+        manifest_sha256,
+        totals: BarrierTotals { groups, queues, messages, message_bytes, files, file_bytes },
+        missing: manifest.missing.into_iter().map(|it| MissingGroup { group: it.group, queues: it.queues }).collect(),
+        members: manifest.members.into_iter().map(|member| member.name).collect(),
+    }
 }
 
 /// Returns, for each group, the members that hold a complete replica of it. A backup that consists of volume snapshots
@@ -127,7 +101,7 @@ fn holder_sets(manifest: &Manifest) -> BTreeSet<&[String]> {
 /// Refuses the request of an operator process that another one has replaced: its `X-Holdfast-Token` is outdated. The
 /// engine checks this token in every request, so any request will do. The health in the answer is not used.
 async fn check_token(backup: &Backup, headers: &HeaderMap) -> Result<(), Refusal> {
-    backup.admin.ask(headers, AdminAction::Health).await.map(drop)
+    backup.admin.ask(headers, ask::Health {}).await.map(drop)
 }
 
 fn failed(error: &std::io::Error) -> Refusal {
@@ -141,14 +115,19 @@ fn named(id: String) -> Result<String, Refusal> {
     }
 }
 
-async fn list(State(backup): Shared) -> Answer {
-    let hold = |note: &HoldNote| json!({ "id": note.id, "member": note.member, "expiresAtMs": note.expires_at_ms });
+async fn list(State(backup): Shared) -> Answer<calls::GetHolds> {
+    let hold = |HoldNote { id, member, expires_at_ms, .. }| Hold { id, member, expires_at_ms };
     let notes = backup.holds.list().await.map_err(|error| failed(&error))?;
-    Ok(axum::Json(json!({ "holds": notes.iter().map(hold).collect::<Vec<_>>() })).into_response())
+    reply(Holds { holds: notes.into_iter().map(hold).collect() })
 }
 
-async fn renew(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>, body: Bytes) -> Answer {
-    let RenewBody { hold_seconds } = parse(&body)?;
+async fn renew(
+    State(backup): Shared,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> Answer<calls::RenewHold> {
+    let HoldRenewal { hold_seconds } = parse(&body)?;
     if hold_seconds == 0 || hold_seconds > LONGEST_HOLD_SECONDS {
         let error = format!("a hold of {hold_seconds} seconds is not possible");
         return Err(Refusal::new(AdminErrorKind::BadRequest, error, "ask for 1 to 86400"));
@@ -165,7 +144,7 @@ async fn renew(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>
     }
 }
 
-async fn end(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>) -> Answer {
+async fn end(State(backup): Shared, headers: HeaderMap, Path(id): Path<String>) -> Answer<calls::ReleaseHold> {
     let id = named(id)?;
     check_token(&backup, &headers).await?;
     backup.holds.remove(id).await.map_err(|error| failed(&error))?;

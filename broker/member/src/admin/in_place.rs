@@ -10,13 +10,12 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::post;
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
+use holdfast_admin::{StepDone, calls};
+use holdfast_engine::admin::{AdminErrorKind, ask};
 use holdfast_queue::in_place::RestoreStep;
-use serde_json::json;
 
-use super::routes::{Admin, Answer, Refusal, Shared, done, surprise};
+use super::dispatch::{Answer, Refusal, Serve, reply};
+use super::routes::{Admin, Shared};
 use crate::threads::inbox::Inbox;
 
 /// The longest message body (RabbitMQ's `max_message_size`, 128 MiB), and some space for the rest.
@@ -27,9 +26,7 @@ const LONGEST_NAME: usize = 255;
 
 /// The route, for a server that has verified the caller's certificate.
 pub fn router(inbox: Inbox, data_dir: PathBuf) -> Router {
-    Router::new()
-        .route("/v1/restore-in-place", post(step).layer(DefaultBodyLimit::max(STEP_LIMIT)))
-        .with_state(Arc::new(Admin::new(inbox, data_dir)))
+    Router::new().serve(step).layer(DefaultBodyLimit::max(STEP_LIMIT)).with_state(Arc::new(Admin::new(inbox, data_dir)))
 }
 
 /// Returns why AMQP does not allow this name for a queue or virtual host. Clients could neither use nor delete it.
@@ -56,17 +53,12 @@ fn check_names(step: &RestoreStep) -> Result<(), Refusal> {
     }
 }
 
-async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
+async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::RestoreInPlace> {
     let step = RestoreStep::from_bytes(&body).map_err(|error| {
         let error = format!("the body is no step of a restore: {error}");
         Refusal::new(AdminErrorKind::BadRequest, error, "use `holdfast-broker restore queue` of the same version")
     })?;
     check_names(&step)?;
-    match admin.ask(&headers, AdminAction::RestoreStep(Box::new(step))).await? {
-        AdminReply::Done => done(),
-        AdminReply::InPlace { messages, complete } => {
-            Ok(axum::Json(json!({ "messages": messages, "complete": complete })).into_response())
-        }
-        _ => Err(surprise()),
-    }
+    let (messages, complete) = admin.ask(&headers, ask::RestoreStep(step)).await?.unzip();
+    reply(StepDone { messages, complete })
 }

@@ -1,12 +1,13 @@
-//! The admin API: the operator's only endpoint on a running broker. JSON over HTTP, with mutual TLS.
+//! The admin API: the operator's only endpoint on a running broker. JSON over HTTP, with mutual TLS. Its calls
+//! and their JSON are in [`holdfast_admin`], and their handlers here.
 
 pub mod backup;
-pub mod client;
+mod dispatch;
 pub mod in_place;
-pub mod json;
 pub mod policies;
 pub mod process;
 mod queue_recovery;
 pub mod recovery;
+mod replies;
 pub mod restore;
 pub mod routes;

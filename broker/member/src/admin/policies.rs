@@ -6,110 +6,86 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::{delete, get, post, put};
+use holdfast_admin::{Call, Done, ListedPolicy, Policies, Policy, Queue, QueueReplica, Queues, calls};
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, AdminReply, ManagementAction, PolicyReport as Listed, QueueAction, QueueReplica,
-    QueueReport,
+    AdminAction, AdminErrorKind, ManagementAction, PolicyReport as Listed, QueueAction, QueueReport, ask,
 };
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
-use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
-use super::routes::{Admin, Answer, Refusal, Shared, done, limit_of, parse, surprise};
+use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::routes::{Admin, Shared, limit_of, parse};
 
 /// Default number of queues in an answer.
 const QUEUES_LIMIT: usize = 1000;
 
-/// `PUT /v1/policies/{vhost}/{name}`, with RabbitMQ's field names.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
-struct PolicyBody {
-    pattern: String,
-    definition: Map<String, Json>,
-    #[serde(default)]
-    priority: i64,
-    #[serde(default = "all")]
-    apply_to: String,
+/// The calls for one kind of policy.
+trait PolicyCalls: 'static {
+    const KIND: PolicyKind;
+    type Get: Call<Reply = Policies>;
+    type Put: Call<Reply = Done>;
+    type Delete: Call<Reply = Done>;
 }
 
-/// `POST /v1/queues/{vhost}/{name}/actions`, as in RabbitMQ's management API.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ActionBody {
-    action: String,
+struct OfUsers;
+struct OfOperators;
+
+impl PolicyCalls for OfUsers {
+    const KIND: PolicyKind = PolicyKind::User;
+    type Get = calls::GetPolicies;
+    type Put = calls::PutPolicy;
+    type Delete = calls::DeletePolicy;
 }
 
-fn all() -> String {
-    ApplyTo::All.name().to_owned()
+impl PolicyCalls for OfOperators {
+    const KIND: PolicyKind = PolicyKind::Operator;
+    type Get = calls::GetOperatorPolicies;
+    type Put = calls::PutOperatorPolicy;
+    type Delete = calls::DeleteOperatorPolicy;
 }
 
 pub(super) fn router() -> Router<Arc<Admin>> {
-    let of = |kind: PolicyKind| {
-        put(move |admin: Shared, headers: HeaderMap, path: Path<(String, String)>, body: Bytes| {
-            put_policy(kind, admin, headers, path, body)
-        })
-        .delete(move |admin: Shared, headers: HeaderMap, path: Path<(String, String)>| {
-            delete_policy(kind, admin, headers, path)
-        })
-    };
-    let list = |kind: PolicyKind| get(move |admin: Shared, headers: HeaderMap| get_policies(kind, admin, headers));
-    Router::new()
-        .route("/v1/policies", list(PolicyKind::User))
-        .route("/v1/policies/{vhost}/{name}", of(PolicyKind::User))
-        .route("/v1/operator-policies", list(PolicyKind::Operator))
-        .route("/v1/operator-policies/{vhost}/{name}", of(PolicyKind::Operator))
-        .route("/v1/queues", get(get_queues))
-        .route("/v1/queues/{vhost}/{name}", delete(delete_queue))
-        .route("/v1/queues/{vhost}/{name}/actions", post(act_on_queue))
+    fn policies<P: PolicyCalls>() -> Router<Arc<Admin>> {
+        Router::new().serve(get_policies::<P>).serve(put_policy::<P>).serve(delete_policy::<P>)
+    }
+    policies::<OfUsers>().merge(policies::<OfOperators>()).serve(get_queues).serve(delete_queue).serve(act_on_queue)
 }
 
-async fn put_policy(
-    kind: PolicyKind,
+async fn put_policy<P: PolicyCalls>(
     State(admin): Shared,
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
-    let body: PolicyBody = parse(&body)?;
+) -> Answer<P::Put> {
+    let body: Policy = parse(&body)?;
     let bad = |error: String| Refusal::new(AdminErrorKind::BadRequest, error, "correct the policy and send it again");
     let apply_to = ApplyTo::from_name(&body.apply_to).map_err(bad)?;
     let definition = definition_of(&body.definition).map_err(bad)?;
     let policy = NewPolicy { pattern: body.pattern, apply_to, priority: body.priority, definition };
-    admin.ask(&headers, AdminAction::PutPolicy { kind, vhost, name, policy }).await?;
+    admin.ask(&headers, AdminAction::PutPolicy { kind: P::KIND, vhost, name, policy }).await?;
     done()
 }
 
-async fn delete_policy(
-    kind: PolicyKind,
+async fn delete_policy<P: PolicyCalls>(
     State(admin): Shared,
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
-) -> Answer {
-    admin.ask(&headers, AdminAction::DeletePolicy { kind, vhost, name }).await?;
+) -> Answer<P::Delete> {
+    admin.ask(&headers, AdminAction::DeletePolicy { kind: P::KIND, vhost, name }).await?;
     done()
 }
 
-async fn get_policies(kind: PolicyKind, State(admin): Shared, headers: HeaderMap) -> Answer {
-    match admin.ask(&headers, AdminAction::Policies { kind }).await? {
-        AdminReply::Policies(list) => {
-            Ok(axum::Json(json!({ "policies": list.iter().map(policy).collect::<Vec<_>>() })).into_response())
-        }
-        _ => Err(surprise()),
-    }
+async fn get_policies<P: PolicyCalls>(State(admin): Shared, headers: HeaderMap) -> Answer<P::Get> {
+    let policies = admin.ask(&headers, ask::Policies { kind: P::KIND }).await?;
+    reply(Policies { policies: policies.iter().map(listed).collect() })
 }
 
-async fn get_queues(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer {
+async fn get_queues(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer<calls::GetQueues> {
     let limit = limit_of(query.as_deref(), QUEUES_LIMIT)?;
     // Requests one queue more than it returns, to find out whether there are more.
-    match admin.ask(&headers, AdminAction::Queues { limit: limit.saturating_add(1) }).await? {
-        AdminReply::Queues(list) => {
-            let queues: Vec<Json> = list.iter().take(limit).map(queue).collect();
-            Ok(axum::Json(json!({ "queues": queues, "truncated": list.len() > limit })).into_response())
-        }
-        _ => Err(surprise()),
-    }
+    let queues = admin.ask(&headers, ask::Queues { limit: limit.saturating_add(1) }).await?;
+    reply(Queues { truncated: queues.len() > limit, queues: queues.into_iter().take(limit).map(queue).collect() })
 }
 
 /// Deletes a queue with its messages, whether or not its replicas answer. With a condition they must answer.
@@ -118,7 +94,7 @@ async fn delete_queue(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     RawQuery(query): RawQuery,
-) -> Answer {
+) -> Answer<calls::DeleteQueue> {
     let (mut if_unused, mut if_empty) = (false, false);
     for condition in query.iter().flat_map(|query| query.split('&')) {
         match condition {
@@ -144,8 +120,8 @@ async fn act_on_queue(
     headers: HeaderMap,
     Path((vhost, name)): Path<(String, String)>,
     body: Bytes,
-) -> Answer {
-    let ActionBody { action } = parse(&body)?;
+) -> Answer<calls::ActOnQueue> {
+    let holdfast_admin::QueueAction { action } = parse(&body)?;
     let action = match action.as_str() {
         "sync" => QueueAction::Sync,
         "cancel_sync" => QueueAction::CancelSync,
@@ -176,52 +152,58 @@ pub fn definition_of(body: &Map<String, Json>) -> Result<Arguments, String> {
     body.iter().map(|(name, json)| Ok((name.clone(), value(name, json)?))).collect::<Result<_, _>>().map(Arguments)
 }
 
-fn definition(arguments: &Arguments) -> Json {
+fn definition(arguments: &Arguments) -> Map<String, Json> {
     let value = |value: &Value| match (value, value.as_integer()) {
         (_, Some(number)) => json!(number),
         (Value::Bool(flag), _) => json!(flag),
         (Value::Array(items), _) => json!(items.iter().map(ToString::to_string).collect::<Vec<_>>()),
         (other, _) => json!(other.to_string()),
     };
-    Json::Object(arguments.iter().map(|(name, it)| (name.to_owned(), value(it))).collect())
+    arguments.iter().map(|(name, it)| (name.to_owned(), value(it))).collect()
 }
 
-pub fn policy(listed: &Listed) -> Json {
+/// A policy as both APIs list it.
+pub fn policy(policy: &Listed) -> Json {
+    json!(listed(policy))
+}
+
+fn listed(listed: &Listed) -> ListedPolicy {
     let NewPolicy { pattern, apply_to, priority, definition: of } = &listed.policy;
-    json!({
-        "vhost": listed.vhost,
-        "name": listed.name,
-        "pattern": pattern,
-        "apply-to": apply_to.name(),
-        "priority": priority,
-        "definition": definition(of),
-    })
+    ListedPolicy {
+        vhost: listed.vhost.clone(),
+        name: listed.name.clone(),
+        pattern: pattern.clone(),
+        apply_to: apply_to.name().to_owned(),
+        priority: *priority,
+        definition: definition(of),
+    }
 }
 
-fn queue(queue: &QueueReport) -> Json {
+fn queue(queue: QueueReport) -> Queue {
     let policy = queue.policy.as_ref();
-    json!({
-        "vhost": queue.vhost,
-        "name": queue.name,
-        "group": queue.group.map(|group| group.0),
-        "policy": policy.and_then(|policy| policy.user.as_ref()),
-        "operatorPolicy": policy.and_then(|policy| policy.operator.as_ref()),
-        "effectivePolicy": policy.map(|policy| definition(&policy.definition)),
-        "leader": queue.leader,
-        "replicasWanted": queue.replicas_wanted,
-        "minInSyncReplicas": queue.min_in_sync_replicas,
-        "replicas": queue.replicas.iter().map(replica).collect::<Vec<_>>(),
-        "movingTo": queue.moving_to,
-        "unsynchronised": queue.unsynchronised,
-    })
-}
-
-fn replica(replica: &QueueReplica) -> Json {
-    json!({ "name": replica.name, "voter": replica.voter, "synchronised": replica.synchronised })
+    let replicas = queue.replicas.into_iter();
+    Queue {
+        vhost: queue.vhost,
+        name: queue.name,
+        group: queue.group.map(|group| group.0),
+        policy: policy.and_then(|policy| policy.user.clone()),
+        operator_policy: policy.and_then(|policy| policy.operator.clone()),
+        effective_policy: policy.map(|policy| definition(&policy.definition).into()),
+        leader: queue.leader,
+        replicas_wanted: queue.replicas_wanted,
+        min_in_sync_replicas: queue.min_in_sync_replicas,
+        replicas: replicas
+            .map(|it| QueueReplica { name: it.name, voter: it.voter, synchronised: it.synchronised })
+            .collect(),
+        moving_to: queue.moving_to,
+        unsynchronised: queue.unsynchronised,
+    }
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_engine::admin::AdminReply;
+
     use super::*;
     use crate::admin::routes::tests::call;
 

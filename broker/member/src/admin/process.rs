@@ -5,54 +5,39 @@
 //! | `PUT /v1/memory-watermark` | `{"relative": 0.4}` or `{"bytes": 2000000000}`: changes the watermark until the process ends |
 //! | `POST /v1/restart` | stops the process as SIGTERM does. What started it, such as Kubernetes, starts it again |
 
+use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
-use axum::response::IntoResponse;
-use axum::routing::{post, put};
-use axum::{Json, Router};
+use holdfast_admin::{WantedWatermark as Wanted, calls};
 use holdfast_engine::admin::AdminErrorKind;
 use rustix::process::{Signal, getpid, kill_process};
-use serde::Deserialize;
-use serde_json::json;
 
-use super::routes::{Answer, Refusal, done, parse};
+use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::routes::parse;
 use crate::monitoring::memory::Watermark;
 
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-enum Wanted {
-    /// Part of the memory that the process may use.
-    Relative(f64),
-    Bytes(u64),
-}
-
-impl Wanted {
-    /// At least 1, since 0 would mean that there is no watermark.
-    fn bytes(&self, limit: Option<u64>) -> Result<u64, Refusal> {
-        let refuse = |error| {
-            Err(Refusal::new(
-                AdminErrorKind::BadRequest,
-                error,
-                "give a part of the memory from 0 to 1, or a number of bytes as `bytes`",
-            ))
-        };
-        match (self, limit) {
-            (Self::Bytes(bytes), _) => Ok((*bytes).max(1)),
-            (Self::Relative(part), _) if !(0.0..=1.0).contains(part) => refuse("the part is not between 0 and 1"),
-            (Self::Relative(part), Some(limit)) => Ok(((limit as f64 * part) as u64).max(1)),
-            (Self::Relative(_), None) => refuse("the memory limit of this process is unknown"),
-        }
+/// At least 1, since 0 would mean that there is no watermark.
+fn bytes_of(wanted: Wanted, limit: Option<u64>) -> Result<u64, Refusal> {
+    let refuse = |error| {
+        Err(Refusal::new(
+            AdminErrorKind::BadRequest,
+            error,
+            "give a part of the memory from 0 to 1, or a number of bytes as `bytes`",
+        ))
+    };
+    match (wanted, limit) {
+        (Wanted::Bytes(bytes), _) => Ok(bytes.max(1)),
+        (Wanted::Relative(part), _) if !(0.0..=1.0).contains(&part) => refuse("the part is not between 0 and 1"),
+        (Wanted::Relative(part), Some(limit)) => Ok(((limit as f64 * part) as u64).max(1)),
+        (Wanted::Relative(_), None) => refuse("the memory limit of this process is unknown"),
     }
 }
 
 pub fn router(watermark: Watermark) -> Router {
-    Router::new()
-        .route("/v1/memory-watermark", put(set))
-        .with_state(watermark)
-        .route("/v1/restart", post(|| async { restart() }))
+    Router::new().serve(set).serve(restart).with_state(watermark)
 }
 
-fn restart() -> Answer {
+async fn restart() -> Answer<calls::Restart> {
     tracing::warn!("an administrator restarts this member");
     kill_process(getpid(), Signal::TERM).map_err(|error| {
         let error = format!("cannot stop this process: {error}");
@@ -61,11 +46,11 @@ fn restart() -> Answer {
     done()
 }
 
-async fn set(State(watermark): State<Watermark>, body: Bytes) -> Answer {
-    let bytes = parse::<Wanted>(&body)?.bytes(watermark.limit_bytes())?;
+async fn set(State(watermark): State<Watermark>, body: Bytes) -> Answer<calls::PutWatermark> {
+    let bytes = bytes_of(parse(&body)?, watermark.limit_bytes())?;
     watermark.set(bytes).await;
     tracing::warn!(bytes, "the memory watermark was changed until this process ends");
-    Ok(Json(json!({ "bytes": bytes })).into_response())
+    reply(holdfast_admin::Watermark { bytes })
 }
 
 #[cfg(test)]
@@ -74,7 +59,8 @@ mod tests {
 
     #[test]
     fn a_watermark_is_a_part_of_the_memory_or_a_number_of_bytes() {
-        let bytes = |text: &str, limit| parse::<Wanted>(&Bytes::from(text.to_owned())).and_then(|it| it.bytes(limit));
+        let bytes =
+            |text: &str, limit| parse::<Wanted>(&Bytes::from(text.to_owned())).and_then(|it| bytes_of(it, limit));
         let cases = [
             (r#"{"relative": 0.4}"#, Some(1000), Some(400)),
             (r#"{"relative": 0.0}"#, Some(1000), Some(1)),

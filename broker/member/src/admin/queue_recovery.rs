@@ -11,73 +11,56 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::post;
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
-use holdfast_engine::queue_recovery::{QueueGroupPlan, QueuePlan, QueueScope};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use holdfast_admin::{QueueRecovery, QueueRecoveryPlan, calls};
+use holdfast_engine::admin::{AdminAction, AdminErrorKind, ask};
+use holdfast_engine::queue_recovery::{QueueGroupPlan, QueueScope};
+use serde_json::json;
 
-use super::routes::{Admin, Answer, Refusal, Shared, done, parse, surprise};
+use super::dispatch::{Answer, Refusal, Serve, done, reply};
+use super::routes::{Admin, Shared, parse};
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
-struct Body {
-    vhost: Option<String>,
-    queue: Option<String>,
-    even_if_away: bool,
-    plan_hash: Option<String>,
-}
-
-impl Body {
-    fn scope(&self) -> Result<QueueScope, Refusal> {
-        let queue = match (&self.vhost, &self.queue) {
-            (None, None) => None,
-            (vhost, Some(queue)) => Some((vhost.clone().unwrap_or_else(|| "/".into()), queue.clone())),
-            (Some(_), None) => {
-                let hint = "add the queue's name, or leave the virtual host out";
-                return Err(Refusal::new(AdminErrorKind::BadRequest, "a virtual host alone names no queue", hint));
-            }
-        };
-        Ok(QueueScope { even_if_away: self.even_if_away, queue })
-    }
+fn scope(body: &QueueRecovery) -> Result<QueueScope, Refusal> {
+    let queue = match (&body.vhost, &body.queue) {
+        (None, None) => None,
+        (vhost, Some(queue)) => Some((vhost.clone().unwrap_or_else(|| "/".into()), queue.clone())),
+        (Some(_), None) => {
+            let hint = "add the queue's name, or leave the virtual host out";
+            return Err(Refusal::new(AdminErrorKind::BadRequest, "a virtual host alone names no queue", hint));
+        }
+    };
+    Ok(QueueScope { even_if_away: body.even_if_away, queue })
 }
 
 pub(super) fn router() -> Router<Arc<Admin>> {
-    Router::new().route("/v1/recovery/queues/plan", post(plan)).route("/v1/recovery/queues/apply", post(apply))
+    Router::new().serve(plan).serve(apply)
 }
 
-async fn plan(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: Body = if body.is_empty() { Body::default() } else { parse(&body)? };
-    let action = AdminAction::RecoverQueues { scope: body.scope()?, plan_hash: None };
-    match admin.ask(&headers, action).await? {
-        AdminReply::QueuePlan(plan) => Ok(axum::Json(as_json(&plan)).into_response()),
-        _ => Err(surprise()),
-    }
-}
-
-/// The keys are the same as in the plan for a whole cluster.
-fn as_json(plan: &QueuePlan) -> Value {
-    json!({
-        "planHash": plan.hash(),
-        "needed": !plan.groups.is_empty() || !plan.damaged.is_empty(),
-        "mayLose": plan.groups.iter().any(QueueGroupPlan::may_lose),
-        "plan": plan,
+async fn plan(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PlanQueueRecovery> {
+    let body = if body.is_empty() { QueueRecovery::default() } else { parse(&body)? };
+    let plan = admin.ask(&headers, ask::PlanQueueRecovery { scope: scope(&body)? }).await?;
+    reply(QueueRecoveryPlan {
+        plan_hash: plan.hash(),
+        needed: !plan.groups.is_empty() || !plan.damaged.is_empty(),
+        may_lose: plan.groups.iter().any(QueueGroupPlan::may_lose),
+        plan: json!(plan),
     })
 }
 
-async fn apply(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: Body = parse(&body)?;
+async fn apply(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::ApplyQueueRecovery> {
+    let body: QueueRecovery = parse(&body)?;
     if body.plan_hash.is_none() {
         let hint = "read what /v1/recovery/queues/plan says, and give its planHash";
         return Err(Refusal::new(AdminErrorKind::BadRequest, "the hash of a plan is needed", hint));
     }
-    admin.ask(&headers, AdminAction::RecoverQueues { scope: body.scope()?, plan_hash: body.plan_hash }).await?;
+    admin.ask(&headers, AdminAction::RecoverQueues { scope: scope(&body)?, plan_hash: body.plan_hash }).await?;
     done()
 }
 
 #[cfg(test)]
 mod tests {
+    use holdfast_engine::admin::AdminReply;
+    use holdfast_engine::queue_recovery::QueuePlan;
+
     use super::super::routes::tests::call;
     use super::*;
 

@@ -25,14 +25,12 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::{get, post};
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
+use holdfast_admin::{Freeze, Frozen, PartDone, PartRequest, PlanRequest, calls};
+use holdfast_engine::admin::{AdminErrorKind, ask};
 use holdfast_engine::recovery::PlanError;
-use serde::Deserialize;
-use serde_json::json;
 
-use super::routes::{Admin, Answer, Refusal, parse, surprise};
+use super::dispatch::{Answer, Refusal, Serve, reply, reply_in_full, surprise};
+use super::routes::{Admin, parse};
 use crate::failure::{ExitKind, Failure};
 use crate::recovery::dirs::{StoppedDir, Surveyed};
 use crate::recovery::plan::HashedPlan;
@@ -87,35 +85,13 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, brake: JournalBrake, end_process:
     let recovery =
         Arc::new(Recovery { admin: Admin::new(inbox, data_dir), brake, end_process, prepared: Mutex::default() });
     Router::new()
-        .route("/v1/recovery/freeze", post(freeze))
-        .route("/v1/recovery/survey", get(survey))
-        .route("/v1/recovery/plan", post(plan))
-        .route("/v1/recovery/prepare", post(prepare))
-        .route("/v1/recovery/apply", post(apply))
+        .serve(freeze)
+        .serve(survey)
+        .serve(plan)
+        .serve(prepare)
+        .serve(apply)
         .layer(DefaultBodyLimit::max(BODY_LIMIT))
         .with_state(recovery)
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct FreezeBody {
-    seconds: u64,
-    #[serde(default)]
-    even_with_majority: bool,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct PlanBody {
-    found: Vec<Surveyed>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-struct PartBody {
-    plan_hash: String,
-    nonce: String,
-    found: Vec<Surveyed>,
 }
 
 fn conflict(error: impl Into<String>, hint: &str) -> Refusal {
@@ -133,14 +109,13 @@ fn busy() -> Refusal {
 impl Recovery {
     /// A member with a majority needs no recovery, and must not be paused unless that was requested.
     async fn refuse_quorum(&self, headers: &HeaderMap, asked_for: bool) -> Result<(), Refusal> {
-        match self.admin.ask(headers, AdminAction::Health).await? {
-            AdminReply::Health(health) if health.quorum && !asked_for => Err(conflict(
+        match self.admin.ask(headers, ask::Health {}).await?.quorum && !asked_for {
+            true => Err(conflict(
                 "this member is in touch with a majority: there is nothing to recover",
                 "a recovery is for members whose majority is gone for good; if a queue has lost its own, freeze all members \
                  with evenWithMajority first",
             )),
-            AdminReply::Health(_) => Ok(()),
-            _ => Err(surprise()),
+            false => Ok(()),
         }
     }
 
@@ -238,8 +213,8 @@ impl Recovery {
     }
 }
 
-async fn freeze(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let FreezeBody { seconds, even_with_majority } = parse(&body)?;
+async fn freeze(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::FreezeMember> {
+    let Freeze { seconds, even_with_majority } = parse(&body)?;
     let wanted = Duration::from_secs(seconds);
     if wanted > LONGEST_FREEZE {
         let error = format!("{seconds} seconds are too long");
@@ -252,21 +227,21 @@ async fn freeze(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Ans
         }
         let this = Arc::clone(&recovery);
         tokio::task::spawn_blocking(move || this.discard_prepared()).await.map_err(|_| surprise())?;
-        return Ok(axum::Json(json!({ "frozenForSeconds": 0 })).into_response());
+        return reply(Frozen { frozen_for_seconds: 0 });
     }
     recovery.refuse_quorum(&headers, even_with_majority).await?;
     let this = Arc::clone(&recovery);
     match tokio::task::spawn_blocking(move || this.brake.freeze(wanted)).await {
-        Ok(true) => Ok(axum::Json(json!({ "frozenForSeconds": seconds })).into_response()),
+        Ok(true) => reply(Frozen { frozen_for_seconds: seconds }),
         Ok(false) => Err(conflict("the journal cannot be paused", "its disk may hang; try again")),
         Err(_) => Err(surprise()),
     }
 }
 
-async fn survey(State(recovery): Shared, headers: HeaderMap) -> Answer {
+async fn survey(State(recovery): Shared, headers: HeaderMap) -> Answer<calls::SurveyDisk> {
     recovery.refuse_quorum(&headers, recovery.brake.is_frozen()).await?;
     let surveyed = recovery.while_paused(|this, _| Ok(this.read()?.surveyed)).await?;
-    Ok(axum::Json(surveyed).into_response())
+    reply_in_full(surveyed)
 }
 
 fn make(found: &[Surveyed], hash: Option<&str>) -> Result<HashedPlan, Refusal> {
@@ -274,15 +249,15 @@ fn make(found: &[Surveyed], hash: Option<&str>) -> Result<HashedPlan, Refusal> {
     HashedPlan::make(found, hash).map_err(refused)
 }
 
-async fn plan(body: Bytes) -> Answer {
-    let PlanBody { found } = parse(&body)?;
-    Ok(axum::Json(make(&found, None)?.as_json()).into_response())
+async fn plan(body: Bytes) -> Answer<calls::PlanRecovery> {
+    let PlanRequest::<Vec<Surveyed>> { found } = parse(&body)?;
+    reply_in_full(make(&found, None)?.as_json())
 }
 
 /// Reads a request to prepare or apply a part. Checks that its surveys lead to the plan that it names, and that this
 /// plan is needed.
 async fn part_of(recovery: &Recovery, headers: &HeaderMap, body: &Bytes) -> Result<Part, Refusal> {
-    let PartBody { plan_hash, nonce, found } = parse(body)?;
+    let PartRequest::<Vec<Surveyed>> { plan_hash, nonce, found } = parse(body)?;
     let nonce = u64::from_str_radix(&nonce, 16).map_err(|_| {
         let error = format!("the nonce `{nonce}` is not a number in hex");
         Refusal::new(AdminErrorKind::BadRequest, error, "draw 64 bits at random, the same for all members")
@@ -310,7 +285,7 @@ fn same_recovery(begun: u64, nonce: u64) -> Result<(), Refusal> {
     Err(conflict(error, "give that one: under two numbers the members would refuse each other"))
 }
 
-async fn prepare(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer {
+async fn prepare(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PrepareRecovery> {
     let part = part_of(&recovery, &headers, &body).await?;
     if !recovery.brake.is_frozen() {
         let hint = "freeze it first: what is prepared counts only while nothing is written";
@@ -325,12 +300,12 @@ async fn prepare(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> An
             Ok(before)
         })
         .await?;
-    Ok(axum::Json(json!({ "epoch": epoch, "doneBefore": before })).into_response())
+    reply(PartDone { epoch, done_before: before })
 }
 
-async fn apply(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer {
+async fn apply(State(recovery): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::ApplyRecovery> {
     let part = part_of(&recovery, &headers, &body).await?;
     let epoch = part.made.plan.next_epoch();
     let before = recovery.while_paused(move |this, pause| this.apply(pause, &part)).await?;
-    Ok(axum::Json(json!({ "epoch": epoch, "doneBefore": before })).into_response())
+    reply(PartDone { epoch, done_before: before })
 }

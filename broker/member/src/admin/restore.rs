@@ -17,19 +17,17 @@ use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::http::HeaderMap;
-use axum::response::IntoResponse;
-use axum::routing::{delete, get, post, put};
-use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ExpectedMember as AdminMember, Health};
+use holdfast_admin::{Bootstrap, Call, ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState as Stage, calls};
+use holdfast_engine::admin::{AdminErrorKind, ExpectedMember as AdminMember, Health, ask};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::restore::{Coverage, NewCluster};
 use holdfast_queue::meta::{ExpectedMember, NewUser};
 use http_body_util::BodyExt;
-use serde_json::{Value, json};
 use tokio::sync::{Semaphore, mpsc};
 
-use super::json::BootstrapBody;
-use super::routes::{Admin, Answer, Refusal, credentials, done, expected, parse, surprise, token};
+use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
+use super::routes::{Admin, credentials, expected, parse, token};
 use crate::backup::received::{Incoming, Received, Refused, Turn};
 use crate::backup::restored_journal::{self, RestoreRecord};
 use crate::clock::{random_u64, random_u128};
@@ -122,12 +120,14 @@ pub fn router(
     let (admin, room) = (Admin::new(inbox, data_dir), Semaphore::new(FILES_AT_ONCE));
     let restore = Arc::new(Restore { admin, brake, end_process, state, room });
     Ok(Router::new()
-        .route("/v1/restore", get(status))
-        .route("/v1/restore/{backup}", delete(give_up))
-        .route("/v1/restore/{backup}/manifest", put(begin).layer(DefaultBodyLimit::max(MANIFEST_LIMIT)))
-        .route("/v1/restore/{backup}/members/{member}/files", get(files))
-        .route("/v1/restore/{backup}/members/{member}/files/{name}", put(file))
-        .route("/v1/restore/{backup}/apply", post(apply))
+        .serve(begin)
+        // A layer applies to the routes before it.
+        .layer(DefaultBodyLimit::max(MANIFEST_LIMIT))
+        .serve(status)
+        .serve(give_up)
+        .serve(files)
+        .serve(file)
+        .serve(apply)
         .with_state(restore))
 }
 
@@ -166,18 +166,18 @@ impl RestoreState {
         }
     }
 
-    fn as_json(&self) -> Value {
+    fn progress(&self) -> RestoreProgress {
         let received = self.received.as_ref();
         let progress = received.map(Received::progress).unwrap_or_default();
         let made_by = self.made_by.as_ref();
         let state = match (&self.work, received) {
-            (Work::Building { .. }, _) => "building",
-            (Work::Failed { .. }, _) => "failed",
-            (Work::Done, _) => "done",
-            (_, Some(_)) if progress.uncovered == 0 => "complete",
-            (_, Some(_)) => "receiving",
-            (_, None) if made_by.is_some() => "done",
-            (_, None) => "none",
+            (Work::Building { .. }, _) => Stage::Building,
+            (Work::Failed { .. }, _) => Stage::Failed,
+            (Work::Done, _) => Stage::Done,
+            (_, Some(_)) if progress.uncovered == 0 => Stage::Complete,
+            (_, Some(_)) => Stage::Receiving,
+            (_, None) if made_by.is_some() => Stage::Done,
+            (_, None) => Stage::None,
         };
         let error = match &self.work {
             Work::Hindered { error } | Work::Failed { error } => Some(error),
@@ -185,17 +185,17 @@ impl RestoreState {
         };
         let backup = received.map(|it| &it.backup).or(made_by.map(|it| &it.backup));
         let sum = received.map(|it| &it.manifest_sha256).or(made_by.map(|it| &it.manifest_sha256));
-        json!({
-            "backup": backup,
-            "manifestSha256": sum,
-            "clusterId": made_by.map(|it| &it.cluster_id),
-            "state": state,
-            "filesPresent": progress.files_present,
-            "bytesPresent": progress.bytes_present,
-            "bytesNeeded": progress.bytes_needed,
-            "uncoveredGroups": progress.uncovered,
-            "error": error,
-        })
+        RestoreProgress {
+            backup: backup.cloned(),
+            manifest_sha256: sum.cloned(),
+            cluster_id: made_by.map(|it| it.cluster_id.clone()),
+            state,
+            files_present: progress.files_present,
+            bytes_present: progress.bytes_present,
+            bytes_needed: progress.bytes_needed,
+            uncovered_groups: progress.uncovered,
+            error: error.cloned(),
+        }
     }
 }
 
@@ -224,15 +224,12 @@ impl Restore {
     }
 
     /// Returns the health of this member. Refuses the token of an operator process that has lost its lease.
-    async fn health(&self, headers: &HeaderMap) -> Result<Box<Health>, Refusal> {
-        match self.admin.ask(headers, AdminAction::Health).await? {
-            AdminReply::Health(health) => Ok(health),
-            _ => Err(surprise()),
-        }
+    async fn health(&self, headers: &HeaderMap) -> Result<Health, Refusal> {
+        self.admin.ask(headers, ask::Health {}).await
     }
 
     /// Refuses a member that is in a cluster.
-    async fn blank(&self, headers: &HeaderMap) -> Result<Box<Health>, Refusal> {
+    async fn blank(&self, headers: &HeaderMap) -> Result<Health, Refusal> {
         let health = self.health(headers).await?;
         match &health.cluster_id {
             Some(id) => {
@@ -244,11 +241,11 @@ impl Restore {
     }
 }
 
-fn answer(state: &RestoreState) -> Answer {
-    Ok(axum::Json(state.as_json()).into_response())
+fn answer<C: Call<Reply = RestoreProgress>>(state: &RestoreState) -> Answer<C> {
+    reply(state.progress())
 }
 
-async fn status(State(restore): Shared) -> Answer {
+async fn status(State(restore): Shared) -> Answer<calls::GetRestore> {
     restore.with_state(|_, state| answer(state)).await
 }
 
@@ -258,7 +255,7 @@ async fn begin(
     Path(backup): Path<String>,
     RawQuery(query): RawQuery,
     body: Bytes,
-) -> Answer {
+) -> Answer<calls::BeginRestore> {
     let sha256 = query.as_deref().and_then(|query| query.strip_prefix("sha256=")).map(str::to_owned);
     let sha256 = sha256.ok_or_else(|| {
         let error = "the checksum of the manifest is missing";
@@ -281,7 +278,10 @@ async fn begin(
     restore.with_state(work).await
 }
 
-async fn files(State(restore): Shared, Path((backup, member)): Path<(String, String)>) -> Answer {
+async fn files(
+    State(restore): Shared,
+    Path((backup, member)): Path<(String, String)>,
+) -> Answer<calls::GetRestoreFiles> {
     let work = move |_: &Restore, state: &mut RestoreState| {
         let received = state.of(&backup)?;
         let files = received.files_of(&member).map_err(refused)?;
@@ -291,10 +291,9 @@ async fn files(State(restore): Shared, Path((backup, member)): Path<(String, Str
         Ok((files, turn))
     };
     let (files, turn) = restore.with_state(work).await?;
-    let file = |(file, present): &(FileEntry, bool)| json!({ "name": file.name, "present": present });
-    let files: Vec<Value> = files.iter().map(file).collect();
+    let file = |(file, present): (FileEntry, bool)| ReceivedFile { name: file.name, present };
     let (needed, later) = (turn != Turn::Never, turn == Turn::Later);
-    Ok(axum::Json(json!({ "needed": needed, "later": later, "files": files })).into_response())
+    reply(ReceivedFiles { needed, later, files: files.into_iter().map(file).collect() })
 }
 
 async fn file(
@@ -302,7 +301,7 @@ async fn file(
     headers: HeaderMap,
     Path((backup, member, name)): Path<(String, String, String)>,
     body: Body,
-) -> Answer {
+) -> Answer<calls::PutRestoreFile> {
     restore.blank(&headers).await?;
     let Ok(_permit) = restore.room.acquire().await else { return Err(surprise()) };
     let wanted = (backup.clone(), member.clone(), name.clone());
@@ -383,7 +382,11 @@ async fn receive(incoming: Incoming, mut body: Body, came: impl Fn()) -> Result<
     }
 }
 
-async fn give_up(State(restore): Shared, headers: HeaderMap, Path(backup): Path<String>) -> Answer {
+async fn give_up(
+    State(restore): Shared,
+    headers: HeaderMap,
+    Path(backup): Path<String>,
+) -> Answer<calls::DiscardRestore> {
     restore.health(&headers).await?;
     let work = move |this: &Restore, state: &mut RestoreState| {
         match &state.received {
@@ -399,8 +402,13 @@ async fn give_up(State(restore): Shared, headers: HeaderMap, Path(backup): Path<
     restore.with_state(work).await
 }
 
-async fn apply(State(restore): Shared, headers: HeaderMap, Path(backup): Path<String>, body: Bytes) -> Answer {
-    let body: BootstrapBody = parse(&body)?;
+async fn apply(
+    State(restore): Shared,
+    headers: HeaderMap,
+    Path(backup): Path<String>,
+    body: Bytes,
+) -> Answer<calls::ApplyRestore> {
+    let body: Bootstrap = parse(&body)?;
     let health = restore.health(&headers).await?;
     if let Some(cluster) = health.cluster_id.clone() {
         let work = move |_: &Restore, state: &mut RestoreState| {
@@ -423,7 +431,12 @@ async fn apply(State(restore): Shared, headers: HeaderMap, Path(backup): Path<St
 }
 
 impl Restore {
-    fn begin_to_build(self: Arc<Self>, state: &mut RestoreState, backup: &str, new: NewCluster) -> Answer {
+    fn begin_to_build(
+        self: Arc<Self>,
+        state: &mut RestoreState,
+        backup: &str,
+        new: NewCluster,
+    ) -> Answer<calls::ApplyRestore> {
         match &state.work {
             Work::Building { cluster_id } if *cluster_id == new.cluster_id => return answer(state),
             _ => state.refuse_work()?,
@@ -452,7 +465,7 @@ fn failed(failure: Failure) -> Refusal {
     Refusal::new(AdminErrorKind::Unavailable, failure.problem, failure.remedy)
 }
 
-async fn new_cluster(health: &Health, body: BootstrapBody, admin_token: u64) -> Result<NewCluster, Refusal> {
+async fn new_cluster(health: &Health, body: Bootstrap, admin_token: u64) -> Result<NewCluster, Refusal> {
     let members = expected(body.members, &[])?.into_iter();
     let expected: Vec<ExpectedMember> =
         members.map(|AdminMember { name, address, zone }| ExpectedMember { name, address, zone }).collect();

@@ -1,4 +1,4 @@
-//! The paths of the admin API, and the engine's request for each.
+//! The router of the admin API, and the calls about the cluster, its members and its users.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -6,28 +6,24 @@ use std::sync::Arc;
 use axum::body::Bytes;
 use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::{IntoResponse, Response};
-use axum::routing::{delete, get, post, put};
 use axum::{Extension, Router};
+use holdfast_admin::{
+    Bootstrap, Drain, Drained, ErrorBody, ExpectedMembers, Groups, KnownMembers, Password, Replication, TOKEN_HEADER,
+    Transfer, User, Users, calls,
+};
 use holdfast_engine::admin::{
-    AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, MemberHealth, UserCredentials,
+    AdminAction, AdminErrorKind, Ask, ExpectedMember, MemberHealth, UserCredentials, UserReport, ask,
 };
 use holdfast_queue::ids::GroupId;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
 
-use super::json::{
-    BootstrapBody, DrainBody, ErrorBody, MemberBody, MembersBody, PasswordBody, ReplicationBody, TransferBody, groups,
-    health, members, rebalance, status, users,
-};
+use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
+use super::replies;
 use crate::backup::received::Received;
 use crate::config::host_and_port;
 use crate::storage::disk_figures::DiskFigures;
 use crate::threads::inbox::Inbox;
 
-/// The operator's token. Each new holder of the operator's lease has a larger one, so that former holders can be
-/// refused.
-pub const TOKEN_HEADER: &str = "X-Holdfast-Token";
 /// Default number of groups in an answer.
 const GROUPS_LIMIT: usize = 1000;
 
@@ -37,25 +33,28 @@ pub struct Admin {
 }
 
 pub(super) type Shared = State<Arc<Admin>>;
-pub(super) type Answer = Result<Response, Refusal>;
 
 /// The routes, for a server that has verified the caller's certificate.
 pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskFigures) -> Router {
     let admin = Arc::new(Admin::new(inbox, data_dir));
     Router::new()
-        .route("/v1/health", get(get_health).layer(Extension(disk)))
-        .route("/v1/bootstrap", post(bootstrap))
-        .route("/v1/groups", get(get_groups))
-        .route("/v1/groups/{id}/transfer", post(transfer))
-        .route("/v1/drain-leaders", post(drain_leaders))
-        .route("/v1/users", get(get_users))
-        .route("/v1/users/{name}", put(put_user).delete(delete_user))
-        .route("/v1/members", get(get_members).put(put_members))
-        .route("/v1/replication", put(put_replication))
+        .serve(get_health)
+        // A layer applies to the routes before it.
+        .layer(Extension(disk))
+        .serve(bootstrap)
+        .serve(get_groups)
+        .serve(transfer)
+        .serve(drain_leaders)
+        .serve(get_users)
+        .serve(put_user)
+        .serve(delete_user)
+        .serve(get_members)
+        .serve(put_members)
+        .serve(remove_member)
+        .serve(put_replication)
+        .serve(get_rebalance)
         .merge(super::policies::router())
         .merge(super::queue_recovery::router())
-        .route("/v1/members/{name}", delete(remove_member))
-        .route("/v1/rebalance", get(get_rebalance))
         .fallback(|| async { Refusal::new(AdminErrorKind::NotFound, "there is no such path", "paths start with /v1/") })
         .method_not_allowed_fallback(|| async {
             let refusal = ErrorBody {
@@ -67,20 +66,6 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskFigures) -> Router {
         .with_state(admin)
 }
 
-pub(super) struct Refusal(AdminError);
-
-impl Refusal {
-    pub(super) fn new(kind: AdminErrorKind, error: impl Into<String>, hint: impl Into<String>) -> Self {
-        Self(AdminError { kind, error: error.into(), hint: hint.into() })
-    }
-}
-
-impl IntoResponse for Refusal {
-    fn into_response(self) -> Response {
-        (status(self.0.kind), axum::Json(ErrorBody::from(self.0))).into_response()
-    }
-}
-
 impl Admin {
     pub(super) fn new(inbox: Inbox, data_dir: PathBuf) -> Self {
         Self { inbox, data_dir }
@@ -90,9 +75,8 @@ impl Admin {
         &self.data_dir
     }
 
-    pub(super) async fn ask(&self, headers: &HeaderMap, action: AdminAction) -> Result<AdminReply, Refusal> {
-        let request = AdminRequest { token: token(headers)?, action };
-        match self.inbox.admin(request).await {
+    pub(super) async fn ask<A: Ask>(&self, headers: &HeaderMap, ask: A) -> Result<A::Reply, Refusal> {
+        match self.inbox.ask(token(headers)?, ask).await {
             Ok(answer) => answer.map_err(Refusal),
             Err(_) => Err(Refusal::new(AdminErrorKind::Unavailable, "this member is stopping", "ask another member")),
         }
@@ -114,27 +98,17 @@ pub(super) fn parse<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refusal> {
     })
 }
 
-pub(super) fn done() -> Answer {
-    Ok(axum::Json(json!({})).into_response())
-}
-
-/// The engine has answered something else than was requested. A bug, but no reason to end the process.
-pub(super) fn surprise() -> Refusal {
-    Refusal::new(AdminErrorKind::Unavailable, "the engine gave a wrong answer", "this is a defect; please report it")
-}
-
-async fn get_health(State(admin): Shared, Extension(disk): Extension<DiskFigures>, headers: HeaderMap) -> Answer {
+async fn get_health(
+    State(admin): Shared,
+    Extension(disk): Extension<DiskFigures>,
+    headers: HeaderMap,
+) -> Answer<calls::GetHealth> {
     let disk = disk.get().await;
-    match admin.ask(&headers, AdminAction::Health).await? {
-        AdminReply::Health(report) => {
-            Ok(axum::Json::<Value>(health(&report, env!("CARGO_PKG_VERSION"), disk)).into_response())
-        }
-        _ => Err(surprise()),
-    }
+    reply(replies::health(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk))
 }
 
-async fn bootstrap(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: BootstrapBody = parse(&body)?;
+async fn bootstrap(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::FoundCluster> {
+    let body: Bootstrap = parse(&body)?;
     let data_dir = admin.data_dir().to_owned();
     let is_restoring = tokio::task::spawn_blocking(move || Received::is_any(&data_dir)).await;
     if is_restoring.map_err(|_| surprise())? {
@@ -162,15 +136,18 @@ pub(super) fn limit_of(query: Option<&str>, default: usize) -> Result<usize, Ref
     }
 }
 
-async fn get_groups(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer {
+async fn get_groups(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer<calls::GetGroups> {
     let limit = limit_of(query.as_deref(), GROUPS_LIMIT)?;
-    match admin.ask(&headers, AdminAction::Groups { limit }).await? {
-        AdminReply::Groups(list) => Ok(axum::Json::<Value>(groups(&list)).into_response()),
-        _ => Err(surprise()),
-    }
+    let groups = admin.ask(&headers, ask::Groups { limit }).await?;
+    reply(Groups { groups: groups.into_iter().map(replies::group).collect() })
 }
 
-async fn transfer(State(admin): Shared, headers: HeaderMap, Path(id): Path<String>, body: Bytes) -> Answer {
+async fn transfer(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path(id): Path<String>,
+    body: Bytes,
+) -> Answer<calls::TransferLeader> {
     let id = id.parse().map_err(|_| {
         Refusal::new(
             AdminErrorKind::BadRequest,
@@ -178,48 +155,51 @@ async fn transfer(State(admin): Shared, headers: HeaderMap, Path(id): Path<Strin
             "GET /v1/groups lists them",
         )
     })?;
-    let body: TransferBody = parse(&body)?;
+    let body: Transfer = parse(&body)?;
     admin.ask(&headers, AdminAction::Transfer { group: GroupId(id), to: body.to }).await?;
     done()
 }
 
-async fn drain_leaders(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body = if body.is_empty() { DrainBody::default() } else { parse(&body)? };
-    match admin.ask(&headers, AdminAction::DrainLeaders { deadline_ms: body.deadline_ms }).await? {
-        AdminReply::Drained { remaining } => Ok(axum::Json(json!({ "remaining": remaining })).into_response()),
-        _ => Err(surprise()),
-    }
+async fn drain_leaders(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::DrainLeaders> {
+    let body = if body.is_empty() { Drain::default() } else { parse(&body)? };
+    let remaining = admin.ask(&headers, ask::DrainLeaders { deadline_ms: body.deadline_ms }).await?;
+    reply(Drained { remaining: remaining as u64 })
 }
 
-async fn put_user(State(admin): Shared, headers: HeaderMap, Path(name): Path<String>, body: Bytes) -> Answer {
-    let body: PasswordBody = parse(&body)?;
+async fn put_user(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path(name): Path<String>,
+    body: Bytes,
+) -> Answer<calls::PutUser> {
+    let body: Password = parse(&body)?;
     admin.ask(&headers, AdminAction::PutUser(credentials(name, body.password).await?)).await?;
     done()
 }
 
-async fn get_users(State(admin): Shared, headers: HeaderMap) -> Answer {
-    match admin.ask(&headers, AdminAction::Users).await? {
-        AdminReply::Users(list) => Ok(axum::Json::<Value>(users(&list)).into_response()),
-        _ => Err(surprise()),
-    }
+async fn get_users(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetUsers> {
+    let users = admin.ask(&headers, ask::Users {}).await?;
+    let user = |UserReport { name, tags, vhosts }| User { name, tags, vhosts };
+    reply(Users { users: users.into_iter().map(user).collect() })
 }
 
-async fn delete_user(State(admin): Shared, headers: HeaderMap, Path(name): Path<String>) -> Answer {
+async fn delete_user(State(admin): Shared, headers: HeaderMap, Path(name): Path<String>) -> Answer<calls::DeleteUser> {
     admin.ask(&headers, AdminAction::DeleteUser { name }).await?;
     done()
 }
 
-async fn get_members(State(admin): Shared, headers: HeaderMap) -> Answer {
-    match admin.ask(&headers, AdminAction::Members).await? {
-        AdminReply::Members(list) => Ok(axum::Json::<Value>(members(&list)).into_response()),
-        _ => Err(surprise()),
-    }
+async fn get_members(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetMembers> {
+    let members = admin.ask(&headers, ask::Members {}).await?;
+    reply(KnownMembers { members: members.into_iter().map(replies::member).collect() })
 }
 
 /// Converts the members of a request. Invalid addresses are refused: the members would dial them, and could not reach
 /// each other.
-pub(super) fn expected(members: Vec<MemberBody>, known: &[MemberHealth]) -> Result<Vec<ExpectedMember>, Refusal> {
-    let expected = |MemberBody { name, address, zone }: MemberBody| {
+pub(super) fn expected(
+    members: Vec<holdfast_admin::ExpectedMember>,
+    known: &[MemberHealth],
+) -> Result<Vec<ExpectedMember>, Refusal> {
+    let expected = |holdfast_admin::ExpectedMember { name, address, zone }| {
         if host_and_port(&address).is_none() {
             let error = format!("the address '{address}' of member '{name}' is not host:port");
             let hint = "give the address of its peer listener; GET /v1/members shows those that are known";
@@ -232,13 +212,10 @@ pub(super) fn expected(members: Vec<MemberBody>, known: &[MemberHealth]) -> Resu
     members.into_iter().map(expected).collect()
 }
 
-async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: MembersBody = parse(&body)?;
+async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutMembers> {
+    let body: ExpectedMembers = parse(&body)?;
     let known = match body.members.iter().any(|member| member.zone.is_none()) {
-        true => match admin.ask(&headers, AdminAction::Members).await? {
-            AdminReply::Members(known) => known,
-            _ => return Err(surprise()),
-        },
+        true => admin.ask(&headers, ask::Members {}).await?,
         false => Vec::new(),
     };
     let members = expected(body.members, &known)?;
@@ -246,9 +223,9 @@ async fn put_members(State(admin): Shared, headers: HeaderMap, body: Bytes) -> A
     done()
 }
 
-async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer {
-    let body: ReplicationBody = parse(&body)?;
-    if body == ReplicationBody::default() {
+async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutReplication> {
+    let body: Replication = parse(&body)?;
+    if body == Replication::default() {
         let hint = "send defaultMinInSyncReplicas, defaultReplicationFactor or both";
         return Err(Refusal::new(AdminErrorKind::BadRequest, "nothing is to be changed", hint));
     }
@@ -261,16 +238,17 @@ async fn put_replication(State(admin): Shared, headers: HeaderMap, body: Bytes) 
     done()
 }
 
-async fn remove_member(State(admin): Shared, headers: HeaderMap, Path(name): Path<String>) -> Answer {
+async fn remove_member(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path(name): Path<String>,
+) -> Answer<calls::RemoveMember> {
     admin.ask(&headers, AdminAction::RemoveMember { name }).await?;
     done()
 }
 
-async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> Answer {
-    match admin.ask(&headers, AdminAction::Rebalance).await? {
-        AdminReply::Rebalance(report) => Ok(axum::Json::<Value>(rebalance(&report)).into_response()),
-        _ => Err(surprise()),
-    }
+async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetRebalance> {
+    reply(replies::rebalance(admin.ask(&headers, ask::Rebalance {}).await?))
 }
 
 pub(super) async fn credentials(name: String, password: String) -> Result<UserCredentials, Refusal> {
@@ -290,9 +268,10 @@ pub(super) mod tests {
     use super::*;
     use crate::storage::disk_figures::Disk;
     use crate::threads::inbox::{Arrival, Lanes};
-    use holdfast_engine::admin::UserReport;
+    use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest};
     use http_body_util::BodyExt;
     use hyper::Request;
+    use serde_json::{Value, json};
     use tower::ServiceExt;
 
     /// Answers every request to the engine with `answer`, and returns the last request.
@@ -411,7 +390,7 @@ pub(super) mod tests {
             live: true,
             ready: true,
         };
-        let listed = |name: &str, zone: Option<&str>| MemberBody {
+        let listed = |name: &str, zone: Option<&str>| holdfast_admin::ExpectedMember {
             name: name.into(),
             address: format!("{name}:1"),
             zone: zone.map(str::to_owned),

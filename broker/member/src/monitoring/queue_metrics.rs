@@ -10,7 +10,8 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction, ManagementReply, OwnQueue};
+use holdfast_engine::admin::OwnQueue;
+use holdfast_engine::admin::ask::manage;
 use tokio::sync::Semaphore;
 
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
@@ -121,14 +122,7 @@ async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(Stri
 impl Asked {
     /// Returns the queues that this member leads, or `None` if it does not belong to a cluster yet.
     async fn queues(&self) -> Option<Vec<OwnQueue>> {
-        let action = AdminAction::Manage(ManagementAction::OwnQueues);
-        match self.inbox.admin(AdminRequest { token: None, action }).await.ok()?.ok()? {
-            AdminReply::Management(reply) => match *reply {
-                ManagementReply::OwnQueues(queues) => Some(queues),
-                _ => None,
-            },
-            _ => None,
-        }
+        self.inbox.ask(None, manage::OwnQueues {}).await.ok()?.ok()
     }
 }
 

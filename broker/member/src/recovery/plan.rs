@@ -1,5 +1,6 @@
 //! The plan of a forced recovery, with its hash, made from the contents of data directories.
 
+use holdfast_admin::{PersonNeeded, RecoveryPlan};
 use holdfast_engine::recovery::{GroupPlan, Plan, PlanError, Survey, has_come, name_of, plan};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
@@ -80,15 +81,15 @@ impl HashedPlan {
     }
 
     pub fn as_json(&self) -> Value {
-        json!({
-            "planHash": self.hash,
-            "needed": self.plan.is_needed,
-            "mayLose": self.plan.groups.iter().any(GroupPlan::may_lose),
-            "personNeeded": {
-                "onFailure": self.plan.needs_a_person(false),
-                "onShutdown": self.plan.needs_a_person(true),
+        json!(RecoveryPlan {
+            plan_hash: self.hash.clone(),
+            needed: self.plan.is_needed,
+            may_lose: self.plan.groups.iter().any(GroupPlan::may_lose),
+            person_needed: PersonNeeded {
+                on_failure: self.plan.needs_a_person(false),
+                on_shutdown: self.plan.needs_a_person(true),
             },
-            "plan": self.plan,
+            plan: &self.plan,
         })
     }
 }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Effort, SocketDetails};
+use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Ask, Effort, SocketDetails};
 use holdfast_engine::{ConnId, Input, LinkId, LinkOrigin};
 use holdfast_journal::Written;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -165,7 +165,11 @@ impl Inbox {
     }
 
     /// Sends an admin request to the core, and waits for the answer.
-    pub async fn admin(&self, body: AdminRequest) -> Result<Result<AdminReply, AdminError>, CoreGone> {
+    pub async fn ask<A: Ask>(&self, token: Option<u64>, ask: A) -> Result<Result<A::Reply, AdminError>, CoreGone> {
+        Ok(self.admin(AdminRequest { token, action: ask.into_action() }).await?.and_then(A::reply))
+    }
+
+    async fn admin(&self, body: AdminRequest) -> Result<Result<AdminReply, AdminError>, CoreGone> {
         let (reply, answer) = oneshot::channel();
         let lane = match body.action.effort() {
             Effort::Short => &self.control,

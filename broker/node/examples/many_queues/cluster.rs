@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use holdfast_member::admin::client::AdminClient;
+use holdfast_admin::AdminClient;
 use holdfast_member::config::TlsFiles;
 use holdfast_member::security::tls::Certificates;
 use http::Method;
@@ -133,7 +133,7 @@ impl Cluster {
 
     fn client(&self, member: &Member) -> Result<AdminClient> {
         let tls = Certificates::load(&self.admin)?.client()?;
-        Ok(AdminClient { address: member.admin, host: member.admin.ip().to_string(), tls })
+        Ok(AdminClient::at(member.admin, member.admin.ip().to_string(), tls))
     }
 
     /// Makes a backup's barrier, and ends its holds. Returns how long confirms paused, in milliseconds, and the seconds

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use holdfast_admin::{AdminClient, CallError};
 use holdfast_e2e::load::Endpoints;
-use holdfast_member::admin::client::{AdminClient, CallError};
 use holdfast_member::config::TlsFiles;
 use holdfast_member::security::tls::Certificates;
 use http::Method;
@@ -194,11 +194,11 @@ impl Cluster {
     }
 
     pub fn admin(&self, member: &DevMember) -> AdminClient {
-        AdminClient {
-            address: member.admin,
-            host: member.admin.ip().to_string(),
-            tls: Certificates::load(&self.admin).unwrap().client().unwrap(),
-        }
+        AdminClient::at(
+            member.admin,
+            member.admin.ip().to_string(),
+            Certificates::load(&self.admin).unwrap().client().unwrap(),
+        )
     }
 
     /// Returns the member that leads this queue of vhost `/`. Waits until a member knows the leader.

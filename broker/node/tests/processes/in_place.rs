@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
+use holdfast_admin::{CallError, Encoded, calls};
 use holdfast_e2e::pika;
-use holdfast_member::admin::client::CallError;
 use holdfast_member::security::authority::Authority;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget};
@@ -231,7 +231,7 @@ async fn refusals(cluster: &Cluster, backup: &Backup) {
     let target = RestoreTarget { vhost: "/".into(), name: long, id: "by hand".into() };
     let step = RestoreStep::BeginQueue { target, auto_delete: false, arguments: Arguments::default() };
     let client = cluster.admin(&cluster.members()[0]);
-    let refused = client.send(Method::POST, "/v1/restore-in-place", (step.to_bytes(), None), PATIENCE).await;
+    let refused = client.ask(calls::RestoreInPlace { body: Encoded(step.to_bytes()) }, PATIENCE).await;
     assert!(matches!(refused, Err(CallError::Refused { status: 400, .. })), "{refused:?}");
     ended(&run(&["queue", "--queue", "none", "--new-name", "fifth"]), 65, &["has no queue 'none'", "//orders"]);
     ended(&run(&["vhost", "--vhost", "/", "--new-name", "/"]), 78, &["exists already"]);

@@ -710,9 +710,9 @@ async fn an_import_takes_what_rabbitmq_takes_and_names_the_place_of_the_rest() {
     User { at: member.management, name: "hashed", password: "test12" }.get("whoami").await;
 
     // The operator sends its token, and reads the status and the list.
-    let (admin, sent) = (cluster.admin(member), (differing.to_string().into(), Some(7)));
-    let (status, body) =
-        admin.answer(hyper::Method::POST, "/api/definitions", sent, crate::cluster::PATIENCE).await.unwrap();
+    let (admin, sent) = (cluster.admin(member).with_token(Some(7)), differing.to_string().into());
+    let holdfast_admin::Answer { status, body } =
+        admin.answer(Request::post("/api/definitions"), sent, crate::cluster::PATIENCE).await.unwrap();
     let refused = &serde_json::from_slice::<Value>(&body).unwrap()["refused"][1];
     assert_eq!((status, &refused["kind"], &refused["name"]), (400, &json!("queues"), &json!("q")));
     assert!(refused["reason"].as_str().unwrap().contains("inequivalent arg 'x-max-length'"), "{refused}");

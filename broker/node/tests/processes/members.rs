@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_member::admin::client::AdminClient;
+use holdfast_admin::AdminClient;
 use holdfast_member::config::TlsFiles;
 use holdfast_member::security::tls::Certificates;
 use http::Method;
@@ -26,7 +26,7 @@ pub(crate) struct DiskOf {
     pub(crate) config: PathBuf,
     pub(crate) dir: PathBuf,
     pub(crate) amqp: SocketAddr,
-    admin: SocketAddr,
+    pub(crate) admin: SocketAddr,
     /// The address of probes and metrics.
     pub(crate) http: SocketAddr,
     running: Option<Running>,
@@ -185,7 +185,7 @@ impl Members {
     pub(crate) fn admin(&self, member: usize) -> AdminClient {
         let address = self.members[member].admin;
         let tls = Certificates::load(&self.admin).unwrap().client().unwrap();
-        AdminClient { address, host: address.ip().to_string(), tls }
+        AdminClient::at(address, address.ip().to_string(), tls)
     }
 
     pub(crate) async fn get(&self, member: usize, path: &str) -> Option<Value> {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_member::admin::client::{AdminClient, CallError};
+use holdfast_admin::{AdminClient, CallError};
 use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, MemberConfig, TlsFiles};
 use holdfast_member::security::authority::Authority;
 use holdfast_member::security::tls::Certificates;
@@ -125,11 +125,11 @@ impl Newcomers {
     }
 
     pub fn client(&self, member: usize) -> AdminClient {
-        AdminClient {
-            address: self.members[member].admin,
-            host: "127.0.0.1".into(),
-            tls: Certificates::load(&self.tls).unwrap().client().unwrap(),
-        }
+        AdminClient::at(
+            self.members[member].admin,
+            "127.0.0.1",
+            Certificates::load(&self.tls).unwrap().client().unwrap(),
+        )
     }
 
     pub async fn call(

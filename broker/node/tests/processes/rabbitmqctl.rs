@@ -371,8 +371,8 @@ async fn rabbitmqctl_removes_a_member_unless_an_operator_manages_the_cluster() {
     let is_listed = |at: usize| ctl.run(&["cluster_status"]).1.contains(&format!("{}\t", members[at].name));
     eventually("the member has left", || async { (!is_listed(3) && is_listed(2)).then_some(()) }).await;
 
-    let as_operator = (Default::default(), Some(7));
-    cluster.admin(&members[0]).send(http::Method::GET, "/v1/health", as_operator, PATIENCE).await.unwrap();
+    let as_operator = cluster.admin(&members[0]).with_token(Some(7));
+    as_operator.call(http::Method::GET, "/v1/health", None, PATIENCE).await.unwrap();
     ctl.fails(&["forget_cluster_node", &members[2].name], 70, "spec.members");
     assert!(is_listed(2));
 }

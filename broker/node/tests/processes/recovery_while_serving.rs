@@ -16,7 +16,7 @@ const OTHER: &str = "bills";
 
 /// Runs `recover queues` against a member. Returns whether it succeeded, and its output.
 fn recover_queues(members: &Members, at: usize, what: &str, more: &[&str]) -> (bool, String) {
-    let address = format!("https://{}", members.admin(at).address);
+    let address = format!("https://{}", members.members[at].admin);
     let tls = &members.admin;
     let mut command = program();
     command.args(["recover", "queues", what, "--to", &address]);

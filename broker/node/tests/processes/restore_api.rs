@@ -5,8 +5,8 @@ use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
 
+use holdfast_admin::CallError;
 use holdfast_e2e::pika;
-use holdfast_member::admin::client::CallError;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -1,0 +1,151 @@
+//! Requests whose types name their replies. The member takes every request as an [`AdminAction`] and answers with an
+//! [`AdminReply`]; only this file knows which reply belongs to which action. What a request does is described
+//! at its action.
+
+use holdfast_queue::arguments::Arguments;
+use holdfast_queue::ids::{MessageRef, QueueId};
+use holdfast_queue::in_place;
+use holdfast_queue::meta::{Binding, Destination, Permission, PolicyKind};
+
+use crate::admin::requests::refused;
+use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
+use crate::admin::{PathEnd, Vhosts, Which};
+use crate::safekeeping::backup::{BarrierReport, BarrierRequest};
+use crate::safekeeping::queue_recovery::{QueuePlan, QueueScope};
+
+/// A request that is answered with a [`Self::Reply`].
+pub trait Ask {
+    type Reply;
+
+    fn into_action(self) -> AdminAction;
+
+    /// Unpacks the member's answer. One of another kind is a bug, but no reason to end the process.
+    fn reply(answer: AdminReply) -> Result<Self::Reply, AdminError>;
+}
+
+/// An action that makes a change needs no type of its own: it has no result except success or an error.
+impl Ask for AdminAction {
+    type Reply = ();
+
+    fn into_action(self) -> AdminAction {
+        self
+    }
+
+    fn reply(_: AdminReply) -> Result<(), AdminError> {
+        Ok(())
+    }
+}
+
+fn wrong_kind() -> AdminError {
+    refused(AdminErrorKind::Unavailable, "the engine gave a wrong answer", "this is a defect; please report it")
+}
+
+/// A row is `Name { fields } -> Reply: pattern of the answer => value;`. Its action is the variant of `$actions` with
+/// that name and those fields, unless the row gives another with `= (action)` before the arrow. `$pack` makes an
+/// [`AdminAction`] of it, and `$unpack` returns what the patterns match.
+macro_rules! asks {
+    ($actions:ident, $pack:path, $unpack:path; $(
+        $name:ident $({ $($field:ident: $type:ty),* })? $(= ($action:expr))? -> $reply:ty: $answer:pat => $value:expr;
+    )*) => {$(
+        pub struct $name {
+            $($(pub $field: $type,)*)?
+        }
+
+        impl Ask for $name {
+            type Reply = $reply;
+
+            fn into_action(self) -> AdminAction {
+                let Self { $($($field),*)? } = self;
+                $pack(asks!(@first $(($action))? ($actions::$name $({ $($field),* })?)))
+            }
+
+            fn reply(answer: AdminReply) -> Result<$reply, AdminError> {
+                match $unpack(answer) {
+                    Some($answer) => Ok($value),
+                    _ => Err(wrong_kind()),
+                }
+            }
+        }
+    )*};
+    (@first ($first:expr) $($other:tt)?) => { $first };
+}
+
+asks! {
+    AdminAction, std::convert::identity, Some;
+    Health -> admin::Health: AdminReply::Health(health) => *health;
+    Groups { limit: usize } -> Vec<admin::GroupReport>: AdminReply::Groups(groups) => groups;
+    DrainLeaders { deadline_ms: u64 } -> usize: AdminReply::Drained { remaining } => remaining;
+    Users -> Vec<admin::UserReport>: AdminReply::Users(users) => users;
+    Members -> Vec<admin::MemberHealth>: AdminReply::Members(members) => members;
+    Policies { kind: PolicyKind } -> Vec<admin::PolicyReport>: AdminReply::Policies(policies) => policies;
+    Queues { limit: usize } -> Vec<admin::QueueReport>: AdminReply::Queues(queues) => queues;
+    Rebalance -> admin::RebalanceReport: AdminReply::Rebalance(report) => *report;
+    Barrier { request: BarrierRequest } = (AdminAction::Barrier(request)) -> BarrierReport:
+        AdminReply::Barrier(report) => *report;
+    PlanQueueRecovery { scope: QueueScope } = (AdminAction::RecoverQueues { scope, plan_hash: None }) -> QueuePlan:
+        AdminReply::QueuePlan(plan) => *plan;
+}
+
+pub struct RestoreStep(pub in_place::RestoreStep);
+
+impl Ask for RestoreStep {
+    /// The fields of [`AdminReply::InPlace`], if the step concerns the messages of a queue.
+    type Reply = Option<(u64, bool)>;
+
+    fn into_action(self) -> AdminAction {
+        AdminAction::RestoreStep(Box::new(self.0))
+    }
+
+    fn reply(answer: AdminReply) -> Result<Self::Reply, AdminError> {
+        match answer {
+            AdminReply::Done => Ok(None),
+            AdminReply::InPlace { messages, complete } => Ok(Some((messages, complete))),
+            _ => Err(wrong_kind()),
+        }
+    }
+}
+
+/// The requests of [`ManagementAction`] that have a result.
+pub mod manage {
+    use super::*;
+
+    fn unpack(answer: AdminReply) -> Option<ManagementReply> {
+        let AdminReply::Management(reply) = answer else { return None };
+        Some(*reply)
+    }
+
+    asks! {
+        ManagementAction, AdminAction::Manage, unpack;
+        Caller { name: String } -> admin::Caller: ManagementReply::Caller(caller) => caller;
+        Access -> admin::AccessReport: ManagementReply::Access(report) => report;
+        AccessOf { users: Which, vhosts: Which } -> admin::AccessReport: ManagementReply::Access(report) => report;
+        May { user: String, vhost: String, permission: Permission, name: String } -> bool:
+            ManagementReply::May(may) => may;
+        GlobalParameters -> admin::GlobalParametersReport: ManagementReply::GlobalParameters(report) => report;
+        Exchanges { vhosts: Vhosts, counted: bool } -> Vec<admin::ExchangeDetail>:
+            ManagementReply::Exchanges(exchanges) => exchanges;
+        Bindings { vhosts: Vhosts, destination: Option<Destination> } -> Vec<(String, Binding)>:
+            ManagementReply::Bindings(bindings) => bindings;
+        OwnQueues -> Vec<admin::OwnQueue>: ManagementReply::OwnQueues(queues) => queues;
+        Queues { vhosts: Vhosts, name: Option<String>, counted: bool } -> Vec<admin::QueueDetail>:
+            ManagementReply::Queues(queues) => queues;
+        QueueNames { vhosts: Vhosts } -> Vec<admin::QueueName>: ManagementReply::QueueNames(names) => names;
+        SomeQueues { queues: Vec<QueueId>, counted: bool } -> Vec<admin::QueueDetail>:
+            ManagementReply::Queues(queues) => queues;
+        Totals { vhosts: Vhosts, counted: bool } -> Vec<admin::VhostTotals>: ManagementReply::Totals(totals) => totals;
+        History { queue: Option<(String, String)> } -> (u64, Vec<(u64, admin::Sample)>):
+            ManagementReply::History { now_ms, samples } => (now_ms, samples);
+        Members -> admin::MembersReport: ManagementReply::Members(report) => report;
+        Messages { vhost: String, name: String, user: String, skip: u64, count: u64 } -> Vec<admin::WaitingMessage>:
+            ManagementReply::Messages(messages) => messages;
+        Reach { vhost: String, name: String, user: String, messages: Vec<MessageRef> } -> u64:
+            ManagementReply::Reach(reach) => reach;
+        Route { vhost: String, exchange: String, routing_key: String, headers: Arguments } -> Vec<String>:
+            ManagementReply::Route(queues) => queues;
+        Clients -> admin::ClientsReport: ManagementReply::Clients(report) => report;
+        Consumers { vhost: String, name: String } -> admin::ClientsReport: ManagementReply::Clients(report) => report;
+        Counters -> Vec<(String, admin::MemberCounters)>: ManagementReply::Counters(counters) => counters;
+        Paths { end: PathEnd } = (ManagementAction::Paths(end)) -> Vec<(String, admin::MessagePaths)>:
+            ManagementReply::Paths(reports) => reports;
+    }
+}

@@ -1,0 +1,99 @@
+//! Connects handlers to calls. A handler returns the [`Answer`] to one call of [`holdfast_admin::calls`]. That type
+//! decides the handler's method and path, and what it must reply.
+
+use std::marker::PhantomData;
+
+use axum::Router;
+use axum::handler::Handler;
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use axum::routing::{MethodFilter, on};
+use holdfast_admin::{Call, Done, ErrorBody};
+use holdfast_engine::admin::{AdminError, AdminErrorKind};
+use serde::Serialize;
+use serde_json::json;
+
+pub(super) type Answer<C> = Result<Reply<C>, Refusal>;
+
+pub(super) struct Reply<C>(Response, PhantomData<fn() -> C>);
+
+/// Objects are written with their keys in alphabetical order.
+pub(super) fn reply<C: Call>(reply: C::Reply) -> Answer<C> {
+    reply_in_full(json!(reply))
+}
+
+/// Replies with a type of the engine, of which the call's reply describes only what callers read.
+pub(super) fn reply_in_full<C: Call>(reply: impl Serialize) -> Answer<C> {
+    Ok(Reply(axum::Json(reply).into_response(), PhantomData))
+}
+
+pub(super) fn done<C: Call<Reply = Done>>() -> Answer<C> {
+    reply(Done {})
+}
+
+impl<C> IntoResponse for Reply<C> {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+pub(super) struct Refusal(pub(super) AdminError);
+
+impl Refusal {
+    pub(super) fn new(kind: AdminErrorKind, error: impl Into<String>, hint: impl Into<String>) -> Self {
+        Self(AdminError { kind, error: error.into(), hint: hint.into() })
+    }
+}
+
+/// The work on a request has panicked. A bug, but no reason to end the process.
+pub(super) fn surprise() -> Refusal {
+    Refusal::new(
+        AdminErrorKind::Unavailable,
+        "the work on this request has failed",
+        "this is a defect; please report it",
+    )
+}
+
+impl IntoResponse for Refusal {
+    fn into_response(self) -> Response {
+        let AdminError { kind, error, hint } = self.0;
+        let status = match kind {
+            AdminErrorKind::BadRequest => StatusCode::BAD_REQUEST,
+            AdminErrorKind::NotFound => StatusCode::NOT_FOUND,
+            AdminErrorKind::Conflict => StatusCode::CONFLICT,
+            AdminErrorKind::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        };
+        (status, axum::Json(ErrorBody { error, hint })).into_response()
+    }
+}
+
+/// A function that answers a call.
+pub(super) trait Answers<Arguments> {
+    type Call: Call;
+}
+
+macro_rules! answers {
+    ($(($($argument:ident),*))*) => {$(
+        impl<H, F, C: Call, $($argument),*> Answers<($($argument,)*)> for H
+        where
+            H: FnOnce($($argument),*) -> F,
+            F: Future<Output = Answer<C>>,
+        {
+            type Call = C;
+        }
+    )*};
+}
+
+answers! { () (A1) (A1, A2) (A1, A2, A3) (A1, A2, A3, A4) (A1, A2, A3, A4, A5) }
+
+pub(super) trait Serve<S> {
+    /// Adds the route of the call that `handler` answers.
+    fn serve<H: Answers<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self;
+}
+
+impl<S: Clone + Send + Sync + 'static> Serve<S> for Router<S> {
+    fn serve<H: Answers<A> + Handler<T, S>, A, T: 'static>(self, handler: H) -> Self {
+        let method = MethodFilter::try_from(H::Call::METHOD).expect("calls have standard methods");
+        self.route(H::Call::ROUTE, on(method, handler))
+    }
+}
