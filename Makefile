@@ -65,7 +65,7 @@ lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScr
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
 	cd tests/compat && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental compare cases && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental start-programs
-	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped tests/reference tests/monitoring/argo-cd
+	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped tests/reference tests/single-member tests/monitoring/argo-cd
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
@@ -94,7 +94,7 @@ test: ## what CI runs
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes about 40 minutes more than make test."
-	@tests/stages test test-dashboards test-csi "sim-faults SEEDS=4" "e2e CASE=others" mutants
+	@tests/stages test test-dashboards test-csi test-image "sim-faults SEEDS=4" "e2e CASE=others" mutants
 
 .PHONY: compile
 compile:
@@ -146,6 +146,10 @@ test-dashboards: ## the queries of RabbitMQ's Grafana dashboards against a Prome
 .PHONY: test-csi
 test-csi: programs ## the test storage's driver against csi-sanity (as root)
 	tests/csi/sanity $(BIN)/holdfast-csi
+
+.PHONY: test-image
+test-image: images ## the broker's image without arguments, under a containerd of its own (as root)
+	$(CACHE)/python/bin/python tests/single-member $(IMAGES)/broker.tar
 
 .PHONY: sim
 sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, backups or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails

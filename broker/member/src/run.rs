@@ -72,9 +72,21 @@ pub type StartManagement = fn(Running<'_>) -> Router;
 
 /// Runs a member until the process is told to stop. Returns after an orderly end.
 pub fn run(config: &Config, management: StartManagement) -> Result<(), Failure> {
+    run_prepared(config, management, || Ok(async { Ok(()) }))
+}
+
+/// The same as [`run`], for a member that nobody else sets up. `prepare` is called once the data directory is locked,
+/// before the certificates are read. The future that it returns runs beside the member. Clients can connect meanwhile,
+/// but are served only after it has succeeded. If it fails, the process ends.
+pub fn run_prepared<F: Future<Output = Result<(), Failure>> + Send + 'static>(
+    config: &Config,
+    management: StartManagement,
+    prepare: impl FnOnce() -> Result<F, Failure>,
+) -> Result<(), Failure> {
     let runtimes = Runtimes::start().map_err(|error| internal("cannot start threads", &error))?;
     let stop = listen_for_stop(&runtimes.sockets)?;
     let data_dir = DataDir::open(&config.data_dir, Duration::from_secs(config.limits.lock_wait_seconds))?;
+    let opening = prepare()?;
     let (tls, renewal) = Renewal::begin(&config.tls, config.client_tls())?;
     let listeners = Listeners::bind(config, &runtimes)?;
     let metrics = NodeMetrics::new();
@@ -91,7 +103,11 @@ pub fn run(config: &Config, management: StartManagement) -> Result<(), Failure> 
     if let Some(own) = membership_of(&recovered) {
         recovery::dirs::tidy_at_start(data_dir.path(), own.cluster_epoch);
     }
-    let process = Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop, management };
+    let opened = CancellationToken::new();
+    let open = opened.clone();
+    let opening = async move { opening.await.map_or_else(end_process, |()| open.cancel()) };
+    runtimes.http.spawn(stop.told.clone().run_until_cancelled_owned(opening));
+    let process = Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop, management, opened };
     let ended = process.work(listeners, journal, recovered)?;
     runtimes.end(LAST_BYTES);
     match ended.clean {
@@ -249,6 +265,8 @@ struct Process<'a> {
     metrics: Arc<NodeMetrics>,
     stop: Stop,
     management: StartManagement,
+    /// Cancelled when clients may be served.
+    opened: CancellationToken,
 }
 
 impl Process<'_> {
@@ -355,6 +373,14 @@ impl Process<'_> {
         }
     }
 
+    fn once_opened<F: Future>(&self, serving: F) -> impl Future<Output = F::Output> + use<F> {
+        let opened = self.opened.clone().cancelled_owned();
+        async move {
+            opened.await;
+            serving.await
+        }
+    }
+
     fn serve(
         &self,
         listeners: Listeners,
@@ -382,18 +408,19 @@ impl Process<'_> {
             clock,
         });
         for listener in with_ipv6(listeners.management, http) {
-            http.spawn(http_server::serve_users(listener, None, management.clone(), budget.http));
+            http.spawn(self.once_opened(http_server::serve_users(listener, None, management.clone(), budget.http)));
         }
         if let Some(listener) = listeners.management_tls {
             let tls = self.tls.clone();
             let acceptor: http_server::Acceptor = Box::new(move || tls.from_browser());
-            http.spawn(http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http));
+            let serving = http_server::serve_users(listener, Some(acceptor), management.clone(), budget.http);
+            http.spawn(self.once_opened(serving));
         }
         for listener in with_ipv6(listeners.amqp, sockets) {
-            sockets.spawn(clients.clone().serve(listener, None));
+            sockets.spawn(self.once_opened(clients.clone().serve(listener, None)));
         }
         if let Some(listener) = listeners.amqps {
-            sockets.spawn(clients.serve(listener, Some(self.tls.clone())));
+            sockets.spawn(self.once_opened(clients.serve(listener, Some(self.tls.clone()))));
         }
         if let Some(listener) = listeners.peer {
             links.spawn(peers.clone().serve(listener, budget.unproven));

@@ -1,7 +1,7 @@
 //! The program `holdfast-broker`.
 
 use std::io::Read;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use holdfast_commands::backup::restore::{self, RestoreCommand};
 use holdfast_commands::journal::{self, JournalCommand};
 use holdfast_commands::rabbitmqctl::{self, Tool};
 use holdfast_commands::recovery::cluster::{self, RecoverCommand};
-use holdfast_commands::{dev, pre_stop};
+use holdfast_commands::{dev, pre_stop, single};
 use holdfast_member::config::Config;
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::monitoring::logging;
@@ -41,6 +41,9 @@ enum Command {
         #[arg(long, hide = true)]
         with_parent: bool,
     },
+    /// Run a single member with its console, as the image does without arguments (user guest, password guest, unless
+    /// RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS are set).
+    Single(single::SingleArgs),
     /// Start a cluster on this machine, to try it out or for tests (user guest, password guest).
     Dev(dev::DevArgs),
     /// Before this member stops: transfer its leaderships, and wait until load balancers send no more connections.
@@ -108,7 +111,9 @@ fn main() -> ExitCode {
 /// What this program does when it is called by the name of one of RabbitMQ's tools.
 fn rabbitmqs(tool: Tool) -> ExitCode {
     let asked = tool.read_command_line();
-    let file = std::env::var_os("HOLDFAST_CONFIG").map_or_else(|| DEFAULT_CONFIG.into(), PathBuf::from);
+    let of_single = || single::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
+    let file = std::env::var_os("HOLDFAST_CONFIG").map(PathBuf::from).or_else(of_single);
+    let file = file.unwrap_or_else(|| DEFAULT_CONFIG.into());
     let done = ConfigArgs { config: file }.load().and_then(|config| {
         let runtime = small_runtime()?;
         Ok(runtime.block_on(rabbitmqctl::run(tool, &asked, &config)))
@@ -131,6 +136,11 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
                 end_with_parent()?;
             }
             run::run(&config.load()?, holdfast_management::start)
+        }
+        Command::Single(args) => {
+            logging::start("info");
+            logging::tell_of_guarded_panics();
+            single::single(&args, holdfast_management::start)
         }
         Command::Dev(args) => dev::dev(args),
         Command::PreStop { config, timeout, serve_for } => {

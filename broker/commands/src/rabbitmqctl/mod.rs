@@ -12,11 +12,12 @@ use holdfast_admin::CallError;
 use holdfast_member::config::Config;
 
 use crate::pre_stop::local_client;
+use crate::single;
 use api::{Api, segment};
 use commands::Kind;
 pub use options::Asked;
 
-mod api;
+pub(crate) mod api;
 mod changes;
 mod checks;
 mod closing;
@@ -72,7 +73,7 @@ impl Tool {
 /// Why a command failed, with the exit code.
 pub struct Trouble {
     code: u8,
-    message: String,
+    pub(crate) message: String,
 }
 
 impl Trouble {
@@ -80,7 +81,7 @@ impl Trouble {
         Self { code: USAGE, message: message.into() }
     }
 
-    fn failed(message: impl Into<String>) -> Self {
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
         Self { code: FAILED, message: message.into() }
     }
 
@@ -121,8 +122,10 @@ pub async fn run(tool: Tool, asked: &Asked, config: &Config) -> u8 {
 /// Returns the exit code and what to print.
 async fn answer(tool: Tool, asked: &Asked, config: &Config) -> Result<(u8, String), Trouble> {
     let command = commands::find(tool, asked)?;
+    let patience = asked.patience(Duration::from_secs(60));
+    single::wait_for_first_start(&config.data_dir, patience).await;
     let member = local_client(config).map_err(|failure| Trouble { code: UNAVAILABLE, message: failure.to_string() })?;
-    let api = Api { member, patience: asked.patience(Duration::from_secs(60)) };
+    let api = Api { member, patience };
     let own_name = config.member.name.as_str();
     if command.is_local(asked) {
         members::refuse_other_member(asked, &api, own_name).await?;

@@ -40,13 +40,14 @@ impl Authority {
         Ok(Self { dir: dir.to_path_buf(), issuer })
     }
 
+    /// The files that [`Authority::issue`] writes for `name`, if the authority is in `dir`.
+    pub fn files(dir: &Path, name: &str) -> TlsFiles {
+        TlsFiles { ca: dir.join("ca.crt"), cert: dir.join(format!("{name}.crt")), key: dir.join(format!("{name}.key")) }
+    }
+
     /// Writes a new certificate and key for `hosts` (names and addresses) as `NAME.crt` and `NAME.key`.
     pub fn issue(&self, name: &str, hosts: &[&str]) -> Result<TlsFiles, Failure> {
-        let files = TlsFiles {
-            ca: self.dir.join("ca.crt"),
-            cert: self.dir.join(format!("{name}.crt")),
-            key: self.dir.join(format!("{name}.key")),
-        };
+        let files = Self::files(&self.dir, name);
         let make = || -> Result<(String, String), rcgen::Error> {
             let key = KeyPair::generate()?;
             let mut params = CertificateParams::new(hosts.iter().map(ToString::to_string).collect::<Vec<_>>())?;

@@ -31,6 +31,7 @@ mod restore;
 mod restore_api;
 mod restored_deadlines;
 mod scrubbing;
+mod single;
 mod starting;
 mod stopping;
 mod survival;
