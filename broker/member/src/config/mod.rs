@@ -370,6 +370,7 @@ impl Config {
             config.member.zone = zone;
         }
         config.add_listeners_of(environment)?;
+        config.add_queue_limit_of(environment)?;
         config.check(&keys, name_from)?;
         Ok(config)
     }
@@ -409,6 +410,16 @@ impl Config {
             tls.ca = environment("HOLDFAST_CLIENT_AUTHORITIES").map(PathBuf::from).or(tls.ca.take());
             tls.default_user = environment("HOLDFAST_DEFAULT_USER").or(tls.default_user.take());
         }
+        Ok(())
+    }
+
+    /// Takes `limits.queues` from a variable, unless the file has it. The reason is the same as for listeners.
+    fn add_queue_limit_of(&mut self, environment: Environment) -> Result<(), Complaint> {
+        let Some(text) = environment("HOLDFAST_QUEUE_LIMIT") else { return Ok(()) };
+        let most = text.trim().parse().ok().filter(|most| *most > 0).ok_or_else(|| {
+            Complaint::new(format!("HOLDFAST_QUEUE_LIMIT: `{text}` is no number of queues"), "write a number above 0")
+        })?;
+        self.limits.queues.get_or_insert(most);
         Ok(())
     }
 
@@ -581,6 +592,19 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         let environment = |key: &str| (key == "HOLDFAST_ZONE").then(|| "zone-9".to_string());
         let config = Config::parse(GOOD, &environment).unwrap();
         assert_eq!((config.member.name.as_str(), config.member.zone.as_str()), ("demo-0-0", "zone-9"));
+    }
+
+    #[test]
+    fn the_limit_of_queues_comes_from_the_file_or_the_environment() {
+        let queues = |more: &str, value: &str| {
+            let environment = |key: &str| (key == "HOLDFAST_QUEUE_LIMIT").then(|| value.to_owned());
+            Config::parse(&format!("{GOOD}{more}"), &environment).map(|config| config.limits.queues)
+        };
+        assert_eq!(queues("", "100").unwrap(), Some(100));
+        assert_eq!(queues("limits: {queues: 7}", "100").unwrap(), Some(7));
+        for bad in ["0", "many", ""] {
+            assert!(queues("", bad).unwrap_err().problem.starts_with("HOLDFAST_QUEUE_LIMIT: "), "{bad}");
+        }
     }
 
     #[test]
