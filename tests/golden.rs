@@ -154,6 +154,60 @@ fn pod_overrides_are_merged_and_zones_pin_members() {
     );
 }
 
+#[test]
+fn limits_service_settings_and_inherited_metadata_reach_the_objects() {
+    insta::assert_snapshot!(
+        "production_fields",
+        golden(json!({
+            "members": 2,
+            "enablePDB": false,
+            "logLevel": "debug",
+            "limits": {
+                "connections": 500, "queues": 100, "memoryHighWatermark": "3Gi", "diskFreeLimit": "2G",
+                "journalSegmentMib": 32, "scrubIntervalSeconds": 3600, "copyMibPerSecond": 50, "workers": 2,
+            },
+            "inheritedMetadata": {
+                "labels": { "team": "shop", "tier": "all", "app.kubernetes.io/name": "not-yours" },
+                "annotations": { "example.org/owner": "all" },
+            },
+            "pod": { "metadata": { "labels": { "tier": "pod" } } },
+            "listeners": { "service": {
+                "type": "LoadBalancer",
+                "labels": { "tier": "service", "app.kubernetes.io/instance": "not-yours" },
+                "annotations": { "example.org/owner": "service" },
+                "nodePorts": { "amqps": 30671 },
+                "externalTrafficPolicy": "Local",
+                "loadBalancerSourceRanges": ["203.0.113.0/24"],
+                "loadBalancerClass": "example.org/lb",
+                "exposeManagement": false,
+            }},
+        }))
+    );
+}
+
+#[test]
+fn each_node_port_belongs_to_its_listener() {
+    let node_ports = json!({ "amqp": 1, "amqps": 2, "management": 3, "managementTLS": 4 });
+    let objects = children(json!({ "listeners": { "service": { "type": "NodePort", "nodePorts": node_ports } } }));
+    let services = objects.iter().filter(|object| object.resource.kind == "Service");
+    let ports = services.flat_map(|service| service.body["spec"]["ports"].as_array().expect("ports"));
+    let given: Vec<_> = ports.filter_map(|it| Some((it["port"].as_u64()?, it["nodePort"].as_u64()?))).collect();
+    assert_eq!(given, [(5672, 1), (5671, 2), (15672, 3), (15671, 4)]);
+}
+
+#[test]
+fn jobs_with_their_pods_and_claims_inherit_metadata() {
+    let labels = json!({ "team": "shop", "app.kubernetes.io/component": "broker" });
+    let [loader, _] = jobs(&cluster(json!({ "inheritedMetadata": { "labels": labels } })));
+    check_shape(&loader);
+    let pod = &loader.body["spec"]["template"];
+    assert_eq!(pod["spec"]["volumes"][0]["ephemeral"]["volumeClaimTemplate"]["metadata"]["labels"]["team"], "shop");
+    for object in [&loader.body, pod] {
+        assert_eq!(object["metadata"]["labels"]["team"], "shop");
+        assert_eq!(object["metadata"]["labels"]["app.kubernetes.io/component"], "restore-in-place");
+    }
+}
+
 /// The stored file also covers the annotations that the operator writes on the volumes before it founds a cluster.
 #[test]
 fn volumes_with_deletion_policy_delete_are_owned_by_the_cluster() {

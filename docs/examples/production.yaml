@@ -1,4 +1,5 @@
-# What docs/production.md explains. Change the image, the storage class and the zones to yours, and create the Secret:
+# What docs/production.md explains. Change the image, the storage class, the zones and the networks to yours, and create the Secrets:
+#   kubectl create secret generic orders-admin --from-literal=username=admin --from-file=password
 #   kubectl create secret generic orders-definitions --from-file=definitions.json
 apiVersion: holdfast.dev/v1alpha1
 kind: MessageQueueCluster
@@ -14,7 +15,15 @@ spec:
     requests: {cpu: "2", memory: 4Gi}
     limits: {memory: 4Gi}
   health: {replaceMembers: true, replaceAfterSeconds: 600}
+  limits: {connections: 5000, queues: 2000, diskFreeLimit: 5Gi}
+  logLevel: info
+  defaultUser: {secretName: orders-admin}
   definitions: {secretName: orders-definitions}
-  pod:
-    metadata:
-      labels: {team: orders}
+  listeners:
+    service:
+      type: LoadBalancer
+      exposeManagement: false
+      loadBalancerSourceRanges: [10.0.0.0/8]
+      externalTrafficPolicy: Local
+  inheritedMetadata:
+    labels: {team: orders}

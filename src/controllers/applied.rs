@@ -30,6 +30,9 @@ pub struct AppliedCache {
 
 pub(super) type Key = (String, String, String);
 
+/// The hash of an object that does not exist.
+const ABSENT: &str = "absent";
+
 #[derive(Debug)]
 struct Entry {
     hash: String,
@@ -63,6 +66,16 @@ impl AppliedCache {
     /// Was the object last written for this cluster, without a later change by anybody else?
     pub fn is_of(&self, owner_uid: &str, kind: &str, namespace: &str, name: &str) -> bool {
         self.lock().get(&key(kind, namespace, name)).is_some_and(|entry| entry.owner == owner_uid)
+    }
+
+    /// Is the object known not to exist?
+    pub(super) fn is_absent(&self, key: &Key) -> bool {
+        self.holds(key, ABSENT)
+    }
+
+    /// Notes that the object does not exist, until it is written or the watch shows it.
+    pub(super) fn note_absent(&self, key: Key) {
+        self.lock().insert(key, Entry { hash: ABSENT.into(), version: None, owner: String::new() });
     }
 
     /// Begins a write, and drops the cached entry. None if another write of the object is in progress.

@@ -4,11 +4,14 @@
 //! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
 //! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
 
+mod broker_settings;
 mod certificate_login;
 pub mod drained_zones;
 mod members;
+mod metadata;
 pub mod observe;
 mod origin;
 pub mod placement;
 pub mod sizes;
+mod too_old;
 pub mod validate;

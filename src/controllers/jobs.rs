@@ -87,13 +87,18 @@ pub fn job(cluster: &ValidatedCluster, errand: Errand<'_>) -> Object {
     if errand.expires {
         spec["spec"]["ttlSecondsAfterFinished"] = json!(KEPT_SECONDS);
     }
-    Object::new::<Job>(&cluster.names, &errand.owner, errand.name, errand.labels, spec)
+    cluster.template.inherited.add_to(&mut spec["spec"]["template"]);
+    let mut job = Object::new::<Job>(&cluster.names, &errand.owner, errand.name, errand.labels, spec);
+    cluster.template.inherited.add_to(&mut job.body);
+    job
 }
 
 fn pod(cluster: &ValidatedCluster, errand: &Errand<'_>) -> Value {
     let template = &cluster.template;
     let reads = errand.reads.map(|(source, snapshot)| {
-        json!({ "name": "snapshot", "ephemeral": { "volumeClaimTemplate": { "spec": claim(cluster, source, snapshot) } } })
+        let mut claim = json!({ "spec": claim(cluster, source, snapshot) });
+        template.inherited.add_to(&mut claim);
+        json!({ "name": "snapshot", "ephemeral": { "volumeClaimTemplate": claim } })
     });
     let tls = json!({ "name": "tls", "secret": { "secretName": cluster.names.tls_secret(), "defaultMode": 0o440 } });
     let volumes: Vec<Value> = reads.into_iter().chain([tls]).collect();

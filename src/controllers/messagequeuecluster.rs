@@ -19,6 +19,7 @@ pub mod plan;
 mod recover;
 mod remove;
 pub mod status;
+mod unwanted;
 mod watch;
 
 /// One pass over one cluster. A pass runs when the cluster or one of its objects changes, and every few seconds to

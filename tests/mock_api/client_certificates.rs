@@ -12,7 +12,7 @@ fn put_secret(world: &World, name: &str, authorities: &str) {
     world.api.put(&format!("{SECRETS}{name}"), secret);
 }
 
-fn field(world: &World, secret: &str, key: &str) -> String {
+pub fn field(world: &World, secret: &str, key: &str) -> String {
     let secret = world.api.get(&format!("{SECRETS}{secret}")).expect("a Secret");
     let bytes: ByteString = serde_json::from_value(secret["data"][key].clone()).expect("a field");
     String::from_utf8(bytes.0).expect("text")
@@ -22,7 +22,7 @@ fn pod_spec(world: &World) -> Value {
     world.api.get(&format!("{SETS}demo-1")).expect("a set")["spec"]["template"]["spec"].clone()
 }
 
-fn variable(world: &World, name: &str) -> Value {
+pub fn variable(world: &World, name: &str) -> Value {
     let variables = pod_spec(world)["containers"][0]["env"].as_array().cloned().expect("variables");
     variables.into_iter().find(|it| it["name"] == name).map_or(Value::Null, |it| it["value"].clone())
 }

@@ -23,7 +23,7 @@ fn fields() -> Vec<(&'static str, Vec<Value>)> {
     let placements = [&zones[..], &[]].into_iter().flat_map(|listed| {
         [&zones[..0], &zones[..1], &zones[1..]].map(|drained| json!({ "zones": listed, "drainZones": drained }))
     });
-    let service = json!({ "service": { "type": "NodePort" } });
+    let service = json!({ "service": { "type": "NodePort", "exposeManagement": false } });
     vec![
         ("members", [1, 2, 3, 4, 5].map(Value::from).into()),
         ("placement", placements.collect()),
@@ -38,6 +38,9 @@ fn fields() -> Vec<(&'static str, Vec<Value>)> {
             vec![service, json!({ "advertisedAddress": "mq.example" }), json!({ "amqp": { "enabled": false } })],
         ),
         ("definitions", vec![Value::Null, json!({ "secretName": "file" })]),
+        ("inheritedMetadata", vec![Value::Null, json!({ "labels": { "tier": "1" } })]),
+        ("limits", vec![Value::Null, json!({ "connections": 500 })]),
+        ("enablePDB", vec![Value::Null, json!(false)]),
         ("hibernate", vec![json!(false), json!(false), json!(true)]),
     ]
 }

@@ -121,6 +121,34 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+              defaultUser:
+                description: "The default user's name and password, from a Secret of your own. Default: the operator generates them."
+                nullable: true
+                properties:
+                  passwordKey:
+                    default: password
+                    description: The key of the password in the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  secretName:
+                    description: |-
+                      A Secret in the cluster's namespace, which the operator only reads. Its changes reach the brokers and the
+                      connection Secret without a restart. If it is named `<cluster>-default-user`, the connection Secret is
+                      `<cluster>-connection`.
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  usernameKey:
+                    default: username
+                    description: The key of the user's name in the Secret.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
               definitions:
                 description: |-
                   A file of definitions, as RabbitMQ exports them: users, permissions, policies, queues, exchanges and bindings.
@@ -150,6 +178,12 @@ spec:
                 x-kubernetes-validations:
                 - message: name either secretName or configMapName, not both
                   rule: has(self.secretName) != has(self.configMapName)
+              enablePDB:
+                description: |-
+                  Whether the cluster has a PodDisruptionBudget. Without one, drains of nodes can evict a majority of the members
+                  at once. Default: true.
+                nullable: true
+                type: boolean
               health:
                 default:
                   failureThreshold: 3
@@ -248,6 +282,100 @@ spec:
                   type: object
                 maxItems: 10
                 type: array
+              inheritedMetadata:
+                description: |-
+                  Labels and annotations for all objects of the cluster, with its pods and volume claims. A change restarts the
+                  members one at a time.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: The same rules apply as for `labels`.
+                    maxProperties: 50
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    description: |-
+                      The operator's own labels, and those of `pod` and `listeners.service`, take precedence. Keys that begin with
+                      `holdfast.dev/` are refused.
+                    maxProperties: 50
+                    type: object
+                type: object
+              limits:
+                description: Limits of each broker. A change restarts the members one at a time.
+                nullable: true
+                properties:
+                  connections:
+                    description: "Client connections of each member. More are refused. Default: 20000."
+                    format: int32
+                    maximum: 10000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  copyMibPerSecond:
+                    description: "MiB that a member sends in a second, at most, to bring other replicas up to date. Default: 100."
+                    format: int32
+                    maximum: 1048576.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  diskFreeLimit:
+                    description: |-
+                      Publishers are blocked while less than this quantity, such as `2Gi`, is free on a member's volume. It must be
+                      below `storage.size`. Default: four journal segments.
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: diskFreeLimit must be a quantity such as 2Gi or 500Mi
+                      rule: self.matches('^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$')
+                  journalSegmentMib:
+                    description: "Size of a journal segment in MiB. Default: 64."
+                    format: int32
+                    maximum: 1024.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  memoryHighWatermark:
+                    description: |-
+                      Publishers are blocked while a broker uses more memory than this quantity, such as `3Gi`. It must be below
+                      `resources.limits.memory`. Default: 0.6 of that limit, or of the node's memory.
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        memoryHighWatermark must be a quantity such as 3Gi or 500Mi, not a share of the
+                        memory
+                      rule: self.matches('^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$')
+                  queues:
+                    description: "Durable queues in the whole cluster. Clients cannot declare more. Default: what the members' memory allows."
+                    format: int32
+                    maximum: 10000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  scrubIntervalSeconds:
+                    description: "Seconds after which a member reads its sealed segments again, to find damage. Default: 86400, a day."
+                    format: int32
+                    maximum: 31536000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  workers:
+                    description: "Threads that share a member's replicas. Default: one for every two cores, at most 4."
+                    format: int32
+                    maximum: 64.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
               listeners:
                 default:
                   amqp:
@@ -357,6 +485,85 @@ spec:
                         description: Annotations for the Service, such as those for a cloud's load balancer.
                         maxProperties: 50
                         type: object
+                      exposeManagement:
+                        description: |-
+                          If false, the console and the management API are not in this Service, but in the Service `<cluster>-management`,
+                          which is a `ClusterIP`. Default: true.
+                        nullable: true
+                        type: boolean
+                      externalTrafficPolicy:
+                        description: |-
+                          With `Local`, traffic from outside reaches only a member on the node at which it arrives, and brokers see the
+                          clients' addresses. For the types `NodePort` and `LoadBalancer`. Default: `Cluster`.
+                        enum:
+                        - Cluster
+                        - Local
+                        - null
+                        nullable: true
+                        type: string
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        description: >-
+                          Labels for the Service. The operator's own take precedence, and keys that begin
+                          with `holdfast.dev/` are refused.
+                        maxProperties: 50
+                        type: object
+                      loadBalancerClass:
+                        description: |-
+                          The implementation of the load balancer. Kubernetes refuses to change it: after a change, delete the Service, and
+                          the operator creates it again.
+                        maxLength: 317
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      loadBalancerSourceRanges:
+                        description: "The networks whose clients the load balancer lets in, such as `203.0.113.0/24`. Default: all."
+                        items:
+                          maxLength: 49
+                          minLength: 1
+                          type: string
+                        maxItems: 100
+                        type: array
+                        x-kubernetes-validations:
+                        - message: "loadBalancerSourceRanges lists networks: write each as 203.0.113.0/24, and a single address as 203.0.113.7/32"
+                          rule: self.all(network, isCIDR(network))
+                      nodePorts:
+                        description: >-
+                          The ports on the nodes, for the types `NodePort` and `LoadBalancer`. Kubernetes
+                          chooses those that are not given.
+                        nullable: true
+                        properties:
+                          amqp:
+                            description: For port 5672.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          amqps:
+                            description: For port 5671.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          management:
+                            description: For port 15672.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          managementTLS:
+                            description: For port 15671.
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                        type: object
                       type:
                         default: ClusterIP
                         description: The type of a Service.
@@ -366,10 +573,38 @@ spec:
                         - LoadBalancer
                         type: string
                     type: object
+                    x-kubernetes-validations:
+                    - message: "a ClusterIP has no node ports: set type to NodePort or LoadBalancer, or remove nodePorts"
+                      rule: >-
+                        self.type != 'ClusterIP' || !has(self.nodePorts) || !(has(self.nodePorts.amqp)
+                        || has(self.nodePorts.amqps) || has(self.nodePorts.management) ||
+                        has(self.nodePorts.managementTLS))
+                    - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove externalTrafficPolicy"
+                      rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
+                    - message: "only a load balancer has source ranges: set type to LoadBalancer, or remove loadBalancerSourceRanges"
+                      rule: >-
+                        self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) ||
+                        size(self.loadBalancerSourceRanges) == 0
+                    - message: "only a load balancer has a class: set type to LoadBalancer, or remove loadBalancerClass"
+                      rule: self.type == 'LoadBalancer' || !has(self.loadBalancerClass)
+                    - message: "exposeManagement is false, so the Service has no management ports: remove them from nodePorts"
+                      rule: "!has(self.exposeManagement) || self.exposeManagement || !has(self.nodePorts) || !(has(self.nodePorts.management) || has(self.nodePorts.managementTLS))"
                 type: object
                 x-kubernetes-validations:
                 - message: "no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"
                   rule: self.amqp.enabled || self.amqps.enabled
+                - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
+                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+              logLevel:
+                description: "The least severe lines that brokers log. Default: `info`. A change restarts the members one at a time."
+                enum:
+                - error
+                - warning
+                - info
+                - debug
+                - null
+                nullable: true
+                type: string
               members:
                 default: 3
                 description: |-

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    bootstrap::BootstrapSpec, definitions::DefinitionsSpec, messagequeuecluster_status::MessageQueueClusterStatus,
-    schema,
+    BootstrapSpec, DefaultUserSpec, DefinitionsSpec, InheritedMetadata, LimitsSpec, MessageQueueClusterStatus,
+    ServiceSpec, schema,
 };
 
 /// A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own.
@@ -114,6 +114,14 @@ pub struct MessageQueueClusterSpec {
     #[serde(default)]
     pub resources: ResourcesSpec,
 
+    /// Limits of each broker. A change restarts the members one at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<LimitsSpec>,
+
+    /// The least severe lines that brokers log. Default: `info`. A change restarts the members one at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log_level: Option<LogLevel>,
+
     /// Who sets the user and group of the pods. `Image`: the image sets the user, and files on the volumes belong to
     /// group 65532. `Platform`: pods set neither, so the platform assigns both, as OpenShift's restricted policies
     /// require.
@@ -126,6 +134,16 @@ pub struct MessageQueueClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::free_object")]
     pub pod: Option<Value>,
+
+    /// Labels and annotations for all objects of the cluster, with its pods and volume claims. A change restarts the
+    /// members one at a time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inherited_metadata: Option<InheritedMetadata>,
+
+    /// Whether the cluster has a PodDisruptionBudget. Without one, drains of nodes can evict a majority of the members
+    /// at once. Default: true.
+    #[serde(default, rename = "enablePDB", skip_serializing_if = "Option::is_none")]
+    pub enable_pdb: Option<bool>,
 
     /// How clients reach the brokers.
     #[serde(default)]
@@ -142,6 +160,10 @@ pub struct MessageQueueClusterSpec {
     /// What a new cluster begins with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
+
+    /// The default user's name and password, from a Secret of your own. Default: the operator generates them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_user: Option<DefaultUserSpec>,
 
     /// A file of definitions, as RabbitMQ exports them: users, permissions, policies, queues, exchanges and bindings.
     /// It is imported when it changes. Objects of the cluster that are not in the file are kept. The cluster is not
@@ -170,6 +192,16 @@ pub enum ImagePullPolicy {
     Always,
     IfNotPresent,
     Never,
+}
+
+/// The least severe lines that brokers log.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum LogLevel {
+    Error,
+    Warning,
+    Info,
+    Debug,
 }
 
 /// Who sets the user and group of the pods.
@@ -290,7 +322,12 @@ pub struct ResourcesSpec {
 /// How clients reach the brokers.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("self.amqp.enabled || self.amqps.enabled").message("no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"))]
+#[x_kube(
+    validation = Rule::new("self.amqp.enabled || self.amqps.enabled")
+        .message("no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"),
+    validation = Rule::new("!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))")
+        .message("service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port")
+)]
 pub struct ListenersSpec {
     /// AMQP without TLS, port 5672.
     #[serde(default)]
@@ -338,28 +375,6 @@ pub struct ClientTlsSpec {
     /// restart. Its `ca.crt`, if it has one, is added to that of the connection Secret.
     #[schemars(length(min = 1, max = 253))]
     pub secret_name: String,
-}
-
-/// The Service that clients connect to.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
-#[serde(rename_all = "camelCase")]
-pub struct ServiceSpec {
-    #[serde(default, rename = "type")]
-    pub type_: ServiceType,
-    /// Annotations for the Service, such as those for a cloud's load balancer.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    #[schemars(extend("maxProperties" = 50))]
-    pub annotations: BTreeMap<String, String>,
-}
-
-/// The type of a Service.
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(clippy::enum_variant_names)]
-pub enum ServiceType {
-    #[default]
-    ClusterIP,
-    NodePort,
-    LoadBalancer,
 }
 
 /// How the operator checks the brokers.

@@ -6,8 +6,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, OwnerReference};
 use kube::{Resource, ResourceExt};
 
 use super::{
-    ConditionType, HealthSpec, ListenerSpec, MessageQueueCluster, MessageQueueClusterSpec, MessageQueueClusterStatus,
-    PodIds, RolloutSpec,
+    ConditionType, HealthSpec, ListenerSpec, ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec,
+    MessageQueueClusterStatus, PodIds, RolloutSpec,
 };
 
 /// The value of `app.kubernetes.io/managed-by`, and the field manager of everything but statuses.
@@ -62,6 +62,15 @@ impl MessageQueueCluster {
         Names { cluster: self.name_any(), namespace: self.namespace_or_default() }
     }
 
+    /// The connection Secret for clients. It gives way to a Secret of `spec.defaultUser` that has its usual name.
+    pub fn connection_secret(&self) -> String {
+        let names = self.names();
+        match self.spec.default_user.as_ref().is_some_and(|user| user.secret_name == names.user_secret()) {
+            true => names.displaced_user_secret(),
+            false => names.user_secret(),
+        }
+    }
+
     /// The owner reference of children that are deleted with this object.
     pub fn owner(&self) -> Option<OwnerReference> {
         self.controller_owner_ref(&())
@@ -82,6 +91,18 @@ impl MessageQueueClusterSpec {
     /// `replication.factor`, if it is set.
     pub fn given_factor(&self) -> Option<i32> {
         self.replication.as_ref().and_then(|replication| replication.factor)
+    }
+
+    /// `enablePDB`, or its default.
+    pub fn wants_disruption_budget(&self) -> bool {
+        self.enable_pdb.unwrap_or(true)
+    }
+}
+
+impl ListenersSpec {
+    /// Are the management ports in a Service of their own, instead of the client Service?
+    pub fn has_management_service(&self) -> bool {
+        self.management.enabled && self.service.expose_management == Some(false)
     }
 }
 
@@ -188,6 +209,10 @@ impl Names {
     pub fn nodes_service(&self) -> String {
         format!("{}-nodes", self.cluster)
     }
+    /// The Service of the console and the management API, if the client Service leaves them out.
+    pub fn management_service(&self) -> String {
+        format!("{}-management", self.cluster)
+    }
     /// StatefulSet and ConfigMap of member `number`.
     pub fn member(&self, number: u32) -> String {
         format!("{}-{number}", self.cluster)
@@ -216,9 +241,13 @@ impl Names {
     pub fn peer_address(&self, number: u32) -> String {
         format!("{}:5680", self.host(number))
     }
-    /// The connection Secret for clients.
+    /// The usual name of the [connection Secret](MessageQueueCluster::connection_secret).
     pub fn user_secret(&self) -> String {
         format!("{}-default-user", self.cluster)
+    }
+    /// The connection Secret, while the Secret of `spec.defaultUser` has its usual name.
+    pub fn displaced_user_secret(&self) -> String {
+        format!("{}-connection", self.cluster)
     }
     /// The certificate authority; never mounted into a pod.
     pub fn authority_secret(&self) -> String {

@@ -2,7 +2,10 @@
 
 mod bootstrap;
 mod certificate_login;
+mod default_user;
 mod definitions;
+mod inherited_metadata;
+mod limits;
 mod messagequeuebackup;
 mod messagequeuebackup_ext;
 mod messagequeuebackupschedule;
@@ -17,10 +20,14 @@ mod messagequeuerestore_ext;
 mod progress;
 mod reason;
 mod schema;
+mod service;
 
 pub use bootstrap::*;
 pub use certificate_login::*;
+pub use default_user::*;
 pub use definitions::*;
+pub use inherited_metadata::*;
+pub use limits::*;
 pub use messagequeuebackup::*;
 pub use messagequeuebackup_ext::*;
 pub use messagequeuebackupschedule::*;
@@ -33,3 +40,4 @@ pub use messagequeuerestore_ext::*;
 pub use progress::ProgressStatus;
 pub use reason::{ConditionType, Reason};
 pub use schema::{chart_template, custom_resource_definitions};
+pub use service::*;

@@ -84,6 +84,10 @@ pub enum Reason {
     BrokerCrashing,
     /// A Secret or ConfigMap that the pods need does not exist, or lacks a key.
     SecretMissing,
+    /// The Secret of `spec.defaultUser` does not exist, or has no name and password that clients could log in with.
+    CredentialsUnusable,
+    /// Kubernetes refuses the Service that `listeners.service` describes; the message has the API server's words.
+    ServiceRefused,
     /// Kubernetes does not create or start a member's pod; the message is that of its Event.
     MemberCannotStart,
     /// A successor would have to be replaced for the same reason as its predecessor.

@@ -38,6 +38,15 @@ pub fn labels(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
+/// Up to 50 annotations, which together stay below the 256 KiB that Kubernetes allows an object if they are ASCII.
+pub fn annotations(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({
+        "type": "object",
+        "maxProperties": 50,
+        "additionalProperties": { "type": "string", "maxLength": 4096 }
+    })
+}
+
 /// All CRDs of this version, as installed.
 pub fn custom_resource_definitions() -> Vec<CustomResourceDefinition> {
     let kinds = [

@@ -1,15 +1,13 @@
-//! What `listeners.certificateLogin` adds to a pod, and whether the brokers know it.
+//! What `listeners.certificateLogin` adds to a pod.
 
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::{super::blocker::Blocker, observe::ObservedCluster, validate::ValidatedCluster};
-use crate::api::v1alpha1::{CertificateLoginMode, ListenersSpec, Reason};
+use super::observe::ObservedCluster;
+use crate::api::v1alpha1::{CertificateLoginMode, ListenersSpec};
 
 const VOLUME: &str = "client-authorities";
 const PATH: &str = "/etc/holdfast/client-authorities";
-/// A broker that knows the setting lists this in its health.
-const FEATURE: &str = "certificateLogin";
 
 /// The setting, as an input of the pod template.
 #[derive(Clone, Debug, Serialize)]
@@ -46,18 +44,4 @@ impl CertificateLogin {
         let secret = json!({ "secretName": secret, "defaultMode": 0o440, "items": items });
         push("/volumes", json!({ "name": VOLUME, "secret": secret }));
     }
-}
-
-/// Reports a broker that would ignore the setting, unless it is about to get another image.
-pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<Blocker> {
-    cluster.template.certificate_login.as_ref()?;
-    let image = &cluster.template.image;
-    let staying =
-        observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|it| it.image.as_ref() == Some(image)));
-    let old = staying.filter_map(|member| member.health()).find(|it| !it.features.iter().any(|it| it == FEATURE))?;
-    let message = format!(
-        "listeners.certificateLogin has no effect, since the broker of {} ({image}) is too old for it: set image or version to a newer one, or remove the field",
-        old.name
-    );
-    Some(Blocker { reason: Reason::BrokerTooOld, message })
 }

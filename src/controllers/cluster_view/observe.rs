@@ -34,13 +34,14 @@ use crate::{
         MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus,
         Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
     },
-    broker_admin::{AdminError, Endpoint, Health},
+    broker_admin::{AdminError, Credentials, Endpoint, Health},
     certificates::KeyedCertificate,
 };
 
 pub mod backups;
 mod brokers;
 mod client_tls;
+mod credentials;
 mod definitions;
 mod leaving;
 mod lost;
@@ -240,8 +241,11 @@ pub struct VolumeFacts {
 pub struct SecretFacts {
     pub authority: Option<Secret>,
     pub tls: Option<Secret>,
+    /// The connection Secret.
     pub user: Option<Secret>,
     pub identity: Option<Secret>,
+    /// The contents of the Secret of `spec.defaultUser`, or why they cannot be used.
+    pub given_user: Option<Result<Credentials, String>>,
 }
 
 impl MemberFacts {
@@ -350,8 +354,29 @@ impl ObservedCluster {
 impl SecretFacts {
     /// The name of the default user.
     pub fn user_name(&self) -> String {
-        let name = self.user.as_ref().and_then(|secret| text(secret, "username"));
-        name.filter(|name| !name.is_empty()).unwrap_or_else(|| "holdfast".into())
+        self.default_user().map_or_else(|| self.connection_name(), |user| user.name)
+    }
+
+    /// The default user, unless there is no password yet. While the Secret of `spec.defaultUser` cannot be used, the
+    /// user of the connection Secret stays.
+    pub fn default_user(&self) -> Option<Credentials> {
+        match &self.given_user {
+            Some(Ok(given)) => Some(given.clone()),
+            _ => self.connection_user(),
+        }
+    }
+
+    /// The user of the connection Secret.
+    pub fn connection_user(&self) -> Option<Credentials> {
+        Some(Credentials { name: self.connection_name(), password: self.connection_field("password")? })
+    }
+
+    fn connection_name(&self) -> String {
+        self.connection_field("username").unwrap_or_else(|| "holdfast".into())
+    }
+
+    fn connection_field(&self, key: &str) -> Option<String> {
+        text(self.user.as_ref()?, key).filter(|value| !value.is_empty())
     }
 
     /// The authority, if it can sign.
@@ -367,8 +392,9 @@ pub fn text(secret: &Secret, key: &str) -> Option<String> {
 
 /// Reads all objects and asks the brokers. A broker that does not answer does not end the pass.
 pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -> Result<ObservedCluster, Error> {
-    let (mut observed, secrets) = try_join(children(ctx, mqc), read_secrets(ctx, &mqc.names())).await?;
+    let (mut observed, secrets) = try_join(children(ctx, mqc), read_secrets(ctx, mqc)).await?;
     observed.secrets = observed.own_secrets(secrets, mqc);
+    observed.secrets.given_user = credentials::read(ctx, mqc).await?;
     names::look(ctx, mqc, &mut observed).await?;
     observed.client_tls_authorities = client_tls::authorities(ctx, mqc).await?;
     if observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound)) {
@@ -474,10 +500,11 @@ fn number_of(meta: &ObjectMeta) -> Option<u32> {
     meta.labels.as_ref()?.get(MEMBER_LABEL)?.parse().ok()
 }
 
-async fn read_secrets(ctx: &Context, names: &Names) -> Result<SecretFacts, Error> {
+async fn read_secrets(ctx: &Context, mqc: &MessageQueueCluster) -> Result<SecretFacts, Error> {
+    let names = mqc.names();
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &names.namespace);
     let (ca, tls_name, user_name, identity_name) =
-        (names.authority_secret(), names.tls_secret(), names.user_secret(), names.identity_secret());
+        (names.authority_secret(), names.tls_secret(), mqc.connection_secret(), names.identity_secret());
     let (authority, tls, user, identity) =
         try_join4(api.get_opt(&ca), api.get_opt(&tls_name), api.get_opt(&user_name), api.get_opt(&identity_name))
             .await
@@ -486,7 +513,7 @@ async fn read_secrets(ctx: &Context, names: &Names) -> Result<SecretFacts, Error
     for (name, secret) in read {
         ctx.applied.read_secret(&names.namespace, name, secret.as_ref());
     }
-    Ok(SecretFacts { authority, tls, user, identity })
+    Ok(SecretFacts { authority, tls, user, identity, given_user: None })
 }
 
 /// Reads the pods' nodes. The result is empty if the operator may not read nodes.

@@ -16,13 +16,15 @@ use serde_json::Value;
 
 use super::{
     super::{Settings, blocker::Blocker, counted::counted, digest::hex_digest},
-    certificate_login::{self, CertificateLogin},
+    broker_settings::{self, BrokerSettings},
+    certificate_login::CertificateLogin,
     drained_zones,
     members::{self, Members},
+    metadata::Metadata,
     observe::{MemberFacts, ObservedCluster, authority_name},
     origin,
     placement::{Placement, Places, Succession},
-    sizes,
+    sizes, too_old,
 };
 use crate::{
     api::v1alpha1::{
@@ -70,6 +72,11 @@ pub struct ValidatedCluster {
     pub storage_class: Option<String>,
     pub deletion_policy: DeletionPolicy,
     pub listeners: ListenersSpec,
+    /// The labels and annotations that only the client Service gets.
+    pub service_metadata: Metadata,
+    /// The name of the connection Secret.
+    pub connection_secret: String,
+    pub wants_disruption_budget: bool,
     pub health: HealthSpec,
     pub hibernate: bool,
     pub paused: bool,
@@ -103,6 +110,11 @@ pub struct Template {
     pub client_tls: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certificate_login: Option<CertificateLogin>,
+    #[serde(skip_serializing_if = "BrokerSettings::is_empty")]
+    pub settings: BrokerSettings,
+    /// The labels and annotations of all objects of the cluster.
+    #[serde(skip_serializing_if = "Metadata::is_empty")]
+    pub inherited: Metadata,
     /// The user's partial pod template.
     pub overrides: Option<Value>,
 }
@@ -156,10 +168,22 @@ impl ValidatedCluster {
             cluster.clone(),
             "localhost".into(),
         ];
+        if self.listeners.has_management_service() {
+            let service = self.names.management_service();
+            sans.extend([format!("{service}.{namespace}.svc"), format!("{service}.{namespace}"), service]);
+        }
         // Leave out invalid names, which are reported elsewhere. The valid names then still get a certificate.
         sans.extend(outside_names(&self.listeners).filter(|name| is_name(name)).cloned());
         sans.dedup();
         sans
+    }
+
+    /// The host of the console and the management API.
+    pub fn management_host(&self) -> String {
+        match self.listeners.has_management_service() {
+            true => format!("{}.{}.svc", self.names.management_service(), self.names.namespace),
+            false => self.client_address().0,
+        }
     }
 
     /// Host, port and scheme for clients. The listener without TLS comes first, if it is enabled.
@@ -200,6 +224,16 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         frozen = true;
         blockers.push(Blocker { reason: Reason::SecretMissing, message: missing.clone() });
     }
+    if let Some(Err(problem)) = observed.secrets.given_user.as_ref().filter(|_| !mqc.spec.hibernate) {
+        // A pod's template may name the default user.
+        frozen |= observed.secrets.default_user().is_none();
+        blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.clone() });
+    }
+    let mut of_template = broker_settings::check(&mqc.spec);
+    let inherited = Metadata::inherited(&mqc.spec, &mut of_template);
+    frozen |= !of_template.is_empty() && !mqc.spec.hibernate;
+    blockers.extend(of_template);
+    let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
     let is_decisive = |b: &&Blocker| matches!(b.reason, Reason::InvalidSpec | Reason::NameTaken);
@@ -226,10 +260,13 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             storage_class: mqc.spec.storage.storage_class_name.clone(),
             deletion_policy: mqc.spec.storage.deletion_policy,
             listeners: mqc.spec.listeners.clone(),
+            service_metadata,
+            connection_secret: mqc.connection_secret(),
+            wants_disruption_budget: mqc.spec.wants_disruption_budget(),
             health: mqc.spec.health.clone(),
             hibernate: mqc.spec.hibernate,
             paused: mqc.spec.paused,
-            template: template(mqc, observed, settings),
+            template: template(mqc, observed, settings, inherited),
             frozen,
             proves_backup: mqc.labels().contains_key(VERIFICATION_LABEL),
         })
@@ -244,7 +281,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         }
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
-    blockers.extend(cluster.iter().filter_map(|cluster| certificate_login::ignored(cluster, observed)));
+    blockers.extend(cluster.iter().flat_map(|cluster| too_old::ignored(&cluster.template, observed)));
     blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });
@@ -377,7 +414,12 @@ fn check_overrides(mqc: &MessageQueueCluster) -> Result<(), Blocker> {
     })
 }
 
-fn template(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Template {
+fn template(
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    settings: &Settings,
+    inherited: Metadata,
+) -> Template {
     let spec = &mqc.spec;
     Template {
         image: image(mqc, settings),
@@ -392,6 +434,8 @@ fn template(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Se
         management: spec.listeners.management.clone(),
         client_tls: spec.listeners.client_tls.as_ref().map(|tls| tls.secret_name.clone()),
         certificate_login: CertificateLogin::of(&spec.listeners, observed),
+        settings: BrokerSettings::of(spec),
+        inherited,
         overrides: spec.pod.clone(),
     }
 }

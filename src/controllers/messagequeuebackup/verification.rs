@@ -209,6 +209,7 @@ fn cluster(
     let bytes = quantity_bytes(&storage_size).unwrap_or(0.0) * snapshots * COPIES_ON_VOLUME;
     let size = spec.and_then(|spec| spec.storage_size.clone()).unwrap_or_else(|| format!("{bytes:.0}"));
     let original = original.map(|original| &original.spec);
+    let inherited = original.and_then(|spec| spec.inherited_metadata.as_ref());
     serde_json::from_value(json!({
         "apiVersion": MessageQueueCluster::api_version(&()),
         "kind": MessageQueueCluster::kind(&()),
@@ -226,6 +227,8 @@ fn cluster(
             "resources": original.map(|spec| spec.resources.clone()).unwrap_or_default(),
             "podIDs": original.map(|spec| spec.pod_ids).unwrap_or_default(),
             "pod": original.and_then(|spec| spec.pod.clone()).map(without_labels),
+            // Labels are left out, as they are of `pod`.
+            "inheritedMetadata": inherited.map(|inherited| json!({ "annotations": inherited.annotations })),
             "storage": { "size": size, "storageClassName": class, "deletionPolicy": "Delete" },
             "placement": { "whenUnsatisfiable": "ScheduleAnyway" },
             "bootstrap": { "recovery": { "backup": { "name": backup.name_any() } } },
@@ -374,6 +377,8 @@ mod tests {
             "spec": {
                 "imagePullPolicy": "Always", "imagePullSecrets": [{ "name": "registry" }], "controllerName": "example.org/ours",
                 "resources": { "limits": { "memory": "1Gi" } },
+                "inheritedMetadata": { "labels": { "app": "orders" }, "annotations": { "owner": "shop" } },
+                "defaultUser": { "secretName": "own" }, "limits": { "queues": 1 },
                 "pod": {
                     "metadata": { "labels": { "app": "orders" }, "annotations": { "inject": "no" } },
                     "spec": { "tolerations": [{ "key": "dedicated", "operator": "Exists" }] },
@@ -391,6 +396,8 @@ mod tests {
             "spec": { "tolerations": [{ "key": "dedicated", "operator": "Exists" }] },
         });
         assert_eq!(spec.pod, Some(pod));
+        assert_eq!(json!(spec.inherited_metadata), json!({ "annotations": { "owner": "shop" } }));
+        assert_eq!((spec.default_user, spec.limits), (None, None), "neither may keep a good backup from its proof");
         let plain = json!({ "spec": { "priorityClassName": "low" } });
         assert_eq!(without_labels(plain.clone()), plain);
     }

@@ -27,6 +27,7 @@ use super::{
     plan::{BootstrapGuard, ClusterPlan, restore::Restore},
     recover, remove,
     sizes::Resize,
+    unwanted,
     validate::Validation,
 };
 use crate::{
@@ -89,7 +90,13 @@ pub async fn apply(
     let (mut refused, mut written) = (None, Written::new());
     let owner = mqc.owner().unwrap_or_default();
     let result = async {
-        refused = write_objects(ctx, &owner, &children, &mut written).await?;
+        for (object, error) in write_objects(ctx, &owner, &children, &mut written).await? {
+            match service_refusal(mqc, object, &error) {
+                Some(message) => outcome.hold(Reason::ServiceRefused, message),
+                None => refused = refused.take().or(Some(error)),
+            }
+        }
+        refused = refused.take().or(unwanted::delete(ctx, mqc, observed).await.err());
         outcome.applied = true;
         if let BootstrapGuard::Record { cluster_id, adopted: true, .. } = &plan.guard {
             outcome.did(Reason::Adopted, format!("adopted the volumes of cluster {cluster_id}"));
@@ -136,15 +143,15 @@ async fn stop_twins(
 /// By name, the resource versions of the Secrets that this pass has written.
 type Written = HashMap<String, String>;
 
-/// Writes all objects. Returns `Ok(Some(error))` if only objects were refused that members can run without.
-async fn write_objects(
+/// Writes all objects. Returns `Ok` with the refusals if only objects were refused that members can run without.
+async fn write_objects<'a>(
     ctx: &Context,
     owner: &OwnerReference,
-    children: &Children,
+    children: &'a Children,
     secrets: &mut Written,
-) -> Result<Option<Error>, Error> {
+) -> Result<Vec<(&'a Object, Error)>, Error> {
     let write = |object, known| apply_object(ctx, &children.namespace, owner, object, known);
-    let mut refused = None;
+    let mut refused = Vec::new();
     // Return these errors only after the loops, so that one refused object does not keep the others from being written.
     let mut needed = Ok(());
     for volume in &children.volumes {
@@ -156,7 +163,7 @@ async fn write_objects(
             // Members run without a Service or a PodDisruptionBudget, so a refusal does not end the pass. But if
             // something else has just taken the name, the pass ends, and the next one reports that.
             "Service" | "PodDisruptionBudget" if !matches!(written, Err(Error::Taken { .. })) => {
-                refused = refused.or(written.err())
+                refused.extend(written.err().map(|error| (object, error)))
             }
             // Brokers must not trust an authority that is not stored.
             "Secret" => secrets.extend(written?.map(|version| (object.name.clone(), version))),
@@ -168,6 +175,25 @@ async fn write_objects(
         write(object, Known::Written).await?;
     }
     Ok(refused)
+}
+
+/// Says what to do if Kubernetes finds the client Service invalid. Unlike other failures, this does not pass by itself.
+fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) -> Option<String> {
+    let Error::Api { source, .. } = error else { return None };
+    let names = mqc.names();
+    let is_invalid = matches!(&**source, kube::Error::Api(status) if status.code == 422);
+    if !is_invalid || object.resource.kind != "Service" || object.name != names.client_service() {
+        return None;
+    }
+    let words = in_words(source);
+    let advice = match words.contains("may not change once set") {
+        true => format!(
+            "Put the former value back, or run `kubectl delete service -n {} {}`: the operator then creates it again, with new addresses",
+            names.namespace, object.name
+        ),
+        false => "Correct the field".to_owned(),
+    };
+    Some(format!("listeners.service is not in effect, since Kubernetes refuses it: {words}. {advice}"))
 }
 
 /// What happens to an object that has not changed since its last write, according to the cache.
@@ -306,16 +332,16 @@ async fn tell_brokers(
             ),
         }
     }
-    let Some(secrets) = &children.secrets else { return Ok(()) };
+    let Some(user) = children.secrets.as_ref().and_then(|secrets| secrets.user.as_ref()) else { return Ok(()) };
     // This pass may have written the Secret itself, for example with a new password in place of a deleted one.
     let read = observed.secrets.user.as_ref().and_then(|secret| secret.metadata.resource_version.as_ref());
-    let version = written.get(&mqc.names().user_secret()).or(read);
+    let version = written.get(&mqc.connection_secret()).or(read);
     if plan.set_user || (version != read && matches!(plan.guard, BootstrapGuard::Founded { .. })) {
-        outcome.user = Some(default_user::give(ctx, mqc, observed, endpoint, &secrets.user, version.cloned()).await?);
+        outcome.user = Some(default_user::give(ctx, mqc, observed, endpoint, user, version.cloned()).await?);
     }
     default_user::remove_former(ctx, endpoint, plan, outcome).await;
     if let Some(file) = &plan.definitions {
-        import(ctx, endpoint, file, &secrets.user, outcome).await;
+        import(ctx, endpoint, file, user, outcome).await;
         outcome.settled_users.extend(outcome.imported.iter().flat_map(|_| plan.former_users.defined.clone()));
     }
     Ok(())

@@ -56,18 +56,23 @@ pub fn build(
     };
     let secrets = secrets::settle(cluster, observed, plan, now)?;
     let mut shared = vec![services::account(cluster), services::nodes(cluster), services::clients(cluster)];
+    shared.extend(services::management(cluster));
     shared.extend(services::disruption_budget(cluster, observed, plan));
     shared.extend(secrets.objects(cluster, observed, plan));
     // An object is not written if its name is taken. The status reports that.
     shared.retain(|object| !observed.is_taken(&object.resource.kind, &object.name));
     let members = plan.write.iter().flat_map(|n| member::objects(cluster, observed, *n, plan.leaf.id()));
-    let bootstrap = match &plan.guard {
+    let (mut members, mut volumes) = (Vec::from_iter(members), volumes::objects(cluster, observed, plan));
+    for object in shared.iter_mut().chain(&mut members).chain(&mut volumes) {
+        cluster.template.inherited.add_to(&mut object.body);
+    }
+    let bootstrap = match (&plan.guard, &secrets.user) {
         // A hibernated cluster is not founded.
-        super::plan::BootstrapGuard::Found { cluster_id, .. } if !cluster.hibernate => {
+        (super::plan::BootstrapGuard::Found { cluster_id, .. }, Some(user)) if !cluster.hibernate => {
             Some(crate::broker_admin::Bootstrap {
                 cluster_id: cluster_id.clone(),
                 members: super::plan::expected_members(cluster, observed),
-                user: secrets.user.clone(),
+                user: user.clone(),
                 default_replication_factor: crate::broker_admin::replica_count(cluster.replication_factor),
                 default_min_in_sync_replicas: crate::broker_admin::replica_count(cluster.min_in_sync_replicas),
             })
@@ -83,8 +88,8 @@ pub fn build(
     Ok(Children {
         namespace: cluster.names.namespace.clone(),
         loaders,
-        members: members.collect(),
-        volumes: volumes::objects(cluster, observed, plan),
+        members,
+        volumes,
         resize: plan.resize.iter().map(|(n, to)| (cluster.names.volume(*n), to.clone())).collect(),
         bootstrap,
         shared,

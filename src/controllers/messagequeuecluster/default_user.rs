@@ -1,4 +1,5 @@
-//! The default user. The connection Secret decides on its name and password, whatever the definitions say.
+//! The default user. The connection Secret decides on its name and password, whatever the definitions say. With
+//! `spec.defaultUser`, the operator first copies both from that Secret into the connection Secret.
 
 use serde_json::json;
 
@@ -32,7 +33,8 @@ pub struct Given {
 /// imported definitions over that user.
 pub fn is_due(status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> bool {
     let Some(secret) = &observed.secrets.user else { return false };
-    let Some(binding) = &status.binding else { return true };
+    let is_copied = observed.secrets.default_user() == observed.secrets.connection_user();
+    let Some(binding) = status.binding.as_ref().filter(|_| is_copied) else { return true };
     let is_overwritten = || text(secret, "username").is_some_and(|name| is_defined(&name, observed) == Some(true));
     binding.resource_version != secret.metadata.resource_version || (binding.username.is_none() && is_overwritten())
 }
@@ -101,17 +103,23 @@ pub fn binding(mqc: &MessageQueueCluster, observed: &ObservedCluster, outcome: &
     let mut former = before.map(|binding| binding.former_usernames.clone()).unwrap_or_default();
     former.retain(|name| !outcome.settled_users.contains(name));
     let known = before.and_then(|binding| binding.username.clone());
-    let (username, resource_version) = match &outcome.user {
+    let (name, username, resource_version) = match &outcome.user {
         Some(Given { name, version }) => {
-            former.extend(known);
+            former.extend(known.or_else(|| unrecorded_name(before?, observed)));
             former.retain(|former| former != name);
-            (Some(name.clone()), version.clone())
+            (mqc.connection_secret(), Some(name.clone()), version.clone())
         }
         None => {
             // Earlier versions of the operator recorded no name.
             let unchanged = || observed.secrets.user.as_ref().filter(|_| !is_due(&status, observed));
-            (known.or_else(|| text(unchanged()?, "username")), before?.resource_version.clone())
+            (before?.name.clone(), known.or_else(|| text(unchanged()?, "username")), before?.resource_version.clone())
         }
     };
-    Some(Binding { name: mqc.names().user_secret(), resource_version, username, former_usernames: former })
+    Some(Binding { name, resource_version, username, former_usernames: former })
+}
+
+/// The user that an earlier version of the operator gave the brokers, if the connection Secret has not changed since.
+fn unrecorded_name(binding: &Binding, observed: &ObservedCluster) -> Option<String> {
+    let secret = observed.secrets.user.as_ref();
+    text(secret.filter(|secret| secret.metadata.resource_version == binding.resource_version)?, "username")
 }

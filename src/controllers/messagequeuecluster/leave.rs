@@ -43,7 +43,7 @@ pub async fn leave(
         LeaveStep::Ask { others } => ask(ctx, cluster, observed, &leave.name, others, outcome).await,
         LeaveStep::Delete { keep_volume } => delete(ctx, cluster, observed, leave, *keep_volume, outcome).await,
         // Delete the disruption budget, because the budget of a single member would block every drain of its node.
-        LeaveStep::Forget if cluster.members.len() == 1 => {
+        LeaveStep::Forget if cluster.members.len() == 1 && cluster.wants_disruption_budget => {
             let name = cluster.names.client_service();
             match observed.is_taken("PodDisruptionBudget", &name) {
                 true => Ok(()),

@@ -161,7 +161,7 @@ pub(super) async fn ask(
 pub async fn brokers_of(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -> Result<ObservedCluster, Error> {
     let names = mqc.names();
     let pods = pods(ctx, &names, &mqc.spec.placement.topology_key).await?;
-    let secrets = read_secrets(ctx, &names).await?;
+    let secrets = read_secrets(ctx, mqc).await?;
     let facts = |(number, pod)| (number, MemberFacts { pod: Some(pod), ..MemberFacts::default() });
     let mut observed = ObservedCluster { members: pods.into_iter().map(facts).collect(), ..ObservedCluster::default() };
     observed.secrets = observed.own_secrets(secrets, mqc);

@@ -96,7 +96,7 @@ impl ObservedCluster {
             Some(authority) if is_trusted(&authority) => Some(authority),
             other => own(other),
         };
-        SecretFacts { authority, tls, user, identity }
+        SecretFacts { authority, tls, user, identity, given_user: read.given_user }
     }
 }
 
@@ -153,7 +153,10 @@ fn unknown(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster)
         Needed::new::<Service>(names.client_service(), None),
         Needed::new::<Service>(names.nodes_service(), None),
     ];
-    if members.len() > 1 {
+    if mqc.spec.listeners.has_management_service() {
+        needed.push(Needed::new::<Service>(names.management_service(), None));
+    }
+    if members.len() > 1 && mqc.spec.wants_disruption_budget() {
         needed.push(Needed::new::<PodDisruptionBudget>(names.client_service(), None));
     }
     let uid = mqc.uid().unwrap_or_default();

@@ -35,7 +35,7 @@ pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<
     }
     let names = mqc.names();
     // The operator writes these before any pod.
-    let own = [names.user_secret(), names.tls_secret(), names.authority_secret()];
+    let own = [mqc.connection_secret(), names.tls_secret(), names.authority_secret()];
     let is_own = |it: &Reference<'_>| it.kind == Kind::Secret && own.iter().any(|name| name == it.name);
     let (mut found, mut missing) = (BTreeMap::new(), BTreeSet::new());
     let mut needed = references(&mqc.spec);

@@ -63,6 +63,56 @@ fn a_refused_setting_is_explained_with_a_correction() {
 }
 
 #[test]
+fn settings_that_cannot_work_are_refused_and_reach_no_member() {
+    use serde_json::json;
+    let memory = |watermark, limit: Value| json!({"limits": {"memoryHighWatermark": watermark}, "resources": {"limits": {"memory": limit}}});
+    let variable =
+        json!({"spec": {"containers": [{"name": "broker", "env": [{"name": "RUST_LOG", "value": "warn"}]}]}});
+    let table = [
+        (memory("3Gi", json!("4Gi")), None),
+        (memory("4Gi", json!("4096Mi")), Some("limits.memoryHighWatermark is 4Gi, but resources.limits.memory")),
+        (memory("1G", json!(500_000_000)), Some("would be killed")),
+        (memory("60", json!("4Gi")), Some("at least 16Mi")),
+        (json!({"limits": {"diskFreeLimit": "9Gi"}}), None),
+        (json!({"limits": {"diskFreeLimit": "9.9Gi"}}), Some("lower limits.diskFreeLimit, or raise storage.size")),
+        (json!({"limits": {"journalSegmentMib": 1024}}), None),
+        (json!({"limits": {"journalSegmentMib": 1024}, "storage": {"size": "7Gi"}}), Some("more than 7168Mi")),
+        (json!({"limits": {"connections": 1}, "storage": {"size": "100Mi"}}), None),
+        (json!({"pod": variable}), None),
+        (json!({"pod": variable, "logLevel": "debug"}), Some("logLevel has no effect")),
+        (json!({"inheritedMetadata": {"labels": {"team": "a b"}}}), Some("inheritedMetadata.labels has 'team'")),
+        (json!({"inheritedMetadata": {"annotations": {"team": "a b"}}}), None),
+        (json!({"inheritedMetadata": {"annotations": {"holdfast.dev/left": "true"}}}), Some("the operator's")),
+    ];
+    for (spec, words) in table {
+        let found = check(spec.clone(), &existing(3, "1Mi"));
+        let said = found.blockers.first().filter(|it| it.reason == Reason::InvalidSpec).map(|it| &it.message);
+        assert_eq!(said.is_some(), words.is_some(), "{spec}: {said:?}");
+        assert!(said.zip(words).is_none_or(|(said, words)| said.contains(words)), "{spec}: {said:?}");
+        let cluster = found.cluster.expect("it runs");
+        assert_eq!(cluster.frozen, words.is_some(), "{spec}");
+        assert!(!json!(cluster.template.inherited).to_string().contains("holdfast.dev/"), "{spec}");
+    }
+}
+
+#[test]
+fn fields_that_are_empty_or_not_for_pods_restart_no_member() {
+    let inputs = |spec| check(spec, &ObservedCluster::default()).cluster.expect("valid").inputs(0, "leaf");
+    let spec = serde_json::json!({
+        "limits": {}, "inheritedMetadata": {}, "enablePDB": false, "defaultUser": {"secretName": "own"},
+        "listeners": {"service": {"type": "NodePort", "labels": {"a": "b"}, "exposeManagement": false}},
+    });
+    assert_eq!(inputs(spec), inputs(serde_json::json!({})));
+}
+
+#[test]
+fn the_certificate_names_the_management_service() {
+    let spec = serde_json::json!({"listeners": {"service": {"exposeManagement": false}}});
+    let names = check(spec, &ObservedCluster::default()).cluster.expect("valid").certificate_names();
+    assert!(names.contains(&"demo-management.ns.svc".to_owned()), "{names:?}");
+}
+
+#[test]
 fn an_unknown_zone_is_reported_with_the_existing_ones() {
     let said = |zones: &[&str]| {
         let zones = Some(zones.iter().map(|&zone| zone.to_owned()).collect());

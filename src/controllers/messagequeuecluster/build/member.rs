@@ -86,10 +86,12 @@ fn config(cluster: &ValidatedCluster, number: u32, least_epoch: Option<u64>) -> 
          \x20 admin: \"[::]:5690\"\n\
          \x20 http: \"[::]:15692\"\n\
          advertise: {{peer: \"{peer}\"}}\n\
-         tls: {{ca: {TLS_PATH}/ca.crt, cert: {TLS_PATH}/tls.crt, key: {TLS_PATH}/tls.key}}\n",
+         tls: {{ca: {TLS_PATH}/ca.crt, cert: {TLS_PATH}/tls.crt, key: {TLS_PATH}/tls.key}}\n\
+         {limits}",
         amqp = listen(cluster.template.amqp, 5672),
         amqps = listen(cluster.template.amqps, 5671),
         peer = cluster.names.peer_address(number),
+        limits = cluster.template.settings.config(),
     )
 }
 
@@ -120,8 +122,9 @@ fn template(cluster: &ValidatedCluster, number: u32, inputs: &str) -> Value {
         "metadata": { "labels": labels, "annotations": noted(cluster, number, inputs) },
         "spec": pod_spec(cluster, number),
     });
+    let own = template["metadata"].clone();
+    cluster.template.inherited.add_to(&mut template);
     if let Some(overrides) = &cluster.template.overrides {
-        let own = template["metadata"].clone();
         merge(&mut template, overrides);
         // Selectors and the operator's own annotations cannot be overridden.
         merge(&mut template["metadata"], &own);
@@ -231,6 +234,7 @@ fn broker(cluster: &ValidatedCluster) -> Value {
     if template.client_tls.is_some() {
         environment.push(json!({ "name": "HOLDFAST_CLIENT_TLS", "value": CLIENT_TLS_PATH }));
     }
+    environment.extend(template.settings.environment());
     let mut broker = json!({
         "name": BROKER_CONTAINER,
         "image": template.image,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_admin::percent_encoded;
 use jiff::Timestamp;
 use k8s_openapi::{ByteString, api::core::v1::Secret};
+use kube::ResourceExt;
 use rand::{Rng, distr::Alphanumeric};
 use serde_json::{Value, json};
 
@@ -29,7 +30,8 @@ const PASSWORD_LENGTH: usize = 24;
 pub struct Secrets {
     /// None if the authority is lost but running brokers still trust it.
     pub authority: Option<KeyedCertificate>,
-    pub user: Credentials,
+    /// None while the Secret of `spec.defaultUser` has never given one.
+    pub user: Option<Credentials>,
     /// A new certificate for the brokers; None if they keep theirs.
     fresh_leaf: Option<certificates::Leaf>,
 }
@@ -55,10 +57,9 @@ pub fn settle(
         }
         _ => None,
     };
-    let existing = observed.secrets.user.as_ref();
-    let field = |key: &str| existing.and_then(|secret| text(secret, key)).filter(|value| !value.is_empty());
-    let user =
-        Credentials { name: observed.secrets.user_name(), password: field("password").unwrap_or_else(fresh_password) };
+    let there = &observed.secrets;
+    let generated = || Credentials { name: there.user_name(), password: fresh_password() };
+    let user = there.default_user().or_else(|| there.given_user.is_none().then(generated));
     Ok(Secrets { authority, user, fresh_leaf })
 }
 
@@ -67,8 +68,7 @@ fn fresh_password() -> String {
 }
 
 impl Secrets {
-    /// The Secrets to apply. They are written only if nobody has changed them since they were read. A kept certificate
-    /// is not written again.
+    /// The Secrets to apply. They are written only if nobody has changed them since they were read.
     pub fn objects(&self, cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Vec<Object> {
         let read = |object: Object, secret: &Option<Secret>| {
             object.read_as(secret.as_ref().map(|secret| (&secret.metadata).into()))
@@ -79,8 +79,10 @@ impl Secrets {
             let data = [("tls.crt", authority.certificate.clone()), ("tls.key", authority.key.clone())];
             let object = secret(cluster, cluster.names.authority_secret(), "kubernetes.io/tls", data);
             objects.push(read(object, &there.authority));
-            objects.push(read(self.connection(cluster, observed, authority), &there.user));
+            let connection = self.user.as_ref().map(|user| connection(cluster, observed, user, authority));
+            objects.extend(connection.map(|connection| read(connection, &there.user)));
             let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, authority, leaf));
+            let leaf = leaf.or_else(|| kept_leaf(cluster, there.tls.as_ref()?));
             objects.extend(leaf.map(|leaf| read(leaf, &there.tls)));
         }
         objects.extend(identity(cluster, &plan.guard).map(|identity| read(identity, &there.identity)));
@@ -105,31 +107,41 @@ impl Secrets {
             NAMES_ANNOTATION: certified(cluster, &authority.certificate),
         }))
     }
+}
 
-    /// The connection Secret for clients, with the fields of servicebinding.io.
-    fn connection(
-        &self,
-        cluster: &ValidatedCluster,
-        observed: &ObservedCluster,
-        authority: &KeyedCertificate,
-    ) -> Object {
-        let (host, port, scheme) = cluster.client_address();
-        let Credentials { name, password } = &self.user;
-        let mut fields = vec![
-            ("type", "amqp".into()),
-            ("provider", "holdfast".into()),
-            ("host", host.clone()),
-            ("port", port.to_string()),
-            ("username", name.clone()),
-            ("password", password.clone()),
-            ("uri", format!("{scheme}://{}:{}@{host}:{port}", percent_encoded(name), percent_encoded(password))),
-            ("ca.crt", format!("{}{}", authority.certificate, observed.client_tls_authorities)),
-        ];
-        if cluster.listeners.management.enabled {
-            fields.push(("managementUri", format!("http://{host}:15672")));
-        }
-        secret(cluster, cluster.names.user_secret(), "servicebinding.io/amqp", fields)
+/// The Secret of a certificate that is kept. It is written for the sake of its labels and annotations.
+fn kept_leaf(cluster: &ValidatedCluster, there: &Secret) -> Option<Object> {
+    let field = |key| Some((key, text(there, key)?));
+    let data = [field("ca.crt")?, field("tls.crt")?, field("tls.key")?];
+    let noted = [LEAF_ANNOTATION, RENEW_ANNOTATION, NAMES_ANNOTATION];
+    let noted = noted.into_iter().filter_map(|key| Some((key, there.annotations().get(key)?.clone())));
+    let object = secret(cluster, cluster.names.tls_secret(), there.type_.as_deref()?, data);
+    Some(object.annotated(noted.collect()))
+}
+
+/// The connection Secret for clients, with the fields of servicebinding.io.
+fn connection(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    user: &Credentials,
+    authority: &KeyedCertificate,
+) -> Object {
+    let (host, port, scheme) = cluster.client_address();
+    let Credentials { name, password } = user;
+    let mut fields = vec![
+        ("type", "amqp".into()),
+        ("provider", "holdfast".into()),
+        ("host", host.clone()),
+        ("port", port.to_string()),
+        ("username", name.clone()),
+        ("password", password.clone()),
+        ("uri", format!("{scheme}://{}:{}@{host}:{port}", percent_encoded(name), percent_encoded(password))),
+        ("ca.crt", format!("{}{}", authority.certificate, observed.client_tls_authorities)),
+    ];
+    if cluster.listeners.management.enabled {
+        fields.push(("managementUri", format!("http://{}:15672", cluster.management_host())));
     }
+    secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields)
 }
 
 /// The Secret with the cluster's id. It is written before the status, and before any broker gets the id.

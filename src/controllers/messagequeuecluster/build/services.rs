@@ -10,7 +10,7 @@ use super::{
     super::{observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
     Object, shared,
 };
-use crate::api::v1alpha1::SERVING_LABEL;
+use crate::api::v1alpha1::{NodePorts, SERVING_LABEL, ServiceType};
 
 /// The account has no token, because brokers never call the Kubernetes API.
 pub fn account(cluster: &ValidatedCluster) -> Object {
@@ -20,7 +20,7 @@ pub fn account(cluster: &ValidatedCluster) -> Object {
 
 /// The headless Service. It includes pods that are not ready, because members must find each other first.
 pub fn nodes(cluster: &ValidatedCluster) -> Object {
-    let mut ports = client_ports(cluster);
+    let mut ports = [amqp_ports(cluster), management_ports(cluster)].concat();
     ports.extend([port("peer", 5680, "holdfast.dev/peer"), port("admin", 5690, "https"), port("http", 15692, "http")]);
     let fields = json!({ "spec": {
         "clusterIP": "None",
@@ -34,26 +34,52 @@ pub fn nodes(cluster: &ValidatedCluster) -> Object {
 
 /// The Service for clients: ready pods with the serving label.
 pub fn clients(cluster: &ValidatedCluster) -> Object {
+    let service = &cluster.listeners.service;
+    let mut ports = amqp_ports(cluster);
+    if !cluster.listeners.has_management_service() {
+        ports.extend(management_ports(cluster));
+    }
+    let NodePorts { amqp, amqps, management, management_tls } = service.node_ports.unwrap_or_default();
+    let given = [("amqp", amqp), ("amqps", amqps), ("management", management), ("management-tls", management_tls)];
+    for port in &mut ports {
+        if let Some((_, Some(number))) = given.iter().find(|(name, _)| port["name"] == *name) {
+            port["nodePort"] = json!(number);
+        }
+    }
+    let mut spec = serving(cluster, service.type_, ports);
+    if let Some(policy) = service.external_traffic_policy {
+        spec["externalTrafficPolicy"] = json!(policy);
+    }
+    if !service.load_balancer_source_ranges.is_empty() {
+        spec["loadBalancerSourceRanges"] = json!(service.load_balancer_source_ranges);
+    }
+    if let Some(class) = &service.load_balancer_class {
+        spec["loadBalancerClass"] = json!(class);
+    }
+    let mut object = shared::<Service>(cluster, cluster.names.client_service(), json!({ "spec": spec }));
+    cluster.service_metadata.add_to(&mut object.body);
+    object
+}
+
+/// The Service for the console and the management API, if they are not to be reached from outside.
+pub fn management(cluster: &ValidatedCluster) -> Option<Object> {
+    cluster.listeners.has_management_service().then(|| {
+        let spec = serving(cluster, ServiceType::ClusterIP, management_ports(cluster));
+        shared::<Service>(cluster, cluster.names.management_service(), json!({ "spec": spec }))
+    })
+}
+
+/// The spec of a Service of the ready pods with the serving label.
+fn serving(cluster: &ValidatedCluster, type_: ServiceType, ports: Vec<Value>) -> Value {
     let mut selector = cluster.names.selector();
     selector.insert(SERVING_LABEL.into(), "true".into());
-    let service = &cluster.listeners.service;
-    let fields = json!({ "spec": {
-        "type": service.type_,
-        "ipFamilyPolicy": "PreferDualStack",
-        "selector": selector,
-        "ports": client_ports(cluster),
-    }});
-    let object = shared::<Service>(cluster, cluster.names.client_service(), fields);
-    match service.annotations.is_empty() {
-        true => object,
-        false => object.annotated(json!(service.annotations)),
-    }
+    json!({ "type": type_, "ipFamilyPolicy": "PreferDualStack", "selector": selector, "ports": ports })
 }
 
 /// Allows the eviction of one healthy pod, or of none while the cluster needs all. Broken pods may always be evicted. A
 /// single member gets no budget, since its node could never be drained.
 pub fn disruption_budget(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Option<Object> {
-    let members = Some(cluster.members.len()).filter(|members| *members > 1)?;
+    let members = Some(cluster.members.len()).filter(|members| *members > 1 && cluster.wants_disruption_budget)?;
     // The pod of a member that has left still counts, so the budget requires one more pod. Otherwise another pod could
     // be evicted in its place.
     let has_left = observed.leaving.remains.as_ref().is_some_and(|remains| remains.pod.is_some());
@@ -65,15 +91,17 @@ pub fn disruption_budget(cluster: &ValidatedCluster, observed: &ObservedCluster,
     Some(shared::<PodDisruptionBudget>(cluster, cluster.names.client_service(), fields))
 }
 
-fn client_ports(cluster: &ValidatedCluster) -> Vec<Value> {
+fn amqp_ports(cluster: &ValidatedCluster) -> Vec<Value> {
     let listeners = &cluster.listeners;
-    let ports = [
-        (listeners.amqp.enabled, port("amqp", 5672, "amqp")),
-        (listeners.amqps.enabled, port("amqps", 5671, "amqps")),
-        (listeners.management.enabled, port("management", 15672, "http")),
-        (listeners.management.enabled, port("management-tls", 15671, "https")),
-    ];
-    ports.into_iter().filter(|(enabled, _)| *enabled).map(|(_, port)| port).collect()
+    let amqp = listeners.amqp.enabled.then(|| port("amqp", 5672, "amqp"));
+    amqp.into_iter().chain(listeners.amqps.enabled.then(|| port("amqps", 5671, "amqps"))).collect()
+}
+
+fn management_ports(cluster: &ValidatedCluster) -> Vec<Value> {
+    match cluster.listeners.management.enabled {
+        true => vec![port("management", 15672, "http"), port("management-tls", 15671, "https")],
+        false => Vec::new(),
+    }
 }
 
 fn port(name: &str, number: u16, protocol: &str) -> Value {

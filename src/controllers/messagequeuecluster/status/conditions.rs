@@ -168,6 +168,7 @@ fn is_held_for_good(held: &Blocker) -> bool {
             | Reason::MembersNotRemovable
             | Reason::ReplacementFailed
             | Reason::FactorFixedAtFounding
+            | Reason::ServiceRefused
     )
 }
 

@@ -41,6 +41,39 @@ const REFUSALS: &[Refusal] = &[
     of("no listener", "{listeners: {amqp: {enabled: false}, amqps: {enabled: false}}}", "leave at least one"),
     of("a zone named twice", "{placement: {zones: [a, a]}}", "name each zone once"),
     of("an unknown deletion policy", "{storage: {deletionPolicy: Keep}}", "upported value"),
+    of("a share as the watermark", "{limits: {memoryHighWatermark: '0.6'}}", "not a share of the memory"),
+    of("a free limit that is no quantity", "{limits: {diskFreeLimit: 2GB}}", "a quantity such as 2Gi"),
+    of("node ports of a ClusterIP", "{listeners: {service: {nodePorts: {amqp: 30072}}}}", "or remove nodePorts"),
+    of(
+        "a traffic policy of a ClusterIP",
+        "{listeners: {service: {externalTrafficPolicy: Local}}}",
+        "or remove externalTrafficPolicy",
+    ),
+    of(
+        "source ranges without a load balancer",
+        "{listeners: {service: {type: NodePort, loadBalancerSourceRanges: [203.0.113.0/24]}}}",
+        "or remove loadBalancerSourceRanges",
+    ),
+    of(
+        "a source range that is an address",
+        "{listeners: {service: {type: LoadBalancer, loadBalancerSourceRanges: [203.0.113.7]}}}",
+        "a single address as",
+    ),
+    of(
+        "a class without a load balancer",
+        "{listeners: {service: {loadBalancerClass: a}}}",
+        "or remove loadBalancerClass",
+    ),
+    of(
+        "a node port of a hidden console",
+        "{listeners: {service: {type: NodePort, exposeManagement: false, nodePorts: {managementTLS: 30071}}}}",
+        "remove them from nodePorts",
+    ),
+    of(
+        "a node port of a closed listener",
+        "{listeners: {amqp: {enabled: false}, service: {type: NodePort, nodePorts: {amqp: 30072}}}}",
+        "or remove its node port",
+    ),
     Refusal { why: "a name that no Service can have", name: "1-orders", spec: "{}", says: "start with a letter" },
     Refusal {
         why: "a name that is too long to make others from",

@@ -114,7 +114,7 @@ pub(super) async fn patch(context: &Context, cluster: &str, patch: &str) -> Resu
     context.kubernetes.kubectl(&["patch", "mqc", cluster, "--type=merge", "--patch", patch]).await.map(drop)
 }
 
-async fn remove(context: &Context, cluster: &str) -> Result<()> {
+pub(super) async fn remove(context: &Context, cluster: &str) -> Result<()> {
     install::remove_cluster(&context.kubernetes, cluster, true).await?;
     install::offer_released_volumes().await
 }

@@ -16,23 +16,22 @@ const STEP: Duration = Duration::from_secs(60);
 const CONFIG_MAP: &str = "first-definitions";
 
 /// The management API with the address and login from the connection Secret, as a person would use it.
-struct Management {
+pub(super) struct Management {
     address: String,
     login: String,
 }
 
 impl Management {
-    async fn of(kubernetes: &Kubernetes) -> Result<Self> {
-        let secret = format!("{CLUSTER}-default-user");
-        let uri = kubernetes.secret(&secret, "managementUri").await?;
+    pub(super) async fn of(kubernetes: &Kubernetes, secret: &str) -> Result<Self> {
+        let uri = kubernetes.secret(secret, "managementUri").await?;
         let (user, password) =
-            (kubernetes.secret(&secret, "username").await?, kubernetes.secret(&secret, "password").await?);
+            (kubernetes.secret(secret, "username").await?, kubernetes.secret(secret, "password").await?);
         let address = uri.strip_prefix("http://").context("an http address")?.to_owned();
         Ok(Self { address, login: format!("Basic {}", STANDARD.encode(format!("{user}:{password}"))) })
     }
 
     /// Returns the body of the answer, whose status must be 200.
-    async fn get(&self, path: &str) -> Result<String> {
+    pub(super) async fn get(&self, path: &str) -> Result<String> {
         let mut stream =
             TcpStream::connect(&self.address).await.with_context(|| format!("connect to {}", self.address))?;
         let request = format!(
@@ -51,7 +50,7 @@ impl Management {
 pub(super) async fn run(context: &Context) -> Result<()> {
     let kubernetes = &context.kubernetes;
     kubernetes.wait_for_condition(CLUSTER, "Ready", "True", STEP).await?;
-    let management = Management::of(kubernetes).await?;
+    let management = Management::of(kubernetes, &format!("{CLUSTER}-default-user")).await?;
     ensure!(management.get("/").await?.contains("<title>Holdfast</title>"), "the console is not there");
     let overview: Value = serde_json::from_str(&management.get("/api/overview").await?)?;
     ensure!(overview["object_totals"]["queues"].is_u64(), "{overview}");

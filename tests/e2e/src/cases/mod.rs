@@ -14,6 +14,7 @@ mod drain_zone;
 mod failover;
 mod management;
 mod operator_upgrade;
+mod production;
 mod ready;
 mod recovery;
 mod replace;
@@ -164,6 +165,12 @@ pub const CASES: &[Case] = &[
         shows: "a missing storage class, a volume that cannot grow, and one that may, are reported in the conditions",
         by_name_only: false,
         run: |c| Box::pin(changes::volumes(c)),
+    },
+    Case {
+        name: "production",
+        shows: "a Secret of one's own, limits, the Service's settings, inherited metadata and no budget take effect, and can be taken back",
+        by_name_only: false,
+        run: |c| Box::pin(production::run(c)),
     },
     Case {
         name: "csi",

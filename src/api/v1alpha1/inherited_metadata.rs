@@ -1,0 +1,22 @@
+//! `spec.inheritedMetadata` of a `MessageQueueCluster`. Data only.
+
+use std::collections::BTreeMap;
+
+use kube::KubeSchema;
+use serde::{Deserialize, Serialize};
+
+use super::schema;
+
+/// Labels and annotations for all objects of a cluster.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+pub struct InheritedMetadata {
+    /// The operator's own labels, and those of `pod` and `listeners.service`, take precedence. Keys that begin with
+    /// `holdfast.dev/` are refused.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::labels")]
+    pub labels: BTreeMap<String, String>,
+    /// The same rules apply as for `labels`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::annotations")]
+    pub annotations: BTreeMap<String, String>,
+}

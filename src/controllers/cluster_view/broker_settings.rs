@@ -1,0 +1,127 @@
+//! What `limits` and `logLevel` add to a broker's configuration file and environment.
+
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::{
+    super::{blocker::Blocker, quantity::quantity_bytes},
+    validate::invalid,
+};
+use crate::api::v1alpha1::{BROKER_CONTAINER, LimitsSpec, LogLevel, MessageQueueClusterSpec};
+
+const LOG_VARIABLE: &str = "RUST_LOG";
+/// No broker runs in less memory, so it would block publishers for ever.
+const LEAST_WATERMARK_MIB: u64 = 16;
+/// A broker keeps two segments of its volume in reserve, and by default wants four more to be free.
+const RESERVED_SEGMENTS: u64 = 2;
+const FREE_SEGMENTS: u64 = 4;
+const DEFAULT_SEGMENT_MIB: u64 = 64;
+
+/// The settings, as an input of the pod template.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct BrokerSettings {
+    /// The section `limits` of the configuration file. Every released broker knows these keys.
+    limits: BTreeMap<&'static str, u64>,
+    /// Not in the file, since the first release refuses the key.
+    pub(super) queue_limit: Option<i32>,
+    log_level: Option<LogLevel>,
+}
+
+impl BrokerSettings {
+    pub fn of(spec: &MessageQueueClusterSpec) -> Self {
+        let given = spec.limits.clone().unwrap_or_default();
+        let limits = [
+            ("connections", number(given.connections)),
+            ("memoryHighWatermarkBytes", given.memory_high_watermark.as_deref().and_then(bytes)),
+            ("diskFreeLimitBytes", given.disk_free_limit.as_deref().and_then(bytes)),
+            ("journalSegmentMib", number(given.journal_segment_mib)),
+            ("scrubIntervalSeconds", number(given.scrub_interval_seconds)),
+            ("copyMibPerSecond", number(given.copy_mib_per_second)),
+            ("workers", number(given.workers)),
+        ];
+        let limits = limits.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
+        Self { limits, queue_limit: given.queues, log_level: spec.log_level }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Lines for the configuration file.
+    pub fn config(&self) -> String {
+        let lines: String = self.limits.iter().map(|(key, value)| format!("  {key}: {value}\n")).collect();
+        if lines.is_empty() { lines } else { format!("limits:\n{lines}") }
+    }
+
+    /// Variables for the broker's container.
+    pub fn environment(&self) -> impl Iterator<Item = Value> {
+        let level = self.log_level.map(|level| match level {
+            LogLevel::Error => "error",
+            LogLevel::Warning => "warn",
+            LogLevel::Info => "info",
+            LogLevel::Debug => "debug",
+        });
+        let level = level.map(|level| json!({ "name": LOG_VARIABLE, "value": level }));
+        let queues = self.queue_limit.map(|most| json!({ "name": "HOLDFAST_QUEUE_LIMIT", "value": most.to_string() }));
+        level.into_iter().chain(queues)
+    }
+}
+
+fn number(given: Option<i32>) -> Option<u64> {
+    u64::try_from(given?).ok()
+}
+
+fn bytes(quantity: &str) -> Option<u64> {
+    quantity_bytes(quantity).map(|bytes| bytes as u64)
+}
+
+/// Refuses settings that other fields of the spec would defeat.
+pub fn check(spec: &MessageQueueClusterSpec) -> Vec<Blocker> {
+    let limits = spec.limits.iter().flat_map(|limits| [check_memory(limits, spec), check_disk(limits, spec)]);
+    limits.chain([check_log_level(spec)]).flatten().map(invalid).collect()
+}
+
+fn check_memory(limits: &LimitsSpec, spec: &MessageQueueClusterSpec) -> Option<String> {
+    let given = limits.memory_high_watermark.as_ref()?;
+    let Some(watermark) = bytes(given).filter(|bytes| *bytes >= LEAST_WATERMARK_MIB << 20) else {
+        return Some(format!(
+            "limits.memoryHighWatermark is {given}, so nobody could ever publish: write a quantity of at least {LEAST_WATERMARK_MIB}Mi, such as 3Gi"
+        ));
+    };
+    let limit = spec.resources.limits.get("memory")?;
+    let limit = limit.as_str().map_or_else(|| limit.to_string(), str::to_owned);
+    (watermark >= bytes(&limit)?).then(|| {
+        format!(
+            "limits.memoryHighWatermark is {given}, but resources.limits.memory is {limit}, so brokers would be killed before they block publishers: set it lower, or leave it out"
+        )
+    })
+}
+
+fn check_disk(limits: &LimitsSpec, spec: &MessageQueueClusterSpec) -> Option<String> {
+    let field = match (&limits.disk_free_limit, limits.journal_segment_mib) {
+        (None, None) => return None,
+        (Some(_), None) => "limits.diskFreeLimit",
+        (None, Some(_)) => "limits.journalSegmentMib",
+        (Some(_), Some(_)) => "limits.diskFreeLimit or limits.journalSegmentMib",
+    };
+    let segment = number(limits.journal_segment_mib).unwrap_or(DEFAULT_SEGMENT_MIB) << 20;
+    let free = limits.disk_free_limit.as_deref().and_then(bytes).unwrap_or(FREE_SEGMENTS * segment);
+    // One more segment is being written.
+    let needed = free.saturating_add((RESERVED_SEGMENTS + 1) * segment);
+    let size = &spec.storage.size;
+    (needed >= bytes(size)?).then(|| {
+        format!(
+            "with these limits, an empty broker needs more than {}Mi, but storage.size is {size}, so nobody could ever publish: lower {field}, or raise storage.size",
+            needed >> 20
+        )
+    })
+}
+
+fn check_log_level(spec: &MessageQueueClusterSpec) -> Option<String> {
+    let containers = spec.log_level.and(spec.pod.as_ref())?["spec"]["containers"].as_array()?;
+    let variables = containers.iter().find(|it| it["name"] == BROKER_CONTAINER)?["env"].as_array()?;
+    let is_overridden = variables.iter().any(|it| it["name"] == LOG_VARIABLE);
+    is_overridden.then(|| format!("logLevel has no effect, since pod sets {LOG_VARIABLE}: remove one of them"))
+}

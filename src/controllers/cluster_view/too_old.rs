@@ -1,0 +1,26 @@
+//! Fields of the spec that older brokers ignore. They reach the pods as environment variables, so such brokers start.
+
+use super::{super::blocker::Blocker, observe::ObservedCluster, validate::Template};
+use crate::api::v1alpha1::Reason;
+
+/// Reports each field that a broker would ignore, unless that broker is about to get another image.
+pub fn ignored(template: &Template, observed: &ObservedCluster) -> Vec<Blocker> {
+    // Whether the field is set, its name, and the feature that a broker lists in its health if it knows the field.
+    let fields = [
+        (template.certificate_login.is_some(), "listeners.certificateLogin", "certificateLogin"),
+        (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
+    ];
+    let image = &template.image;
+    let staying =
+        observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|it| it.image.as_ref() == Some(image)));
+    let brokers = staying.filter_map(|member| member.health());
+    let ignored = fields.into_iter().filter(|(is_set, ..)| *is_set).filter_map(|(_, field, feature)| {
+        let old = brokers.clone().find(|broker| !broker.features.iter().any(|it| it == feature))?;
+        let message = format!(
+            "{field} has no effect, since the broker of {} ({image}) is too old for it: set image or version to a newer one, or remove the field",
+            old.name
+        );
+        Some(Blocker { reason: Reason::BrokerTooOld, message })
+    });
+    ignored.collect()
+}

@@ -1,0 +1,99 @@
+//! `listeners.service` and `enablePDB`: objects that change, come and go with the spec.
+
+use http::Method;
+
+use super::{client_certificates::field, scheduler::running, *};
+
+const SERVICE: &str = "/api/v1/namespaces/shop/services/demo";
+const MANAGEMENT: &str = "/api/v1/namespaces/shop/services/demo-management";
+const BUDGET: &str = "/apis/policy/v1/namespaces/shop/poddisruptionbudgets/demo";
+
+fn ports(world: &World, path: &str) -> Vec<Value> {
+    let service = world.api.get(path).expect("a Service");
+    service["spec"]["ports"].as_array().expect("ports").iter().map(|port| port["port"].clone()).collect()
+}
+
+#[tokio::test]
+async fn the_console_leaves_the_load_balancer_and_returns_without_a_restart() {
+    let world = running(json!({})).await;
+    let plain = world.api.get(SERVICE).expect("a Service");
+    let service = json!({
+        "type": "LoadBalancer", "exposeManagement": false, "labels": { "edge": "yes" }, "nodePorts": { "amqp": 30672 },
+        "externalTrafficPolicy": "Local", "loadBalancerClass": "example.com/lb", "loadBalancerSourceRanges": ["10.0.0.0/8"],
+    });
+    world.set_spec("listeners", json!({ "service": service, "advertisedAddress": "mq.example.com" }));
+    world.api.take_writes();
+    world.settle().await;
+    assert_eq!(ports(&world, SERVICE), [5672, 5671]);
+    assert_eq!(ports(&world, MANAGEMENT), [15672, 15671]);
+    assert_eq!(field(&world, "demo-default-user", "managementUri"), "http://demo-management.shop.svc:15672");
+
+    world.set_spec("listeners", json!({}));
+    world.settle().await;
+    let again = world.api.get(SERVICE).expect("a Service");
+    assert_eq!((&again["spec"], &again["metadata"]["labels"]), (&plain["spec"], &plain["metadata"]["labels"]));
+    assert_eq!(world.api.get(MANAGEMENT), None);
+    let writes = world.api.take_writes();
+    assert!(!writes.iter().any(|write| write.contains("/pods/") || write.contains("/statefulsets/")), "{writes:#?}");
+}
+
+#[tokio::test]
+async fn a_service_of_another_application_keeps_the_management_services_name() {
+    let world = World::new(json!({}));
+    world.api.put(MANAGEMENT, json!({ "metadata": { "name": "demo-management" } }));
+    let theirs = world.api.get(MANAGEMENT);
+    world.settle().await;
+    world.set_spec("listeners", json!({ "service": { "exposeManagement": false } }));
+    world.run(2).await;
+    assert_eq!(world.stalled().as_deref(), Some("NameTaken"));
+    assert_eq!(world.api.get(MANAGEMENT), theirs);
+}
+
+#[tokio::test]
+async fn a_service_that_kubernetes_refuses_stalls_the_cluster_with_advice() {
+    let table = [
+        (
+            "spec.loadBalancerClass: Invalid value: \"b\": may not change once set",
+            "kubectl delete service -n shop demo",
+        ),
+        ("spec.ports[0].nodePort: Invalid value: 30672: provided port is already allocated", "Correct the field"),
+    ];
+    let world = running(json!({})).await;
+    for (row, (words, advice)) in table.into_iter().enumerate() {
+        let service = json!({ "type": "LoadBalancer", "loadBalancerClass": format!("example.com/{row}") });
+        world.set_spec("listeners", json!({ "service": service }));
+        world.api.refuse(Method::PATCH, SERVICE, 422, words, 2);
+        world.run(2).await;
+        assert_eq!(world.stalled().as_deref(), Some("ServiceRefused"));
+        let said = world.message(ConditionType::Ready);
+        assert!(said.starts_with("listeners.service ") && said.contains(words) && said.contains(advice), "{said}");
+        world.settle().await;
+    }
+}
+
+#[tokio::test]
+async fn the_disruption_budget_goes_and_returns_on_request() {
+    let world = running(json!({})).await;
+    world.set_spec("enablePDB", json!(false));
+    world.api.refuse(Method::DELETE, BUDGET, 403, "forbidden", 1);
+    world.pass().await.expect_err("reported");
+    assert_eq!(world.condition(ConditionType::Ready), ("False".into(), "ApplyFailed".into()));
+    world.settle().await;
+    assert_eq!(world.api.get(BUDGET), None);
+    world.set_spec("enablePDB", json!(true));
+    world.settle().await;
+    assert!(world.api.get(BUDGET).is_some());
+}
+
+#[tokio::test]
+async fn a_budget_of_the_users_own_stays_even_when_one_member_is_left() {
+    let world = World::new(json!({ "members": 2, "enablePDB": false }));
+    let labels = world.mqc().names().selector();
+    world.api.put(BUDGET, json!({ "metadata": { "name": "demo", "labels": labels }, "spec": { "maxUnavailable": 1 } }));
+    let theirs = world.api.get(BUDGET);
+    world.run(6).await;
+    world.set_spec("members", json!(1));
+    world.run(12).await;
+    assert_eq!((world.condition(ConditionType::Ready).0.as_str(), world.api.below(SETS).len()), ("True", 1));
+    assert_eq!(world.api.get(BUDGET), theirs);
+}
