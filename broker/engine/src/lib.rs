@@ -12,7 +12,8 @@
 //! | `leaders` | what the leader of a queue does: entries, effects, copies, dead letters, reads |
 //! | `placement` | where replicas and leaders are: moves, repair |
 //! | `safekeeping` | backups, restores and forced recovery |
-//! | `admin` | the requests of the admin API, and the reports |
+//! | `admin` | carries out the requests of the admin API, and makes the reports |
+//! | `api` | the types of the admin API's requests, replies and errors |
 //! | `waiting`, `protocol` | who waits for a command to a group; what members tell each other |
 //! | `amqp`, `figures`, `subject` | what gateways and leaders know of messages; what reports and log events carry |
 //!
@@ -32,6 +33,7 @@
 
 pub mod admin;
 mod amqp;
+mod api;
 mod clients;
 mod cluster;
 mod cx;
@@ -45,11 +47,11 @@ pub mod seam;
 mod subject;
 mod waiting;
 
+pub use api::alarms::Alarms;
 pub use clients::INTERNAL_PEER;
 pub use clients::moves::MOVES_MESSAGES;
 pub use clients::places::take_place;
 pub use clients::refused_log_ins::RefusedLogIns;
-pub use cluster::alarms::Alarms;
 pub use cluster::hosts::{Hosts, MOST_WORKERS};
 pub use cluster::identity;
 pub use cluster::peer_message::is_sent_again;

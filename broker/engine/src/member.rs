@@ -12,6 +12,7 @@ use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::ids::{BootId, GroupId};
 use holdfast_queue::time::{Duration, Instant};
 
+use crate::admin::requests::AdminState;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::hosts::Hosts;
@@ -77,6 +78,7 @@ pub struct Member {
     pub(crate) clients: Clients,
     pub(crate) leaders: Leaders,
     pub(crate) placement: Placer,
+    pub(crate) admin: AdminState,
     pub(crate) safekeeping: Safekeeping,
     next_tick: Instant,
     stopping: Option<Stopping>,
@@ -105,6 +107,7 @@ impl Member {
             clients: Clients::default(),
             leaders: Leaders::default(),
             placement: Placer::default(),
+            admin: AdminState::default(),
             safekeeping: Safekeeping::of(boot),
             next_tick: now,
             stopping: None,
@@ -262,7 +265,7 @@ impl Member {
             self.clients.tick_timeouts(&self.cluster, &self.cx);
             self.clients.tick_replies(&self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
-            self.safekeeping.queue_recovery.tick(&mut self.placement, &mut self.cluster, &mut self.cx);
+            self.safekeeping.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
             self.cluster.look_at_alarms(&mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
@@ -273,7 +276,7 @@ impl Member {
             if self.cluster.care_for_members(&mut self.cx) {
                 self.placement.coordinate(&mut self.cluster, &mut self.cx);
             }
-            self.placement.tick_admin(&mut self.cluster, &mut self.cx);
+            self.admin.tick_admin(&mut self.cluster, &mut self.cx);
             self.clients.release_held(&mut self.cluster, &mut self.cx);
             self.cluster.destroy_unknown_groups(&mut self.cx);
             self.tend_deferred_replicas();
@@ -375,8 +378,8 @@ impl Member {
     }
 
     pub(crate) fn in_place(&mut self) -> InPlace<'_> {
-        let Self { clients, placement, cluster, cx, .. } = self;
-        InPlace { gateway: clients, placement, cluster, cx }
+        let Self { clients, cluster, cx, .. } = self;
+        InPlace { gateway: clients, cluster, cx }
     }
 
     pub(crate) fn stopping(&self) -> bool {

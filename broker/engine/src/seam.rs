@@ -21,7 +21,7 @@ use bytes::Bytes;
 use holdfast_journal::{Batch, Upkeep, Written};
 use holdfast_replica::{Encoded, Encoding};
 
-use crate::admin::{AdminError, AdminReply, AdminRequest};
+use crate::api::{AdminError, AdminReply, AdminRequest};
 use crate::figures::SocketDetails;
 use crate::subject::Subject;
 use certificates::CertifiedUser;

@@ -11,11 +11,11 @@ use holdfast_session::Refusal;
 
 use crate::admin::gathering::{ExchangeCounts, Wanted};
 use crate::admin::imported_bindings::as_declared;
-use crate::admin::requests::refused;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
     ManagementAction, ManagementReply, OwnQueue, PermissionRecord, Vhosts,
 };
+use crate::api::refused;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::gateway::Gateway;
@@ -198,7 +198,7 @@ impl Member {
             ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
             action => self.cluster.access_command(action)?,
         };
-        self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+        self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
         Ok(None)
     }
 

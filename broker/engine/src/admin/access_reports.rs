@@ -2,30 +2,8 @@
 
 use holdfast_queue::meta::{Limits, MetaMachine, NewUser};
 
-use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport};
+use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport, Which};
 use crate::cluster::Cluster;
-
-/// The users, or the virtual hosts, that a request is about.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Which {
-    All,
-    None,
-    Named(String),
-}
-
-impl Which {
-    pub fn named(name: &str) -> Self {
-        Self::Named(name.to_owned())
-    }
-
-    fn among<'a>(&'a self, all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
-        match self {
-            Self::All => all.collect(),
-            Self::None => Vec::new(),
-            Self::Named(name) => vec![name],
-        }
-    }
-}
 
 impl Cluster {
     pub(super) fn caller(&self, name: &str) -> Caller {

@@ -7,9 +7,9 @@ use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::in_place;
 use holdfast_queue::meta::{Binding, Destination, Permission, PolicyKind};
 
-use crate::admin::requests::refused;
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
 use crate::admin::{PathEnd, Vhosts, Which};
+use crate::api::refused;
 use crate::safekeeping::backup::{BarrierReport, BarrierRequest};
 use crate::safekeeping::queue_recovery::{QueuePlan, QueueScope};
 

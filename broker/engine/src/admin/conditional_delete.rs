@@ -5,8 +5,8 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
-use crate::admin::requests::refused;
 use crate::admin::{AdminError, AdminErrorKind};
+use crate::api::refused;
 use crate::cluster::gateway::Gateway;
 use crate::member::Member;
 use crate::protocol::groups::group_of;
@@ -28,7 +28,7 @@ impl Member {
             return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
         };
         self.cluster.need_leader(meta, queue)?;
-        self.placement.expect_answer(request, &self.cx);
+        self.cluster.expect_answer(request, &self.cx);
         let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };
         self.clients.ask(group, command, Waiter::AdminDelete { request, queue }, &mut self.cluster);
         Ok(())
@@ -40,8 +40,8 @@ impl Member {
             QueueReply::NotEmpty => ("Queue is not empty", "consume or purge its messages first"),
             _ => return self.cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, Waiter::Admin(request)),
         };
-        if self.placement.is_expected(request) {
-            self.placement.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, hint)), &mut self.cx);
+        if self.cluster.is_expected(request) {
+            self.cluster.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, hint)), &mut self.cx);
         }
     }
 }

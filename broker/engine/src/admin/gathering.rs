@@ -9,19 +9,19 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::last_known::{Answers, LastKnown};
-use crate::admin::requests::refused;
+use crate::admin::requests::AdminState;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ExchangeFigures,
     ManagementReply, MemberCounters, MembersReport, MessagePaths, QueueDetail, QueueFigures, QueueName, RepairReport,
     Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
+use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::figures::Uses;
 use crate::leaders::peeks::Peek;
 use crate::member::Member;
-use crate::placement::Placer;
 use crate::protocol::report::{Question, ReportPart};
 use crate::seam::{AdminRequestId, ConnId};
 
@@ -158,8 +158,8 @@ impl Member {
         let number = self.ask_for_reports(&question, wanted, waits_for, silent);
         let parts = self.report(&question);
         let now = self.cx.now;
-        parts.into_iter().for_each(|part| self.placement.admin.gatherings.add((me, number), part, now));
-        self.placement.end_gatherings(&self.cluster, &mut self.cx);
+        parts.into_iter().for_each(|part| self.admin.gatherings.add((me, number), part, now));
+        self.admin.end_gatherings(&mut self.cluster, &mut self.cx);
     }
 
     /// Asks the members in `waits_for`, which may include this one. Returns the number of the question.
@@ -189,7 +189,7 @@ impl Member {
             single_active: BTreeMap::new(),
             counters: Vec::new(),
         };
-        let gatherings = &mut self.placement.admin.gatherings;
+        let gatherings = &mut self.admin.gatherings;
         gatherings.last += 1;
         let number = gatherings.last;
         for member in &gathering.waits_for {
@@ -238,7 +238,7 @@ impl Member {
         for conn in to_count {
             self.gather(Question::Uses, Wanted::Uses { conn });
         }
-        for (conn, uses) in std::mem::take(&mut self.placement.admin.gatherings.counted) {
+        for (conn, uses) in std::mem::take(&mut self.admin.gatherings.counted) {
             any = true;
             self.clients.uses_counted(conn, &uses, &self.cluster, &self.cx);
         }
@@ -264,17 +264,17 @@ impl Member {
     }
 }
 
-impl Placer {
+impl AdminState {
     /// Handles a part of another member's report.
     pub(crate) fn reported(
         &mut self,
         (from, number): (MemberId, u64),
         is_last: bool,
         part: ReportPart,
-        cluster: &Cluster,
+        cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let gatherings = &mut self.admin.gatherings;
+        let gatherings = &mut self.gatherings;
         gatherings.add((from, number), part, cx.now);
         if is_last && gatherings.open.get_mut(&number).is_some_and(|gathering| gathering.waits_for.remove(&from)) {
             self.end_gatherings(cluster, cx);
@@ -282,22 +282,22 @@ impl Placer {
     }
 
     /// Answers the requests for which all reports have arrived, or which have waited long enough.
-    pub(crate) fn end_gatherings(&mut self, cluster: &Cluster, cx: &mut Cx) {
+    pub(crate) fn end_gatherings(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let is_over = |_: &u64, it: &mut Gathering| it.waits_for.is_empty() || now >= it.until;
-        let over: Vec<_> = self.admin.gatherings.open.extract_if(.., is_over).map(|(_, gathering)| gathering).collect();
+        let over: Vec<_> = self.gatherings.open.extract_if(.., is_over).map(|(_, gathering)| gathering).collect();
         if !over.is_empty() {
-            self.admin.gatherings.known.forget_old(now);
+            self.gatherings.known.forget_old(now);
         }
         for gathering in over {
             let name = |member: MemberId| cluster.name_of(member).unwrap_or_else(|| member.to_string());
             let late: BTreeSet<String> = gathering.waits_for.iter().map(|member| name(*member)).collect();
             let silent: Vec<String> =
                 gathering.silent.iter().map(|member| name(*member)).chain(late.iter().cloned()).collect();
-            let answers = Answers { known: &self.admin.gatherings.known, since: gathering.begun, late: &late };
+            let answers = Answers { known: &self.gatherings.known, since: gathering.begun, late: &late };
             let (request, reply) = match &gathering.wanted {
                 Wanted::Uses { conn } => {
-                    self.admin.gatherings.counted.push((*conn, gathering.uses));
+                    self.gatherings.counted.push((*conn, gathering.uses));
                     continue;
                 }
                 Wanted::Queues { request, vhosts, name } => {
@@ -328,7 +328,7 @@ impl Placer {
                 }
                 Wanted::Messages { request } | Wanted::Reach { request } if !silent.is_empty() => {
                     let error = "the queue's leader has not answered";
-                    self.admin_reply(*request, Err(refused(AdminErrorKind::Unavailable, error, "ask again")), cx);
+                    cluster.admin_reply(*request, Err(refused(AdminErrorKind::Unavailable, error, "ask again")), cx);
                     continue;
                 }
                 Wanted::Reach { request } => (*request, ManagementReply::Reach(gathering.reach)),
@@ -348,7 +348,7 @@ impl Placer {
                     (*request, ManagementReply::Clients(ClientsReport { clients: clients.collect(), silent }))
                 }
             };
-            self.admin_reply(request, Ok(AdminReply::Management(Box::new(reply))), cx);
+            cluster.admin_reply(request, Ok(AdminReply::Management(Box::new(reply))), cx);
         }
     }
 }

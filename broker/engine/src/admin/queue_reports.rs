@@ -6,11 +6,11 @@ use holdfast_queue::ids::{GroupId, MemberId, QueueId, ReplicaId};
 use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement, PolicyKind, QueueInfo};
 use holdfast_replica::GroupStatus;
 
-use crate::admin::requests::{CAUGHT_UP, refused};
+use crate::admin::requests::CAUGHT_UP;
 use crate::admin::{AdminError, AdminErrorKind, PolicyReport, QueueReplica, QueueReport};
+use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::placement::Placer;
 use crate::seam::AdminRequestId;
 
 impl Cluster {
@@ -111,22 +111,21 @@ impl Cluster {
     }
 }
 
-impl Placer {
+impl Cluster {
     /// Deletes a queue through the metadata, whether or not its group answers.
     pub(crate) fn delete_queue_by_admin(
         &mut self,
         request: AdminRequestId,
         vhost: &str,
         name: &str,
-        cluster: &mut Cluster,
         cx: &Cx,
     ) -> Result<(), AdminError> {
-        cluster.need_metadata()?;
-        let queue = cluster.metadata().and_then(|meta| meta.vhost(vhost)?.queues.get(name).copied());
+        self.need_metadata()?;
+        let queue = self.metadata().and_then(|meta| meta.vhost(vhost)?.queues.get(name).copied());
         let Some(queue) = queue else {
             let error = format!("there is no queue '{name}' in vhost '{vhost}'");
             return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
         };
-        self.ask_for_admin(request, Some(request), MetaCommand::DeleteQueue { queue }, cluster, cx)
+        self.ask_for_admin(request, Some(request), MetaCommand::DeleteQueue { queue }, cx)
     }
 }

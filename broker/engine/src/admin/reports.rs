@@ -8,10 +8,11 @@ use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{GroupStatus, PeerStatus, Role};
 
 use crate::admin::requests::CAUGHT_UP;
-use crate::admin::zone_faults::{Risk, ZoneFault, described, zone_faults};
+use crate::admin::zone_faults::{Risk, described, zone_faults};
 use crate::admin::{GroupCounts, GroupReport, Health, MemberHealth, MemberState, ReplicaReport, UserReport};
+use crate::api::ZoneFault;
+use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::alarms::Alarms;
 use crate::cx::Cx;
 use crate::member::Member;
 
@@ -39,11 +40,6 @@ impl Cluster {
     pub(super) fn statuses(&self) -> Vec<(GroupId, GroupStatus)> {
         let Some(host) = self.host.as_ref() else { return Vec::new() };
         host.groups().filter_map(|group| Some((group, host.status(group)?))).collect()
-    }
-
-    pub(crate) fn name_of(&self, member: MemberId) -> Option<String> {
-        let known = self.metadata().and_then(|meta| meta.member(member)).map(|member| member.name.clone());
-        known.or_else(|| self.peers.get(member).map(|peer| peer.name.clone()))
     }
 
     pub(super) fn group_counts(&self, statuses: &[(GroupId, GroupStatus)]) -> GroupCounts {
@@ -155,13 +151,6 @@ impl Cluster {
         reports.collect()
     }
 
-    /// Returns the queues of a group, as `vhost/name`.
-    pub(crate) fn queue_names(&self, group: GroupId) -> Vec<String> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let queues = meta.group(group).into_iter().flat_map(|info| &info.queues);
-        queues.filter_map(|queue| meta.queue(*queue)).map(|info| format!("{}/{}", info.vhost, info.name)).collect()
-    }
-
     pub(super) fn group_report(&self, group: GroupId, status: GroupStatus) -> GroupReport {
         let name = |member: MemberId| self.name_of(member).unwrap_or_else(|| member.to_string());
         let unknown = |member: &ReplicaId, voter| ReplicaReport {
@@ -233,8 +222,8 @@ impl Member {
             quorum: self.cluster.lease_fresh(&self.cx),
             groups: self.cluster.group_counts(&statuses),
             behind: self.cluster.members_behind(&statuses),
-            last_failover: self.placement.admin.last_failover,
-            failovers: self.placement.admin.failovers,
+            last_failover: self.admin.last_failover,
+            failovers: self.admin.failovers,
             members: self.cluster.members_health(),
             alarms: self.cluster.alarms_by_name(&self.cx),
             blocked_connections: self.clients.blocked_connections(),

@@ -13,33 +13,25 @@ use crate::admin::gathering::Gatherings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
+use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cluster::join::AfterIdentity;
 use crate::cx::Cx;
 use crate::member::Member;
-use crate::placement::Placer;
-use crate::seam::{AdminRequestId, Output};
+use crate::seam::AdminRequestId;
 use crate::waiting::Waiter;
 
-/// The time after which requests that need a quorum are answered with an error.
-const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 /// A voter that lacks at most this many entries counts as caught up.
 pub(crate) const CAUGHT_UP: u64 = 1_000;
 
-/// The admin requests that wait for an answer, and the figures about failovers.
+/// The bootstraps, drains and gatherings that are under way, and the figures about failovers.
 #[derive(Default)]
 pub(crate) struct AdminState {
-    /// The deadline of each request.
-    waiting: BTreeMap<AdminRequestId, Instant>,
     bootstrap: BTreeSet<AdminRequestId>,
     drains: BTreeMap<AdminRequestId, Instant>,
     pub(super) gatherings: Gatherings,
     pub(crate) last_failover: Option<Failover>,
     pub(crate) failovers: u64,
-}
-
-pub(crate) fn refused(kind: AdminErrorKind, error: impl Into<String>, hint: &str) -> AdminError {
-    AdminError { kind, error: error.into(), hint: hint.to_owned() }
 }
 
 impl Cluster {
@@ -58,14 +50,6 @@ impl Cluster {
             self.write_identity(AfterIdentity::Nothing, cx);
         }
         Ok(())
-    }
-
-    pub(crate) fn need_metadata(&self) -> Result<(), AdminError> {
-        if self.metadata().is_some() {
-            return Ok(());
-        }
-        let hint = "bootstrap the cluster first, or wait until this member has joined";
-        Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", hint))
     }
 
     /// Tells whether this member founded the cluster and has not created group 0 yet. After a forced recovery, member 1
@@ -122,64 +106,28 @@ impl Cluster {
         host.transfer_leader(group, member)
             .map_err(|error| refused(AdminErrorKind::Conflict, error.to_string(), "ask the group's leader, or later"))
     }
-}
-
-impl Placer {
-    pub(crate) fn admin_reply(&mut self, request: AdminRequestId, reply: Result<AdminReply, AdminError>, cx: &mut Cx) {
-        self.admin.waiting.remove(&request);
-        cx.outputs.push_back(Output::AdminReply { request, reply });
-    }
 
     /// Creates or updates a user. A new user becomes an administrator, and a known user keeps its tags. A user without
     /// permissions in any virtual host gets all permissions in `/`.
-    fn put_user(
-        &mut self,
-        request: AdminRequestId,
-        user: UserCredentials,
-        cluster: &mut Cluster,
-        cx: &Cx,
-    ) -> Result<(), AdminError> {
-        cluster.need_metadata()?;
+    fn put_user(&mut self, request: AdminRequestId, user: UserCredentials, cx: &Cx) -> Result<(), AdminError> {
+        self.need_metadata()?;
         let UserCredentials { name, password_hash } = user;
-        let tags = cluster.metadata().and_then(|meta| meta.user(&name)).map(|known| known.tags.clone());
-        let has_permissions = cluster.metadata().is_some_and(|meta| meta.vhosts_of(&name).next().is_some());
+        let tags = self.metadata().and_then(|meta| meta.user(&name)).map(|known| known.tags.clone());
+        let has_permissions = self.metadata().is_some_and(|meta| meta.vhosts_of(&name).next().is_some());
         let tags = tags.unwrap_or_else(|| vec!["administrator".into()]);
         let command = MetaCommand::PutUser { user: NewUser { name: name.clone(), hash: password_hash, tags } };
         if has_permissions {
-            return self.ask_for_admin(request, Some(request), command, cluster, cx);
+            return self.ask_for_admin(request, Some(request), command, cx);
         }
-        self.ask_for_admin(request, None, command, cluster, cx)?;
+        self.ask_for_admin(request, None, command, cx)?;
         let all = || ".*".to_owned();
         let (vhost, configure, write, read) = ("/".to_owned(), all(), all(), all());
         let grant = MetaCommand::SetPermissions { vhost, user: name, configure, write, read };
-        self.ask_for_admin(request, Some(request), grant, cluster, cx)
-    }
-
-    /// Sets the deadline of a request. If there is no answer by then, the request gets a time-out error.
-    pub(crate) fn expect_answer(&mut self, request: AdminRequestId, cx: &Cx) {
-        self.admin.waiting.insert(request, cx.now + ANSWER_WITHIN);
-    }
-
-    pub(crate) fn is_expected(&self, request: AdminRequestId) -> bool {
-        self.admin.waiting.contains_key(&request)
-    }
-
-    pub(crate) fn ask_for_admin(
-        &mut self,
-        request: AdminRequestId,
-        waiter: Option<AdminRequestId>,
-        command: MetaCommand,
-        cluster: &mut Cluster,
-        cx: &Cx,
-    ) -> Result<(), AdminError> {
-        cluster.need_metadata()?;
-        self.admin.waiting.insert(request, cx.now + ANSWER_WITHIN);
-        cluster.ask_metadata(command, waiter.map_or(Waiter::AdminStep(request), Waiter::Admin));
-        Ok(())
+        self.ask_for_admin(request, Some(request), grant, cx)
     }
 
     pub(crate) fn admin_answered(&mut self, request: AdminRequestId, reply: MetaReply, cx: &mut Cx) {
-        if !self.admin.waiting.contains_key(&request) {
+        if !self.is_expected(request) {
             return; // The request was already answered with a time-out error.
         }
         let reply = match reply {
@@ -195,7 +143,9 @@ impl Placer {
         };
         self.admin_reply(request, reply, cx);
     }
+}
 
+impl AdminState {
     fn bootstrap(
         &mut self,
         request: AdminRequestId,
@@ -226,8 +176,8 @@ impl Placer {
         let made_elsewhere = cluster.peers.greeted().any(|(_, hello)| hello.cluster_id.as_deref() == Some(&cluster_id));
         if cluster.identity.membership.is_none() && made_elsewhere {
             // Another member was bootstrapped first. Wait for its invitation to this member, which is on the way.
-            self.admin.waiting.insert(request, cx.now + ANSWER_WITHIN);
-            self.admin.bootstrap.insert(request);
+            cluster.expect_answer(request, cx);
+            self.bootstrap.insert(request);
             return Ok(None);
         }
         if cluster.identity.membership.is_none() {
@@ -238,8 +188,8 @@ impl Placer {
             // An earlier run of this member ended after it wrote the identity and before it created group 0.
             cluster.create_metadata(cx);
         }
-        self.admin.waiting.insert(request, cx.now + ANSWER_WITHIN);
-        self.admin.bootstrap.insert(request);
+        cluster.expect_answer(request, cx);
+        self.bootstrap.insert(request);
         if joined_elsewhere {
             return Ok(None); // The member has joined the cluster, and the metadata are on their way.
         }
@@ -263,13 +213,13 @@ impl Placer {
         Ok(None)
     }
 
-    pub(crate) fn bootstrap_answered(&mut self, reply: MetaReply, cx: &mut Cx) {
+    pub(crate) fn bootstrap_answered(&mut self, reply: MetaReply, cluster: &mut Cluster, cx: &mut Cx) {
         let reply = match reply {
             MetaReply::Refused { refusal } => Err(refused(AdminErrorKind::Conflict, refusal.text, "")),
             _ => Ok(AdminReply::Done),
         };
-        for request in std::mem::take(&mut self.admin.bootstrap) {
-            self.admin_reply(request, reply.clone(), cx);
+        for request in std::mem::take(&mut self.bootstrap) {
+            cluster.admin_reply(request, reply.clone(), cx);
         }
     }
 
@@ -278,29 +228,27 @@ impl Placer {
         let now = cx.now;
         self.answer_drains(cluster, cx);
         self.end_gatherings(cluster, cx);
-        if !self.admin.bootstrap.is_empty() && cluster.metadata().is_some() {
-            self.bootstrap_answered(MetaReply::Done, cx);
+        if !self.bootstrap.is_empty() && cluster.metadata().is_some() {
+            self.bootstrap_answered(MetaReply::Done, cluster, cx);
         }
-        let late: Vec<_> =
-            self.admin.waiting.iter().filter(|(_, until)| now >= **until).map(|(request, _)| *request).collect();
-        for request in late {
-            self.admin.bootstrap.remove(&request);
+        for request in cluster.late_admin_requests(now) {
+            self.bootstrap.remove(&request);
             let but = if cluster.withdraw(request) { "" } else { "; it may still be carried out" };
             let error = format!("no quorum answered in time{but}");
-            self.admin_reply(request, Err(refused(AdminErrorKind::Unavailable, error, "repeat the request")), cx);
+            cluster.admin_reply(request, Err(refused(AdminErrorKind::Unavailable, error, "repeat the request")), cx);
         }
     }
 
-    fn answer_drains(&mut self, cluster: &Cluster, cx: &mut Cx) {
-        if self.admin.drains.is_empty() {
+    fn answer_drains(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if self.drains.is_empty() {
             return; // Counting the leaderships takes long, because it looks at every group.
         }
         let now = cx.now;
         let remaining = cluster.host.as_ref().map_or(0, |host| host.leaderships());
-        let drained = self.admin.drains.iter().filter(|(_, until)| remaining == 0 || now >= **until);
+        let drained = self.drains.iter().filter(|(_, until)| remaining == 0 || now >= **until);
         for request in drained.map(|(request, _)| *request).collect::<Vec<_>>() {
-            self.admin.drains.remove(&request);
-            self.admin_reply(request, Ok(AdminReply::Drained { remaining }), cx);
+            self.drains.remove(&request);
+            cluster.admin_reply(request, Ok(AdminReply::Drained { remaining }), cx);
         }
     }
 
@@ -309,8 +257,8 @@ impl Placer {
         let Some((before, _)) = cluster.announced.get(&group).copied() else { return };
         let Some(peer) = cluster.peers.get(before).filter(|peer| peer.suspected) else { return };
         let duration_ms = cx.now.since(peer.last_heard()).as_millis() as u64;
-        self.admin.last_failover = Some(Failover { at_ms: cx.wall_ms, duration_ms });
-        self.admin.failovers += 1;
+        self.last_failover = Some(Failover { at_ms: cx.wall_ms, duration_ms });
+        self.failovers += 1;
         cx.metrics.failovers += 1;
     }
 }
@@ -318,9 +266,9 @@ impl Placer {
 impl Member {
     pub(crate) fn admin(&mut self, request: AdminRequestId, body: AdminRequest) {
         match self.admin_action(request, body) {
-            Ok(Some(reply)) => self.placement.admin_reply(request, Ok(reply), &mut self.cx),
+            Ok(Some(reply)) => self.cluster.admin_reply(request, Ok(reply), &mut self.cx),
             Ok(None) => {}
-            Err(error) => self.placement.admin_reply(request, Err(error), &mut self.cx),
+            Err(error) => self.cluster.admin_reply(request, Err(error), &mut self.cx),
         }
     }
 
@@ -343,13 +291,7 @@ impl Member {
                     let hint = "GET /v1/users lists them";
                     return Err(refused(AdminErrorKind::NotFound, format!("there is no user '{name}'"), hint));
                 }
-                self.placement.ask_for_admin(
-                    request,
-                    Some(request),
-                    MetaCommand::DeleteUser { name },
-                    &mut self.cluster,
-                    &self.cx,
-                )?;
+                self.cluster.ask_for_admin(request, Some(request), MetaCommand::DeleteUser { name }, &self.cx)?;
                 Ok(None)
             }
             AdminAction::Groups { limit } => Ok(Some(AdminReply::Groups(self.cluster.group_reports(limit)))),
@@ -361,14 +303,7 @@ impl Member {
                 default_min_in_sync_replicas,
             } => {
                 let defaults = (default_replication_factor, default_min_in_sync_replicas);
-                self.placement.bootstrap(
-                    request,
-                    (cluster_id, members),
-                    user,
-                    defaults,
-                    &mut self.cluster,
-                    &mut self.cx,
-                )
+                self.admin.bootstrap(request, (cluster_id, members), user, defaults, &mut self.cluster, &mut self.cx)
             }
             AdminAction::Transfer { group, to } => self.cluster.transfer(group, &to).map(|()| Some(AdminReply::Done)),
             AdminAction::DrainLeaders { deadline_ms } => {
@@ -377,12 +312,10 @@ impl Member {
                 if let Some(host) = self.cluster.host.as_mut() {
                     host.drain(until, now);
                 }
-                self.placement.admin.drains.insert(request, until);
+                self.admin.drains.insert(request, until);
                 Ok(None)
             }
-            AdminAction::PutUser(user) => {
-                self.placement.put_user(request, user, &mut self.cluster, &self.cx).map(|()| None)
-            }
+            AdminAction::PutUser(user) => self.cluster.put_user(request, user, &self.cx).map(|()| None),
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 let version = self.cluster.metadata().map(|meta| meta.version()).unwrap_or_default();
                 let ignored = keys_not_honoured(&policy.definition, version);
@@ -392,12 +325,12 @@ impl Member {
                     return Err(refused(AdminErrorKind::BadRequest, error, "try again once all are upgraded"));
                 }
                 let command = MetaCommand::PutPolicy { kind, vhost, name, policy };
-                self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+                self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }
             AdminAction::DeletePolicy { kind, vhost, name } => {
                 let command = MetaCommand::DeletePolicy { kind, vhost, name };
-                self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+                self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }
             AdminAction::Policies { kind } => Ok(Some(AdminReply::Policies(self.cluster.policy_reports(kind)))),
@@ -409,7 +342,7 @@ impl Member {
             AdminAction::PutReplication { default_min_in_sync_replicas } => {
                 let min_in_sync_replicas = u32::from(default_min_in_sync_replicas);
                 let command = MetaCommand::SetDefaultMinInSync { min_in_sync_replicas };
-                self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+                self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }
             AdminAction::PutReplicationFactor { replicas } => {
@@ -419,29 +352,17 @@ impl Member {
                     return Err(refused(AdminErrorKind::BadRequest, error, "try again once all are upgraded"));
                 }
                 let command = MetaCommand::SetReplicationFactor { replicas: u32::from(replicas) };
-                self.placement.ask_for_admin(request, Some(request), command, &mut self.cluster, &self.cx)?;
+                self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }
             AdminAction::PutMembers { members } => {
                 let expected = members.into_iter().map(meta_expected).collect();
-                self.placement.ask_for_admin(
-                    request,
-                    Some(request),
-                    MetaCommand::SetExpected { expected },
-                    &mut self.cluster,
-                    &self.cx,
-                )?;
+                self.cluster.ask_for_admin(request, Some(request), MetaCommand::SetExpected { expected }, &self.cx)?;
                 Ok(None)
             }
             AdminAction::RemoveMember { name } => {
                 let member = self.cluster.member_to_remove(&name)?;
-                self.placement.ask_for_admin(
-                    request,
-                    Some(request),
-                    MetaCommand::RetireMember { member },
-                    &mut self.cluster,
-                    &self.cx,
-                )?;
+                self.cluster.ask_for_admin(request, Some(request), MetaCommand::RetireMember { member }, &self.cx)?;
                 Ok(None)
             }
             AdminAction::Barrier(wanted) => {
@@ -450,10 +371,10 @@ impl Member {
             AdminAction::RecoverQueues { scope, plan_hash } => self
                 .safekeeping
                 .queue_recovery
-                .recover_queues(request, scope, plan_hash, &mut self.placement, &mut self.cluster, &mut self.cx)
+                .recover_queues(request, scope, plan_hash, &self.placement, &mut self.cluster, &mut self.cx)
                 .map(|()| None),
             AdminAction::DeleteQueue { vhost, name } => {
-                self.placement.delete_queue_by_admin(request, &vhost, &name, &mut self.cluster, &self.cx).map(|()| None)
+                self.cluster.delete_queue_by_admin(request, &vhost, &name, &self.cx).map(|()| None)
             }
             AdminAction::RestoreStep(step) => self.in_place().restore_step(request, *step),
             AdminAction::Manage(action) => self.manage(request, action),

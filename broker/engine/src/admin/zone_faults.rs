@@ -2,19 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::api::ZoneFault;
+
 /// At most this many groups are named for the same zones and the same reason.
 const NAMED: usize = 5;
-
-/// Groups led here that would stop if one of these zones failed.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ZoneFault {
-    pub zones: Vec<String>,
-    pub why: String,
-    /// `the metadata`, `queue 'orders' in vhost '/'`, ….
-    pub stops: Vec<String>,
-    /// How many others would stop, too.
-    pub more: usize,
-}
 
 /// Virtual host and name.
 type QueueName = (String, String);

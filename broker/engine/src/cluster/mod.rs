@@ -14,7 +14,9 @@
 //! | `alarms` | memory and disk alarms of this and other members |
 //! | `gate` | holds back the effects of the groups led here during a backup's barrier |
 //! | `versions` | excludes members whose builds do not support the cluster's machine version |
+//! | `admin_requests`, `names` | the admin requests that wait for an answer; the names of members and queues |
 
+mod admin_requests;
 pub(crate) mod alarms;
 pub(crate) mod clocks;
 mod epochs;
@@ -28,6 +30,7 @@ pub(crate) mod join;
 pub(crate) mod leases;
 mod links;
 mod metadata;
+mod names;
 mod own_metadata;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
@@ -45,6 +48,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::{MetaCommand, MetaEffect};
 use holdfast_queue::time::Instant;
 
+use crate::seam::AdminRequestId;
 use crate::waiting::{Tracked, Waiter};
 use alarms::AlarmState;
 use clocks::Clocks;
@@ -111,6 +115,8 @@ pub(crate) struct Cluster {
     /// The journal's last report on the disk. `None` before the first report.
     pub(crate) space: Option<Space>,
     pub(crate) alarms: AlarmState,
+    /// The deadline of each admin request that waits for an answer.
+    admin_deadlines: BTreeMap<AdminRequestId, Instant>,
 }
 
 impl Cluster {
@@ -150,6 +156,7 @@ impl Cluster {
             next_care: now,
             space: None,
             alarms: AlarmState::default(),
+            admin_deadlines: BTreeMap::new(),
         }
     }
 

@@ -11,7 +11,7 @@ use holdfast_queue::meta::MetaEffect;
 use holdfast_queue::queue::{QueueEffect, Room};
 
 use crate::amqp::reply_address::ReplyAddress;
-use crate::cluster::alarms::Alarms;
+use crate::api::alarms::Alarms;
 use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
 use crate::cluster::timekeeping::ClockQuestion;

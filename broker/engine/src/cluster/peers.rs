@@ -8,7 +8,7 @@ use holdfast_queue::codec::{Codec, Writer};
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::cluster::alarms::Alarms;
+use crate::api::alarms::Alarms;
 use crate::cluster::hello::Hello;
 use crate::cluster::peer_message::PeerMessage;
 use crate::seam::{LinkId, LinkOrigin, Output};

@@ -22,9 +22,9 @@ impl Member {
             Waiter::Call { conn, channel, then } => {
                 self.clients.metadata_call_answered(conn, channel, then, reply, &mut self.cluster, &mut self.cx)
             }
-            Waiter::Admin(request) => self.placement.admin_answered(request, reply, &mut self.cx),
+            Waiter::Admin(request) => self.cluster.admin_answered(request, reply, &mut self.cx),
             Waiter::Closing(conn) => self.clients.answer_close(conn),
-            Waiter::Bootstrap => self.placement.bootstrap_answered(reply, &mut self.cx),
+            Waiter::Bootstrap => self.admin.bootstrap_answered(reply, &mut self.cluster, &mut self.cx),
             Waiter::BootStarted(boot) => self.cluster.boot_registered(boot, reply),
             Waiter::Admit(link) => self.cluster.admitted(link, reply, &mut self.cx),
         }
@@ -82,7 +82,7 @@ impl Member {
             Waiter::DeadLetter { group, number, attempt } => {
                 self.leaders.dead_letters.replied(group, number, attempt, &reply)
             }
-            Waiter::Admin(request) => self.placement.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
+            Waiter::Admin(request) => self.cluster.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
             Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
             _ => {}
         }

@@ -34,7 +34,7 @@ impl Member {
             return self.leaders.no_longer_leads(group, &mut self.cluster);
         }
         self.leaders.begin_to_lead(group, term, &mut self.cluster);
-        self.placement.record_failover(group, &mut self.cluster, &mut self.cx);
+        self.admin.record_failover(group, &mut self.cluster, &mut self.cx);
         if group == GroupId::META {
             self.began_to_lead_metadata(term);
             return self.serve_group(group);

@@ -135,14 +135,9 @@ impl Member {
             PeerMessage::AskCopies { round } => {
                 QueueRecovery::copies_asked(from, round, &self.placement, &mut self.cluster, &mut self.cx)
             }
-            PeerMessage::Copies { round, copies } => self.safekeeping.queue_recovery.copies_told(
-                from,
-                round,
-                copies,
-                &mut self.placement,
-                &mut self.cluster,
-                &mut self.cx,
-            ),
+            PeerMessage::Copies { round, copies } => {
+                self.safekeeping.queue_recovery.copies_told(from, round, copies, &mut self.cluster, &mut self.cx)
+            }
             PeerMessage::DirectReply { address, message } => {
                 self.clients.take_reply(address, message, &self.cluster, &mut self.cx);
             }
@@ -165,13 +160,13 @@ impl Member {
             }
             PeerMessage::AskReport { number, question } => self.report_asked(from, number, question),
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
-                self.placement.reported((from, number), is_last, *part, &self.cluster, &mut self.cx)
+                self.admin.reported((from, number), is_last, *part, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);
             }
             PeerMessage::LeftAlone { nonce, groups } => {
-                self.safekeeping.queue_recovery.left_alone(nonce, &groups, &mut self.placement, &mut self.cx)
+                self.safekeeping.queue_recovery.left_alone(nonce, &groups, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::Barrier(message) => {
                 self.safekeeping.backup.barrier_message(from, message, &mut self.cluster, &mut self.cx)

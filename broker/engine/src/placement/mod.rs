@@ -13,7 +13,6 @@ pub(crate) mod replicas;
 mod synchronising;
 mod versions;
 
-use crate::admin::requests::AdminState;
 use mover::Mover;
 use rebalance::Rebalance;
 use replicas::Repairs;
@@ -29,5 +28,4 @@ pub(crate) struct Placer {
     versions: Versions,
     /// Whether replicas must be created or destroyed once the metadata are proven fresh.
     births_deferred: bool,
-    pub(crate) admin: AdminState,
 }

@@ -14,8 +14,8 @@ use holdfast_queue::meta::{GroupInfo, MetaCommand, Target};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{CAUGHT_UP_LAG, GroupStatus, MembershipChange, ProposeError};
 
+use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::alarms::Alarms;
 use crate::cluster::peer_message::MoveNote;
 use crate::cluster::peers::Peer;
 use crate::cx::Cx;

@@ -18,7 +18,7 @@ use holdfast_queue::time::{Duration, Instant};
 use refusals::Refusals;
 use relocations::Relocations;
 
-use crate::admin::{MoveReport, MoveState, RebalanceReport};
+use crate::api::{MoveReport, MoveState, RebalanceReport};
 use crate::cluster::Cluster;
 use crate::cluster::leases::RUN_OUT_AFTER;
 use crate::cluster::peer_message::{MoveNote, PeerMessage};

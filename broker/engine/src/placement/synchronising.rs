@@ -8,7 +8,7 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{MetaCommand, MetaMachine, Placement};
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::admin::{AdminError, AdminErrorKind, QueueAction};
+use crate::api::{AdminError, AdminErrorKind, QueueAction};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::placement::Placer;
@@ -88,6 +88,6 @@ impl Placer {
             QueueAction::Sync => MetaCommand::Synchronise { group, member: None },
             QueueAction::CancelSync => MetaCommand::CancelSynchronise { group },
         };
-        self.ask_for_admin(request, Some(request), command, cluster, cx)
+        cluster.ask_for_admin(request, Some(request), command, cx)
     }
 }

@@ -9,13 +9,11 @@ use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
-use crate::admin::requests::refused;
-use crate::admin::{AdminError, AdminErrorKind, AdminReply};
 use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
-use crate::placement::Placer;
 use crate::protocol::groups::group_of;
 use crate::seam::AdminRequestId;
 use crate::waiting::{RestoreThen, Waiter};
@@ -50,14 +48,13 @@ impl Cluster {
 /// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
 pub(crate) struct InPlace<'a> {
     pub(crate) gateway: &'a mut dyn Gateway,
-    pub(crate) placement: &'a mut Placer,
     pub(crate) cluster: &'a mut Cluster,
     pub(crate) cx: &'a mut Cx,
 }
 
 impl InPlace<'_> {
     pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: RestoreThen, reply: QueueReply) {
-        if !self.placement.is_expected(request) {
+        if !self.cluster.is_expected(request) {
             return; // The request was already answered with a time-out error.
         }
         let gone = || refused(AdminErrorKind::NotFound, "the queue is not there any more", "begin again");
@@ -75,7 +72,7 @@ impl InPlace<'_> {
             }
             _ => Err(gone()),
         };
-        self.placement.admin_reply(request, reply, self.cx);
+        self.cluster.admin_reply(request, reply, self.cx);
     }
 
     /// Returns the answer to a step, or `None` if the answer is sent later.
@@ -99,7 +96,7 @@ impl InPlace<'_> {
             RestoreStep::CompleteQueue { target, messages } => {
                 let Some((group, queue)) = self.cluster.target_of(&target)? else { return Ok(Some(COMPLETE)) };
                 let then = RestoreThen::Complete { target, messages };
-                self.placement.expect_answer(request, self.cx);
+                self.cluster.expect_answer(request, self.cx);
                 self.gateway.ask(
                     group,
                     QueueCommand::EndRestore { queue, messages },
@@ -109,7 +106,7 @@ impl InPlace<'_> {
                 return Ok(None);
             }
         };
-        self.placement.ask_for_admin(request, Some(request), command, self.cluster, self.cx)?;
+        self.cluster.ask_for_admin(request, Some(request), command, self.cx)?;
         Ok(None)
     }
 
@@ -136,7 +133,7 @@ impl InPlace<'_> {
                 self.cluster,
             );
         }
-        self.placement.expect_answer(request, self.cx);
+        self.cluster.expect_answer(request, self.cx);
         // The group answers this request only after it has applied the messages above.
         self.gateway.ask(
             group,

@@ -15,7 +15,8 @@ const BELOW: &[(&str, &[&str])] = &[
     ("figures", &[]),
     ("protocol", &["figures"]),
     ("subject", &[]),
-    ("seam", &["figures", "protocol", "subject"]),
+    ("api", &["figures", "protocol"]),
+    ("seam", &["figures", "protocol", "subject", "api"]),
     ("waiting", &["seam"]),
     ("cx", &["figures", "protocol", "subject", "seam"]),
 ];
@@ -33,23 +34,7 @@ const PARTS: &[(&str, &[&str])] = &[
 const ABOVE: &[&str] = &["admin", "member"];
 
 /// Uses that the tables forbid and that are still there: the user, the room, and the names. Remove them; add none.
-const EXCEPTIONS: &[(&str, &str, &[&str])] = &[
-    // The types of the admin API's requests and replies are in `admin`, beside the code that carries them out.
-    ("seam", "admin", &["AdminError", "AdminReply", "AdminRequest"]),
-    (
-        "placement",
-        "admin",
-        &["AdminError", "AdminErrorKind", "MoveReport", "MoveState", "QueueAction", "RebalanceReport"],
-    ),
-    ("safekeeping", "admin", &["AdminError", "AdminErrorKind", "AdminReply", "refused"]),
-    // `Placer` keeps the admin requests that wait for an answer.
-    ("placement", "admin", &["AdminState", "ask_for_admin", "need_metadata"]),
-    ("safekeeping", "admin", &["admin_reply", "ask_for_admin", "is_expected", "need_metadata"]),
-    // `admin/reports.rs` has the names of members and queues, which log events need too.
-    ("cluster", "admin", &["name_of"]),
-    ("placement", "admin", &["name_of", "queue_names"]),
-    ("safekeeping", "admin", &["name_of", "queue_names"]),
-];
+const EXCEPTIONS: &[(&str, &str, &[&str])] = &[];
 
 /// A name of the room `of` in the code of the room `by`.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -6,7 +6,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{GroupInfo, MetaCommand, Relocation};
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::admin::{MoveReport, MoveState};
+use crate::api::{MoveReport, MoveState};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::placement::Placer;

@@ -8,10 +8,10 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
 use super::attempt::{Attempt, Step, View};
-use super::manifest::{Cut, Manifest, MemberPart, MissingGroup};
 use super::{Backup, BarrierReport};
-use crate::admin::requests::refused;
-use crate::admin::{AdminError, AdminErrorKind, AdminReply};
+use crate::api::barrier::BarrierRequest;
+use crate::api::manifest::{Cut, Manifest, MemberPart, MissingGroup};
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
@@ -78,16 +78,6 @@ impl Coordination {
         let (hold, hold_ms) = (self.id.clone(), self.hold.as_millis() as u64);
         BarrierMessage::End { barrier: self.barrier(), hold, hold_ms, cut: places }
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BarrierRequest {
-    /// The name of the backup: at most 64 letters, digits, `-`, `_` and `.`, beginning with a letter or digit.
-    pub id: String,
-    /// The files are held for this long, unless the hold is renewed or released.
-    pub hold_seconds: u64,
-    /// Whether the backup may leave out groups without a quorum. Otherwise, such groups make it fail.
-    pub allow_partial: bool,
 }
 
 /// Tells whether a name is safe to use for a directory.

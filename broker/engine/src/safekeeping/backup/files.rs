@@ -15,7 +15,7 @@ use holdfast_replica::{GroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-use super::manifest::{
+use crate::api::manifest::{
     FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, StateEntry, hex,
 };
 use crate::cluster::identity::Identity;
@@ -303,7 +303,7 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
         return problems;
     }
     let mut problem = |of: &str, what: String| problems.push(Problem { of: of.to_owned(), what });
-    let held = |group: &&super::manifest::GroupEntry| group.holders.contains(&member.name);
+    let held = |group: &&crate::api::manifest::GroupEntry| group.holders.contains(&member.name);
     let groups: Vec<_> = manifest.groups.iter().filter(held).collect();
     let places: Result<Vec<Place>, String> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();

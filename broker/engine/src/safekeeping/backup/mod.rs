@@ -5,7 +5,7 @@
 //! | `attempt` | one attempt at a cut: which members to ask, and when the places are valid |
 //! | `coordinator` | runs a barrier from the request to the answer: attempts, the members' files, the manifest |
 //! | `sealing` | a member's part: makes a hold of the files that the cut needs |
-//! | `files`, `manifest` | the files of a hold, what they contain, and how a copy is checked |
+//! | `files` | the files of a hold, what they contain, and how a copy is checked |
 //!
 //! The cut is one place in the log of each group: the leader's commit index after the gate was closed. The gate
 //! ([`crate::cluster::gate`]) is closed on all members together, and holds back confirms, deliveries and all other
@@ -18,17 +18,17 @@
 mod attempt;
 mod coordinator;
 pub mod files;
-mod manifest;
 mod sealing;
 
-pub use crate::protocol::barrier::Place;
-pub use crate::seam::holds::{HoldNews, HoldOrder};
-pub(crate) use coordinator::Coordination;
-pub use coordinator::{BarrierRequest, is_hold_name};
-pub use manifest::{
+pub use crate::api::barrier::{BarrierReport, BarrierRequest};
+pub use crate::api::manifest::{
     FORMAT, FileEntry, GroupEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, MissingGroup, PlaceEntry,
     QueueEntry, StateEntry, Totals,
 };
+pub use crate::protocol::barrier::Place;
+pub use crate::seam::holds::{HoldNews, HoldOrder};
+pub(crate) use coordinator::Coordination;
+pub use coordinator::is_hold_name;
 pub(crate) use sealing::Sealing;
 
 #[derive(Default)]
@@ -37,14 +37,4 @@ pub(crate) struct Backup {
     coordination: Option<Coordination>,
     /// The cuts whose files this member holds or is about to hold, at most one for each coordinator.
     sealings: Vec<Sealing>,
-}
-
-/// The result of a barrier, for the admin API.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct BarrierReport {
-    /// Sorted by group.
-    pub places: Vec<Place>,
-    /// SHA-256 of the manifest's file, which is in the hold of every member that it lists.
-    pub manifest_sha256: String,
-    pub manifest: Manifest,
 }

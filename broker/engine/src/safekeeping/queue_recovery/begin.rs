@@ -9,12 +9,10 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::NextIncarnation;
 
 use super::QueueRecovery;
-use crate::admin::requests::refused;
-use crate::admin::{AdminError, AdminErrorKind, AdminReply};
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::placement::Placer;
 use crate::seam::AdminRequestId;
 
 /// A request that is answered once its incarnations have begun.
@@ -72,20 +70,19 @@ impl QueueRecovery {
         &mut self,
         request: AdminRequestId,
         incarnations: Vec<NextIncarnation>,
-        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        placement.expect_answer(request, cx);
+        cluster.expect_answer(request, cx);
         let told = cluster.metadata_leader();
         self.awaited.push(Awaited { request, incarnations: incarnations.clone(), told });
         cluster.begin_incarnations(incarnations, cx);
     }
 
     /// Answers the requests whose incarnations have begun, or can no longer begin.
-    pub(super) fn answer_awaited(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn answer_awaited(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for mut awaited in std::mem::take(&mut self.awaited) {
-            if !placement.is_expected(awaited.request) {
+            if !cluster.is_expected(awaited.request) {
                 continue; // The request was already answered with a time-out error.
             }
             match cluster.have_begun(&awaited.incarnations) {
@@ -93,14 +90,14 @@ impl QueueRecovery {
                     cluster.tell_next_leader(&mut awaited, cx);
                     self.awaited.push(awaited);
                 }
-                Ok(true) => placement.admin_reply(awaited.request, Ok(AdminReply::Done), cx),
-                Err(error) => placement.admin_reply(awaited.request, Err(error), cx),
+                Ok(true) => cluster.admin_reply(awaited.request, Ok(AdminReply::Done), cx),
+                Err(error) => cluster.admin_reply(awaited.request, Err(error), cx),
             }
         }
     }
 
     /// Called when the leader of the metadata has decided against the recovery of these groups.
-    pub(crate) fn left_alone(&mut self, nonce: u64, groups: &[GroupId], placement: &mut Placer, cx: &mut Cx) {
+    pub(crate) fn left_alone(&mut self, nonce: u64, groups: &[GroupId], cluster: &mut Cluster, cx: &mut Cx) {
         let is_it = |awaited: &Awaited| awaited.incarnations.iter().any(|incarnation| incarnation.nonce == nonce);
         let Some(at) = self.awaited.iter().position(is_it) else { return };
         let Awaited { request, incarnations, .. } = self.awaited.remove(at);
@@ -110,6 +107,6 @@ impl QueueRecovery {
                 format!("{} of the queues have changed since the plan was made: only the others go on", groups.len())
             }
         };
-        placement.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
+        cluster.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
     }
 }

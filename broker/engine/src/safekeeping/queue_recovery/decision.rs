@@ -19,8 +19,8 @@ use holdfast_queue::meta::{MetaCommand, NextIncarnation};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::ProposeError;
 
-use super::plan::{QueuePlan, QueueScope};
 use super::{Purpose, QueueRecovery, Survey};
+use crate::api::queue_plan::{QueuePlan, QueueScope};
 use crate::cluster::Cluster;
 use crate::cluster::leases::RUN_OUT_AFTER;
 use crate::cluster::peer_message::PeerMessage;
@@ -138,7 +138,7 @@ impl QueueRecovery {
 
     /// Continues the decisions whose groups have no valid lease any more. Forgets decisions that were applied or belong
     /// to an earlier term.
-    pub(super) fn tick_decisions(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn tick_decisions(&mut self, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, applied) = (cx.now, cluster.meta_applied);
         let term = cluster.led.get(&GroupId::META).copied();
         let is_open = |step: Step| !matches!(step, Step::Proposed(index) if index <= applied);

@@ -32,8 +32,7 @@ use holdfast_queue::meta::{NextIncarnation, Standing};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::Role;
 
-use crate::admin::requests::refused;
-use crate::admin::{AdminError, AdminErrorKind, AdminReply};
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::leases::first_round;
 use crate::cluster::peer_message::PeerMessage;
@@ -44,7 +43,7 @@ use crate::protocol::copy_report::CopyReport;
 use crate::protocol::groups::GroupIncarnation;
 use crate::seam::{AdminRequestId, Severity};
 
-pub use plan::{DamagedQueue, Held, KnownCopy, QueueGroupPlan, QueuePlan, QueueScope};
+pub use crate::api::queue_plan::{DamagedQueue, Held, KnownCopy, QueueGroupPlan, QueuePlan, QueueScope};
 
 /// All running members must report their copies within this time. Otherwise, the survey ends without a result.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -134,7 +133,7 @@ impl QueueRecovery {
         request: AdminRequestId,
         scope: QueueScope,
         plan_hash: Option<String>,
-        placement: &mut Placer,
+        placement: &Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
@@ -144,12 +143,12 @@ impl QueueRecovery {
             let error = "this member is not in touch with a majority of the metadata's members";
             return Err(refused(AdminErrorKind::Unavailable, error, hint));
         }
-        placement.expect_answer(request, cx);
+        cluster.expect_answer(request, cx);
         self.begin_survey(Purpose::Asked { request, scope, plan_hash }, placement, cluster, cx);
         Ok(())
     }
 
-    fn begin_survey(&mut self, purpose: Purpose, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+    fn begin_survey(&mut self, purpose: Purpose, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         self.last_round += 1;
         let (round, me) = (self.last_round, cluster.me());
         let waiting: BTreeSet<MemberId> = cluster.others_up().collect();
@@ -159,7 +158,7 @@ impl QueueRecovery {
         let found = BTreeMap::from([(me, Self::copies_standing_still(placement, cluster))]);
         let survey = Survey { purpose, due: cx.now + ANSWER_WITHIN, waiting, found, led: BTreeSet::new() };
         self.surveys.insert(round, survey);
-        self.end_surveys(placement, cluster, cx);
+        self.end_surveys(cluster, cx);
     }
 
     pub(crate) fn copies_asked(from: MemberId, round: u64, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
@@ -172,14 +171,13 @@ impl QueueRecovery {
         from: MemberId,
         round: u64,
         copies: Vec<CopyReport>,
-        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let Some(survey) = self.surveys.get_mut(&round) else { return };
         if survey.waiting.remove(&from) {
             survey.found.insert(from, copies);
-            self.end_surveys(placement, cluster, cx);
+            self.end_surveys(cluster, cx);
         }
     }
 
@@ -231,7 +229,7 @@ impl QueueRecovery {
     }
 
     /// Ends the surveys for which all members have reported, or whose time is up.
-    fn end_surveys(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+    fn end_surveys(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let done =
             |(round, survey): (&u64, &Survey)| (survey.waiting.is_empty() || now >= survey.due).then_some(*round);
@@ -240,10 +238,8 @@ impl QueueRecovery {
             let Some(survey) = self.surveys.remove(&round) else { continue };
             match survey.purpose.clone() {
                 Purpose::Asked { request, scope, plan_hash } => {
-                    if let Err(error) =
-                        self.surveyed(request, (&scope, plan_hash.as_deref()), &survey, placement, cluster, cx)
-                    {
-                        placement.admin_reply(request, Err(error), cx);
+                    if let Err(error) = self.surveyed(request, (&scope, plan_hash.as_deref()), &survey, cluster, cx) {
+                        cluster.admin_reply(request, Err(error), cx);
                     }
                 }
                 Purpose::Policies => self.recover_by_policy(&survey, cluster, cx),
@@ -257,7 +253,6 @@ impl QueueRecovery {
         request: AdminRequestId,
         (scope, plan_hash): (&QueueScope, Option<&str>),
         survey: &Survey,
-        placement: &mut Placer,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
@@ -273,7 +268,7 @@ impl QueueRecovery {
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
         let Some(plan_hash) = plan_hash else {
-            placement.admin_reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
+            cluster.admin_reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
             return Ok(());
         };
         let hash = plan.hash();
@@ -293,17 +288,17 @@ impl QueueRecovery {
             return Err(refused(AdminErrorKind::Conflict, error, "nothing was changed"));
         }
         let incarnations = cx.incarnations_of(plan.groups.iter());
-        self.begin_incarnations_for(request, incarnations, placement, cluster, cx);
+        self.begin_incarnations_for(request, incarnations, cluster, cx);
         Ok(())
     }
 
     /// Ends surveys. On the leader of group 0, also looks for queues that it may recover by itself.
-    pub(crate) fn tick(&mut self, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn tick(&mut self, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         if !self.surveys.is_empty() {
-            self.end_surveys(placement, cluster, cx);
+            self.end_surveys(cluster, cx);
         }
         if !self.awaited.is_empty() {
-            self.answer_awaited(placement, cluster, cx);
+            self.answer_awaited(cluster, cx);
         }
         if !self.decisions.is_empty() {
             self.tick_decisions(placement, cluster, cx);

@@ -48,10 +48,10 @@ mod rebuild;
 mod survey;
 mod unfinished;
 
+pub use crate::api::queue_plan::{Outcome, Position, QueueSurvey};
 pub use crate::protocol::groups::GroupIncarnation;
-pub use plan::{DiskPart, FoundCopy, GroupPlan, Outcome, Plan, Position, Role, name_of, plan};
+pub use plan::{DiskPart, FoundCopy, GroupPlan, Plan, Role, name_of, plan};
 pub use plan_error::PlanError;
 pub use rebuild::{RebuildError, rebuild};
-pub(crate) use survey::is_zero;
-pub use survey::{CopySurvey, MetadataSurvey, PlacedGroup, QueueSurvey, Replica, Survey, SurveyError, survey};
+pub use survey::{CopySurvey, MetadataSurvey, PlacedGroup, Replica, Survey, SurveyError, survey};
 pub use unfinished::has_come;

@@ -9,7 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use super::choice::{Copies, best_copy, is_party_to_all, whole_replicas};
 use super::plan_error::PlanError;
-use super::survey::{CopySurvey, MetadataSurvey, PlacedGroup, QueueSurvey, Replica, Survey, is_zero};
+use super::survey::{CopySurvey, MetadataSurvey, PlacedGroup, Replica, Survey};
+use crate::api::queue_plan::{Outcome, Position, QueueSurvey, is_zero};
 use crate::protocol::groups::GroupIncarnation;
 
 /// The same surveys give the same plan.
@@ -55,39 +56,6 @@ pub enum Role {
     Stale,
     /// The metadata do not know the disk's member. The disk is left unchanged, and other members refuse it.
     Unknown,
-}
-
-/// The end of a copy's log.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Position {
-    pub term: u64,
-    pub index: u64,
-    /// The time stamp of the last entry, in milliseconds since 1970; 0 if there is none.
-    pub stamped_ms: u64,
-}
-
-/// The possible loss of a group.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "outcome", rename_all = "camelCase")]
-pub enum Outcome {
-    /// Nothing confirmed is missing.
-    Whole,
-    /// The group was never created, so nothing was ever confirmed in it.
-    Unborn,
-    /// The missing voters may have confirmed more among themselves, after the end of the best copy.
-    Unknown,
-    /// Entries up to this index were committed, and no usable copy has them.
-    Behind { committed: u64 },
-    /// The best copy is damaged, or waits to be synchronised. The group continues without its missing messages.
-    Damaged,
-    /// There is no usable copy: all messages are lost, and the queues start again empty.
-    NoCopy,
-    /// The metadata show that the group was deleted.
-    Deleted,
-    /// The recovery was interrupted, and members of the old epoch have continued since: the copy of `by` reaches up to
-    /// `index`. Messages that they have confirmed meanwhile are lost if the recovery is finished.
-    Overtaken { by: u64, index: u64 },
 }
 
 /// A copy of a group on one of the disks.

@@ -9,7 +9,8 @@ use holdfast_queue::meta::{SEEDED_GENERATION, SOURCE_GENERATION};
 use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{GroupCopy, Loss, group_key};
 
-use super::plan::{FoundCopy, GroupPlan, Outcome, Plan, Position};
+use super::plan::{FoundCopy, GroupPlan, Plan};
+use crate::api::queue_plan::{Outcome, Position};
 use crate::cluster::identity::{Identity, IdentityError};
 use crate::protocol::groups::GroupIncarnation;
 

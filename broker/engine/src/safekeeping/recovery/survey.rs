@@ -6,10 +6,10 @@ use holdfast_journal::{EntryReader, Inspection, RecoveredGroup};
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_queue::meta::{MetaMachine, Placement};
-use holdfast_queue::queue::QueueSettings;
 use holdfast_replica::{GroupCopy, Loss};
 use serde::{Deserialize, Serialize};
 
+use crate::api::queue_plan::{Declared, QueueSurvey, is_zero};
 use crate::cluster::identity::{Identity, IdentityError};
 use crate::protocol::groups::GroupIncarnation;
 
@@ -84,57 +84,6 @@ impl CopySurvey {
     /// How many messages of all queues cannot be read.
     pub(super) fn unreadable_messages(&self) -> u64 {
         self.queues.iter().map(|queue| queue.unreadable).sum()
-    }
-}
-
-pub(crate) fn is_zero(number: &u64) -> bool {
-    *number == 0
-}
-
-/// A queue in a copy or in the metadata.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct QueueSurvey {
-    pub id: u64,
-    pub vhost: String,
-    pub name: String,
-    /// Ready and unacknowledged messages.
-    pub messages: u64,
-    /// Messages that `messages` does not count, because their contents cannot be read.
-    #[serde(default, skip_serializing_if = "is_zero")]
-    pub unreadable: u64,
-    /// Whether the queue's policies allow a recovery without a person after members have failed
-    /// (`ha-promote-on-failure: always`). Known only for queues in the metadata.
-    #[serde(default)]
-    pub promote_on_failure: bool,
-    /// As `promote_on_failure`, but after members were stopped on purpose (`ha-promote-on-shutdown: always`).
-    #[serde(default)]
-    pub promote_on_shutdown: bool,
-    /// The settings from the queue's declaration. Known only for queues in copies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub declared: Option<Declared>,
-}
-
-/// The settings from a queue's declaration that its copy has; see [`QueueSettings`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Declared {
-    pub auto_delete: bool,
-    pub delivery_limit: Option<u32>,
-    pub dead_letters: bool,
-}
-
-impl From<QueueSettings> for Declared {
-    fn from(from: QueueSettings) -> Self {
-        let QueueSettings { auto_delete, delivery_limit, dead_letters } = from;
-        Self { auto_delete, delivery_limit, dead_letters }
-    }
-}
-
-impl From<Declared> for QueueSettings {
-    fn from(from: Declared) -> Self {
-        let Declared { auto_delete, delivery_limit, dead_letters } = from;
-        Self { auto_delete, delivery_limit, dead_letters }
     }
 }
 

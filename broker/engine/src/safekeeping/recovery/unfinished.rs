@@ -8,8 +8,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::choice::{is_party_to_all, whole_replicas};
-use super::plan::{GroupPlan, Outcome, Plan, Role, copies_of};
-use super::survey::{CopySurvey, QueueSurvey, Replica, Survey};
+use super::plan::{GroupPlan, Plan, Role, copies_of};
+use super::survey::{CopySurvey, Replica, Survey};
+use crate::api::queue_plan::{Outcome, QueueSurvey};
 use crate::protocol::groups::GroupIncarnation;
 
 /// The end of a copy. Incarnations are compared first, because a later one continues an earlier one.

@@ -7,9 +7,10 @@ use holdfast_queue::meta::{
     VhostDetails,
 };
 
-use crate::admin::{
-    ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueReport,
-    QueueUsage, RepairReport, Sample, WaitingMessage, Which, ZoneRisk,
+use crate::api::QueueReport;
+use crate::figures::{
+    ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage,
+    RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -199,17 +200,39 @@ pub enum Vhosts {
 
 impl Vhosts {
     /// Those that exist, with their names.
-    pub(super) fn within<'a>(&'a self, meta: &'a MetaMachine) -> Vec<(&'a str, &'a Vhost)> {
+    pub(crate) fn within<'a>(&'a self, meta: &'a MetaMachine) -> Vec<(&'a str, &'a Vhost)> {
         match self {
             Self::All => meta.vhosts().collect(),
             Self::Named(names) => names.iter().filter_map(|name| Some((name.as_str(), meta.vhost(name)?))).collect(),
         }
     }
 
-    pub(super) fn include(&self, name: &str) -> bool {
+    pub(crate) fn include(&self, name: &str) -> bool {
         match self {
             Self::All => true,
             Self::Named(names) => names.iter().any(|named| named == name),
+        }
+    }
+}
+
+/// The users, or the virtual hosts, that a request is about.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Which {
+    All,
+    None,
+    Named(String),
+}
+
+impl Which {
+    pub fn named(name: &str) -> Self {
+        Self::Named(name.to_owned())
+    }
+
+    pub(crate) fn among<'a>(&'a self, all: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+        match self {
+            Self::All => all.collect(),
+            Self::None => Vec::new(),
+            Self::Named(name) => vec![name],
         }
     }
 }

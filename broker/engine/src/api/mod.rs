@@ -1,0 +1,433 @@
+//! The requests of the admin API, its replies and its errors as types, which the node maps to HTTP and JSON. To add a
+//! request, begin with an [`AdminAction`] here. `admin` carries the requests out, and exports the types.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `management` | the requests and replies of the management API |
+//! | `barrier`, `manifest` | the request for a backup's cut, and its result; what a backup contains |
+//! | `queue_plan` | the plan for a forced recovery of queues |
+//! | `alarms` | the alarms of a member |
+
+pub(crate) mod alarms;
+pub(crate) mod barrier;
+mod management;
+pub(crate) mod manifest;
+pub(crate) mod queue_plan;
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::MachineVersion;
+use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::in_place::RestoreStep;
+use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
+
+use crate::protocol::uuid::MemberUuid;
+use alarms::Alarms;
+use barrier::{BarrierReport, BarrierRequest};
+use queue_plan::{QueuePlan, QueueScope};
+
+pub use management::{
+    AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
+    ManagementReply, MemberStatus, MembersReport, OwnQueue, PermissionRecord, QueueDetail, QueueName, VhostReport,
+    VhostTotals, Vhosts, Which,
+};
+
+/// A member that the operator expects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ExpectedMember {
+    pub name: String,
+    /// `host:port` of its peer listener.
+    pub address: String,
+    pub zone: String,
+}
+
+/// A user with a hashed password (PHC string).
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserCredentials {
+    pub name: String,
+    pub password_hash: String,
+}
+
+/// One request. `token` is the value of `X-Holdfast-Token`, if the request had one: a member refuses an operator whose
+/// successor has already sent a higher one.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdminRequest {
+    pub token: Option<u64>,
+    pub action: AdminAction,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AdminAction {
+    /// `GET /v1/health`.
+    Health,
+    /// `POST /v1/bootstrap`. Repeating it with the same cluster id does no harm.
+    Bootstrap {
+        cluster_id: String,
+        members: Vec<ExpectedMember>,
+        user: UserCredentials,
+        default_replication_factor: u8,
+        /// For queues without a policy: the minimum number of copies before a message is confirmed; 0 means a majority.
+        default_min_in_sync_replicas: u8,
+    },
+    /// `GET /v1/groups`.
+    Groups { limit: usize },
+    /// `POST /v1/groups/{id}/transfer`.
+    Transfer { group: GroupId, to: String },
+    /// `POST /v1/drain-leaders`. Answered when this member leads no group any more, or at the deadline.
+    DrainLeaders { deadline_ms: u64 },
+    /// `PUT /v1/users/{name}`. A new user becomes an administrator, and a known user keeps its tags. A user without any
+    /// permissions gets all permissions in `/`.
+    PutUser(UserCredentials),
+    /// `GET /v1/users`.
+    Users,
+    /// `DELETE /v1/users/{name}`. The user's connections to this member are closed. Other members close theirs as soon
+    /// as they have applied the change.
+    DeleteUser { name: String },
+    /// `GET /v1/members`.
+    Members,
+    /// `PUT /v1/replication` with `defaultMinInSyncReplicas`: changes this default, for queues without a policy.
+    PutReplication { default_min_in_sync_replicas: u8 },
+    /// `PUT /v1/replication` with `defaultReplicationFactor`: changes the number of replicas of queues without a
+    /// policy.
+    PutReplicationFactor { replicas: u8 },
+    /// `PUT /v1/policies/{vhost}/{name}` and `/v1/operator-policies/{vhost}/{name}`.
+    PutPolicy { kind: PolicyKind, vhost: String, name: String, policy: NewPolicy },
+    /// `DELETE` on the paths of [`AdminAction::PutPolicy`].
+    DeletePolicy { kind: PolicyKind, vhost: String, name: String },
+    /// `GET /v1/policies` and `/v1/operator-policies`.
+    Policies { kind: PolicyKind },
+    /// `GET /v1/queues`.
+    Queues { limit: usize },
+    /// `POST /v1/queues/{vhost}/{name}/actions`.
+    QueueAction { vhost: String, name: String, action: QueueAction },
+    /// `PUT /v1/members`: replaces the list of expected members.
+    PutMembers { members: Vec<ExpectedMember> },
+    /// `DELETE /v1/members/{name}`: asks a member to leave. The contract:
+    ///
+    /// - The answer `{}` means that the request is in the metadata. The member is removed from the list of expected
+    ///   members and gets no new replicas. Its leaderships and then its replicas move to others, a few groups at a
+    ///   time. The member keeps serving clients meanwhile.
+    /// - The member has left when it is no longer among `members` in `GET /v1/health` of any other member. From then
+    ///   on, the others refuse its process. Stop the process, and only then delete its volume.
+    /// - `GET /v1/rebalance` shows the progress and what blocks it (`leaving`, `moves`).
+    /// - 409 means a refusal, with the group and the reason: a group would have too few voters left, or no majority
+    ///   that answers. A refused request changes nothing.
+    /// - Repeating the request does no harm. The request cannot be revoked. A blank disk may join under the member's
+    ///   name once this name is in the list of expected members again. 404 means that there is no such member (any
+    ///   more).
+    RemoveMember { name: String },
+    /// `GET /v1/rebalance`: which groups are changing their replicas. Only the leader of group 0 knows this. Other
+    /// members answer 503 and name the leader in the hint (it is `metadataLeader` of `GET /v1/health`).
+    Rebalance,
+    /// `POST /v1/backup/barriers`: makes a consistent cut through all groups, and makes every member keep the files
+    /// that belong to the cut. Answered when all members keep them.
+    Barrier(BarrierRequest),
+    /// `POST /v1/recovery/queues/plan`, and with the plan's hash `POST /v1/recovery/queues/apply`: recovers queues
+    /// whose groups have lost their majority for good, while the metadata still have a majority.
+    RecoverQueues { scope: QueueScope, plan_hash: Option<String> },
+    /// `DELETE /v1/queues/{vhost}/{name}`: deletes the queue with its messages, even if its group has no majority.
+    DeleteQueue { vhost: String, name: String },
+    /// `POST /v1/restore-in-place`: one step of a restore into this running cluster.
+    RestoreStep(Box<RestoreStep>),
+    /// A request of the management API.
+    Manage(ManagementAction),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AdminReply {
+    Health(Box<Health>),
+    /// The request took effect, or a transfer was started.
+    Done,
+    Groups(Vec<GroupReport>),
+    Policies(Vec<PolicyReport>),
+    Queues(Vec<QueueReport>),
+    /// Sorted by name.
+    Users(Vec<UserReport>),
+    Members(Vec<MemberHealth>),
+    /// The number of leaderships that this member still has.
+    Drained {
+        remaining: usize,
+    },
+    Rebalance(Box<RebalanceReport>),
+    Barrier(Box<BarrierReport>),
+    QueuePlan(Box<QueuePlan>),
+    /// The progress of a queue's restore into the running cluster.
+    InPlace {
+        /// The number of messages that the queue has so far. 0 if the restore is complete, because clients use the
+        /// queue from then on.
+        messages: u64,
+        complete: bool,
+    },
+    Management(Box<ManagementReply>),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MoveState {
+    /// The move has not begun. It is planned next, to spread replicas more evenly.
+    Next,
+    Running,
+    /// The move is blocked, and is tried again every few seconds.
+    Held,
+    Done,
+}
+
+impl MoveState {
+    /// Returns the state's name in the admin API.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Next => "next",
+            Self::Running => "running",
+            Self::Held => "held",
+            Self::Done => "done",
+        }
+    }
+}
+
+/// A group that is changing its replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MoveReport {
+    pub group: GroupId,
+    /// The group's queues, as `vhost/name`.
+    pub queues: Vec<String>,
+    /// The names of the members that have a replica now.
+    pub from: Vec<String>,
+    /// The names of the members that should have a replica.
+    pub to: Vec<String>,
+    pub state: MoveState,
+    /// The present step, the reason why the move is blocked, or the purpose of the move.
+    pub why: String,
+    /// When the leader of group 0 first permitted the move, in milliseconds since 1970 by its wall clock; 0 if it has
+    /// not yet.
+    pub since_ms: u64,
+}
+
+/// The answer of `GET /v1/rebalance`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RebalanceReport {
+    /// The running and held moves, at most 100, then the next ones, then the last 20 finished ones.
+    pub moves: Vec<MoveReport>,
+    /// The number of groups that do not have their target replicas, not counting group 0.
+    pub unsettled: usize,
+    /// The number of these groups that wait for their turn.
+    pub waiting: usize,
+    /// Whether group 0 has its target replicas.
+    pub metadata_settled: bool,
+    /// The names of members that are leaving.
+    pub leaving: Vec<String>,
+    /// Whether replicas are being moved to spread them more evenly over zones and members. If not, the reason.
+    pub replicas: String,
+    /// What is being done for groups that are not led by their preferred leader, or the reason why nothing is done.
+    pub leaders: String,
+}
+
+/// The answer to a request that was refused or failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AdminError {
+    pub kind: AdminErrorKind,
+    /// A sentence that says what went wrong.
+    pub error: String,
+    /// A sentence that says what to do about it, or an empty text.
+    pub hint: String,
+}
+
+pub(crate) fn refused(kind: AdminErrorKind, error: impl Into<String>, hint: &str) -> AdminError {
+    AdminError { kind, error: error.into(), hint: hint.to_owned() }
+}
+
+/// The kinds of failure, by HTTP status.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum AdminErrorKind {
+    /// 400
+    BadRequest,
+    /// 404
+    NotFound,
+    /// 409: for example, the member belongs to another cluster, or the token is outdated.
+    Conflict,
+    /// 503: no quorum, not started, or no answer in time. The request may be repeated.
+    Unavailable,
+}
+
+/// How far a member has joined a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberState {
+    /// The member belongs to no cluster.
+    Blank,
+    /// The member has an identity, but its replicas have not yet reached the commit indexes that they had at its start.
+    Joining,
+    Started,
+}
+
+/// One user of `GET /v1/users`, without the password's hash.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct UserReport {
+    pub name: String,
+    pub tags: Vec<String>,
+    /// The virtual hosts in which the user has permissions.
+    pub vhosts: Vec<String>,
+}
+
+/// Counts of the replicas on this member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct GroupCounts {
+    pub total: usize,
+    pub leading: usize,
+    pub without_leader: usize,
+    /// The number of groups led here in which a voter is more than 1,000 entries behind.
+    pub lagging: usize,
+    pub quarantined: usize,
+    /// The number of groups led here that have fewer voters than they should, or a voter that does not answer.
+    pub under_replicated: usize,
+    /// On a member that is leaving: the bytes of the messages in its replicas, which are copied to others.
+    pub leaving_bytes: u64,
+}
+
+/// One member, as this member sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MemberHealth {
+    pub name: String,
+    /// `None` if the member is expected but has not joined.
+    pub id: Option<MemberId>,
+    /// `host:port` of its peer listener.
+    pub address: String,
+    pub zone: String,
+    pub live: bool,
+    pub ready: bool,
+}
+
+/// A failover in which a replica of this member became leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Failover {
+    /// When the new leader began to serve, by the wall clock, in milliseconds since 1970.
+    pub at_ms: u64,
+    /// The time from the last sign of the old leader until the new one served.
+    pub duration_ms: u64,
+}
+
+/// The summary for `GET /v1/health`, of constant size. The node adds version and disk figures.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Health {
+    pub uuid: MemberUuid,
+    pub member: Option<MemberId>,
+    pub name: String,
+    pub zone: String,
+    pub boot: BootId,
+    pub cluster_id: Option<String>,
+    pub cluster_epoch: u64,
+    /// The version of the cluster's machines. `None` if this member has no metadata yet.
+    pub machine_version: Option<MachineVersion>,
+    pub state: MemberState,
+    pub ready: bool,
+    /// The name of the member that leads group 0.
+    pub metadata_leader: Option<String>,
+    /// Whether this member's metadata lease is fresh. A fresh lease proves that a majority of group 0 was heard
+    /// recently.
+    pub quorum: bool,
+    pub groups: GroupCounts,
+    /// Members whose replicas of groups led here are far behind or do not answer, with the number of these groups.
+    pub behind: BTreeMap<String, usize>,
+    pub last_failover: Option<Failover>,
+    pub failovers: u64,
+    pub members: Vec<MemberHealth>,
+    /// The names of the members with an alarm, which may include this one, and their alarms.
+    pub alarms: Vec<(String, Alarms)>,
+    /// The number of connections here that wait because of an alarm, or because transient queues are full.
+    pub blocked_connections: usize,
+    /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.
+    pub zone_fault_tolerant: bool,
+    /// Why `zone_fault_tolerant` is false: a text that says which groups would stop without which zones, or that the
+    /// cluster is not started.
+    pub zone_fault_blocker: Option<String>,
+    pub zone_faults: Vec<ZoneFault>,
+}
+
+/// Groups led here that would stop if one of these zones failed.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ZoneFault {
+    pub zones: Vec<String>,
+    pub why: String,
+    /// `the metadata`, `queue 'orders' in vhost '/'`, ….
+    pub stops: Vec<String>,
+    /// How many others would stop, too.
+    pub more: usize,
+}
+
+/// One voter or learner of a group, as its leader sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ReplicaReport {
+    pub member: MemberId,
+    pub name: String,
+    pub voter: bool,
+    /// The highest index that is known to be on the replica's disk; 0 if this member does not lead the group.
+    pub matched: u64,
+    /// The number of entries that the replica is behind; 0 if unknown.
+    pub lag: u64,
+}
+
+/// One group of `GET /v1/groups`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupReport {
+    pub group: GroupId,
+    /// The group's queues, as `vhost/name`; empty for group 0.
+    pub queues: Vec<String>,
+    /// The number of voters that the group should have, given the expected members; 0 if this member has no metadata
+    /// yet.
+    pub voters_expected: usize,
+    pub leader: Option<String>,
+    pub leading: bool,
+    pub term: u64,
+    pub commit: u64,
+    pub applied: u64,
+    pub quarantined: bool,
+    /// The number of voters that answer and are nearly up to date. `None` if this member does not lead the group.
+    pub in_sync_replicas: Option<usize>,
+    /// The minimum number of copies before a message of its queues is confirmed; 0 means a majority.
+    pub min_in_sync_replicas: u32,
+    pub replicas: Vec<ReplicaReport>,
+}
+
+/// One policy of `GET /v1/policies`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PolicyReport {
+    pub vhost: String,
+    pub name: String,
+    pub policy: NewPolicy,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueueAction {
+    /// Copies all messages to the replicas that synchronise only on request (`ha-sync-mode: manual`).
+    Sync,
+    /// Cancels `Sync`: replicas that are not synchronised yet wait for the next request.
+    CancelSync,
+}
+
+/// One queue of `GET /v1/queues`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueueReport {
+    pub vhost: String,
+    pub name: String,
+    /// `None` for a transient queue.
+    pub group: Option<GroupId>,
+    /// The effective policy, if any policy matches the queue.
+    pub policy: Option<EffectivePolicy>,
+    /// The member that leads the queue, or that holds a transient queue.
+    pub leader: Option<String>,
+    /// The number of voters that the queue should have.
+    pub replicas_wanted: usize,
+    /// The minimum number of copies before a message is confirmed; 0 means a majority.
+    pub min_in_sync_replicas: u32,
+    pub replicas: Vec<QueueReplica>,
+    /// The members to which the queue's replicas will move.
+    pub moving_to: Vec<String>,
+    /// The members that should also have a replica, but copy the queue only on request (`ha-sync-mode: manual`).
+    pub unsynchronised: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct QueueReplica {
+    pub name: String,
+    pub voter: bool,
+    /// Whether the replica answers and is nearly up to date. `None` if another member leads the queue, because only the
+    /// leader knows.
+    pub synchronised: Option<bool>,
+}

@@ -1,0 +1,55 @@
+//! The admin requests that wait for an answer. Any part may give the answer.
+
+use holdfast_queue::meta::MetaCommand;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::{AdminRequestId, Output};
+use crate::waiting::Waiter;
+
+/// The time after which requests that need a quorum are answered with an error.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+impl Cluster {
+    pub(crate) fn need_metadata(&self) -> Result<(), AdminError> {
+        if self.metadata().is_some() {
+            return Ok(());
+        }
+        let hint = "bootstrap the cluster first, or wait until this member has joined";
+        Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", hint))
+    }
+
+    pub(crate) fn admin_reply(&mut self, request: AdminRequestId, reply: Result<AdminReply, AdminError>, cx: &mut Cx) {
+        self.admin_deadlines.remove(&request);
+        cx.outputs.push_back(Output::AdminReply { request, reply });
+    }
+
+    /// Sets the deadline of a request. If there is no answer by then, the request gets a time-out error.
+    pub(crate) fn expect_answer(&mut self, request: AdminRequestId, cx: &Cx) {
+        self.admin_deadlines.insert(request, cx.now + ANSWER_WITHIN);
+    }
+
+    pub(crate) fn is_expected(&self, request: AdminRequestId) -> bool {
+        self.admin_deadlines.contains_key(&request)
+    }
+
+    pub(crate) fn ask_for_admin(
+        &mut self,
+        request: AdminRequestId,
+        waiter: Option<AdminRequestId>,
+        command: MetaCommand,
+        cx: &Cx,
+    ) -> Result<(), AdminError> {
+        self.need_metadata()?;
+        self.admin_deadlines.insert(request, cx.now + ANSWER_WITHIN);
+        self.ask_metadata(command, waiter.map_or(Waiter::AdminStep(request), Waiter::Admin));
+        Ok(())
+    }
+
+    /// Returns the requests whose deadlines have come.
+    pub(crate) fn late_admin_requests(&self, now: Instant) -> Vec<AdminRequestId> {
+        self.admin_deadlines.iter().filter(|(_, until)| now >= **until).map(|(request, _)| *request).collect()
+    }
+}
