@@ -16,8 +16,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -39,8 +39,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 ---
 # Source: holdfast/templates/crds.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -48,7 +48,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.1.0"
+    holdfast.dev/chart: "0.2.0"
   name: messagequeueclusters.holdfast.dev
 spec:
   group: holdfast.dev
@@ -1326,7 +1326,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.1.0"
+    holdfast.dev/chart: "0.2.0"
   name: messagequeuebackups.holdfast.dev
 spec:
   group: holdfast.dev
@@ -1796,7 +1796,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.1.0"
+    holdfast.dev/chart: "0.2.0"
   name: messagequeuebackupschedules.holdfast.dev
 spec:
   group: holdfast.dev
@@ -2226,7 +2226,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.1.0"
+    holdfast.dev/chart: "0.2.0"
   name: messagequeuerestores.holdfast.dev
 spec:
   group: holdfast.dev
@@ -2562,7 +2562,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.1.0"
+    holdfast.dev/chart: "0.2.0"
   name: messagequeuerecoveries.holdfast.dev
 spec:
   group: holdfast.dev
@@ -2789,8 +2789,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 rules:
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
@@ -2862,8 +2862,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 rules:
 - apiGroups: [""]
   resources: [nodes]
@@ -2895,8 +2895,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -2917,8 +2917,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -2941,8 +2941,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -2964,8 +2964,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -2987,8 +2987,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.1.0"
-    helm.sh/chart: holdfast-0.1.0
+    app.kubernetes.io/version: "0.2.0"
+    helm.sh/chart: holdfast-0.2.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
