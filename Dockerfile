@@ -1,4 +1,4 @@
-# The images of `make image`, for those who build elsewhere, on a Mac for instance:
+# The images of `make image`, without its label of the version, for those who build elsewhere, on a Mac for instance:
 #   docker build -t holdfast/broker .
 #   docker build -t holdfast/operator --target operator .
 FROM rust:1.95-bookworm AS build

@@ -88,7 +88,7 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 .PHONY: test
 test: ## what CI runs
 	@echo "make test takes about 55 minutes on two cores the first time, and about 30 when everything is compiled."
-	@tests/stages install-console lint compile test-rust sim "cluster-programs&" test-chart test-compat test-console \
+	@tests/stages install-console lint compile test-rust sim test-chart "cluster-programs&" test-compat test-console \
 	  "e2e STRIKES=3 CASE=main"
 
 .PHONY: test-all

@@ -174,7 +174,7 @@ spec:
                   secretName:
                     description: |-
                       A Secret in the cluster's namespace, which the operator only reads. Its changes reach the brokers and the
-                      connection Secret without a restart. If it is named `<cluster>-default-user`, the connection Secret is
+                      connection Secret by themselves. If it is named `<cluster>-default-user`, the connection Secret is
                       `<cluster>-connection`.
                     maxLength: 253
                     minLength: 1

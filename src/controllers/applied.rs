@@ -65,7 +65,9 @@ impl AppliedCache {
 
     /// Was the object last written for this cluster, without a later change by anybody else?
     pub fn is_of(&self, owner_uid: &str, kind: &str, namespace: &str, name: &str) -> bool {
-        self.lock().get(&key(kind, namespace, name)).is_some_and(|entry| entry.owner == owner_uid)
+        self.lock()
+            .get(&key(kind, namespace, name))
+            .is_some_and(|entry| entry.owner == owner_uid && entry.hash != ABSENT)
     }
 
     /// Is the object known not to exist?
@@ -74,8 +76,8 @@ impl AppliedCache {
     }
 
     /// Notes that the object does not exist, until it is written or the watch shows it.
-    pub(super) fn note_absent(&self, key: Key) {
-        self.lock().insert(key, Entry { hash: ABSENT.into(), version: None, owner: String::new() });
+    pub(super) fn note_absent(&self, key: Key, owner: String) {
+        self.lock().insert(key, Entry { hash: ABSENT.into(), version: None, owner });
     }
 
     /// Begins a write, and drops the cached entry. None if another write of the object is in progress.

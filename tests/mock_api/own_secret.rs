@@ -61,6 +61,8 @@ async fn a_running_cluster_takes_the_secret_follows_it_and_lets_it_go_without_a_
     world.settle().await;
     assert_eq!(world.brokers.password("admin").as_deref(), Some("first"));
     assert_eq!(world.brokers.password("holdfast"), None, "the generated user is no way in any more");
+    let imports = world.brokers.calls().into_iter().filter(|call| call.contains("import") && call.contains("as admin"));
+    assert_eq!(imports.count(), 1, "a user that existed is made an administrator");
 
     // Ready is not true while the brokers lack the new password.
     put_own(&world, "own", log_in("admin", "second"));

@@ -50,6 +50,21 @@ async fn a_service_of_another_application_keeps_the_management_services_name() {
 }
 
 #[tokio::test]
+async fn a_users_copies_of_the_clusters_objects_are_not_deleted() {
+    let mut world = running(json!({})).await;
+    let (secret, copied_secret) = (format!("{SECRETS}demo-default-user"), format!("{SECRETS}demo-connection"));
+    for (original, path) in [(SERVICE, MANAGEMENT), (&secret, &copied_secret)] {
+        let mut copy = world.api.get(original).expect("made");
+        copy["metadata"]["name"] = json!(path.rsplit('/').next());
+        copy["metadata"]["uid"] = json!(path);
+        world.api.put(path, copy);
+    }
+    world.ctx = operator(world.ctx.client.clone(), world.brokers.clone(), world.seconds.clone());
+    world.settle().await;
+    assert!(world.api.get(MANAGEMENT).is_some() && world.api.get(&copied_secret).is_some());
+}
+
+#[tokio::test]
 async fn a_service_that_kubernetes_refuses_stalls_the_cluster_with_advice() {
     let table = [
         (

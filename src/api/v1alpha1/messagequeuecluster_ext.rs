@@ -28,6 +28,8 @@ pub const PLACEMENT_ANNOTATION: &str = "holdfast.dev/placement";
 pub const TRIED_ZONES_ANNOTATION: &str = "holdfast.dev/tried-zones";
 /// On a volume claim whose disk has joined: the cluster whose addresses are on the disk, `namespace/name`.
 pub const MADE_FOR_ANNOTATION: &str = "holdfast.dev/made-for";
+/// On a Service or Secret that only some specs ask for: its name. It tells the object from a user's copy of another one.
+pub const OPTIONAL_ANNOTATION: &str = "holdfast.dev/optional";
 /// On a volume claim: the cluster's id. It is written before any broker gets the id.
 pub const CLUSTER_ID_ANNOTATION: &str = "holdfast.dev/cluster-id";
 /// On a volume claim: the founder's name and disk, `name/uuid`.

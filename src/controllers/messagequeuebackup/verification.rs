@@ -210,6 +210,7 @@ fn cluster(
     let size = spec.and_then(|spec| spec.storage_size.clone()).unwrap_or_else(|| format!("{bytes:.0}"));
     let original = original.map(|original| &original.spec);
     let inherited = original.and_then(|spec| spec.inherited_metadata.as_ref());
+    let segment = original.and_then(|spec| spec.limits.as_ref()?.journal_segment_mib);
     serde_json::from_value(json!({
         "apiVersion": MessageQueueCluster::api_version(&()),
         "kind": MessageQueueCluster::kind(&()),
@@ -229,6 +230,8 @@ fn cluster(
             "pod": original.and_then(|spec| spec.pod.clone()).map(without_labels),
             // Labels are left out, as they are of `pod`.
             "inheritedMetadata": inherited.map(|inherited| json!({ "annotations": inherited.annotations })),
+            // The volume's size follows from the original's, which may suffice only for small segments.
+            "limits": segment.map(|mib| json!({ "journalSegmentMib": mib })),
             "storage": { "size": size, "storageClassName": class, "deletionPolicy": "Delete" },
             "placement": { "whenUnsatisfiable": "ScheduleAnyway" },
             "bootstrap": { "recovery": { "backup": { "name": backup.name_any() } } },

@@ -68,8 +68,11 @@ pub async fn give(
     version: Option<String>,
 ) -> Result<Given, Error> {
     ctx.brokers.put_user(endpoint, user).await?;
-    // A user that exists keeps its tags, and definitions may have made this one without any.
-    if mqc.status_or_default().definitions.is_some() && is_defined(&user.name, observed) == Some(true) {
+    // A user that exists keeps its tags, and definitions or an administrator may have made this one without any.
+    let status = mqc.status_or_default();
+    let former = status.binding.as_ref().and_then(|binding| binding.username.as_ref());
+    let is_imported = status.definitions.is_some() && is_defined(&user.name, observed) == Some(true);
+    if is_imported || former.is_some_and(|former| *former != user.name) {
         let file = json!({ "users": [{ "name": user.name, "password": user.password, "tags": "administrator" }] });
         match ctx.brokers.import_definitions(endpoint, user, file.to_string().as_bytes()).await {
             Err(error @ AdminError::Refused { status: 400..500, .. }) => {

@@ -20,7 +20,7 @@ use super::{
     },
     observe::ObservedCluster,
 };
-use crate::api::v1alpha1::{MANAGER, MessageQueueCluster};
+use crate::api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION};
 
 /// Objects of others with the same names stay, such as a disruption budget that the user has written instead.
 pub async fn delete(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Result<(), Error> {
@@ -64,13 +64,17 @@ async fn delete_own(ctx: &Context, mqc: &MessageQueueCluster, resource: &ApiReso
             other => drop(other.doing(|| format!("cannot delete {kind} {name}"))?),
         }
     }
-    ctx.applied.note_absent(key);
+    ctx.applied.note_absent(key, mqc.metadata.uid.clone().unwrap_or_default());
     Ok(())
 }
 
 /// The labels that hand an object over to the cluster are not enough for a deletion: the operator must have written it.
 fn is_made_for(mqc: &MessageQueueCluster, meta: &ObjectMeta) -> bool {
     let manager = meta.labels.as_ref().and_then(|labels| labels.get("app.kubernetes.io/managed-by"));
-    ownership_of(meta, &mqc.owner().unwrap_or_default(), &mqc.names().selector()) == Ownership::Own
+    // Earlier operators made a budget under its name, and left the names of the other objects to users.
+    let noted = meta.annotations.as_ref().and_then(|annotations| annotations.get(OPTIONAL_ANNOTATION));
+    let has_its_name = meta.name.as_ref() == noted || meta.name == Some(mqc.names().client_service());
+    has_its_name
+        && ownership_of(meta, &mqc.owner().unwrap_or_default(), &mqc.names().selector()) == Ownership::Own
         && (controller_of(meta).is_some() || manager.is_some_and(|manager| manager == MANAGER))
 }

@@ -19,6 +19,7 @@ use super::{
     Object, shared,
 };
 use crate::{
+    api::v1alpha1::OPTIONAL_ANNOTATION,
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
 };
@@ -141,7 +142,11 @@ fn connection(
     if cluster.listeners.management.enabled {
         fields.push(("managementUri", format!("http://{}:15672", cluster.management_host())));
     }
-    secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields)
+    let object = secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields);
+    match object.name == cluster.names.displaced_user_secret() {
+        true => object.annotated(json!({ OPTIONAL_ANNOTATION: cluster.connection_secret })),
+        false => object,
+    }
 }
 
 /// The Secret with the cluster's id. It is written before the status, and before any broker gets the id.

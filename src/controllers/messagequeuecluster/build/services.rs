@@ -10,7 +10,7 @@ use super::{
     super::{observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
     Object, shared,
 };
-use crate::api::v1alpha1::{NodePorts, SERVING_LABEL, ServiceType};
+use crate::api::v1alpha1::{NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceType};
 
 /// The account has no token, because brokers never call the Kubernetes API.
 pub fn account(cluster: &ValidatedCluster) -> Object {
@@ -65,7 +65,9 @@ pub fn clients(cluster: &ValidatedCluster) -> Object {
 pub fn management(cluster: &ValidatedCluster) -> Option<Object> {
     cluster.listeners.has_management_service().then(|| {
         let spec = serving(cluster, ServiceType::ClusterIP, management_ports(cluster));
-        shared::<Service>(cluster, cluster.names.management_service(), json!({ "spec": spec }))
+        let name = cluster.names.management_service();
+        shared::<Service>(cluster, name.clone(), json!({ "spec": spec }))
+            .annotated(json!({ OPTIONAL_ANNOTATION: name }))
     })
 }
 
