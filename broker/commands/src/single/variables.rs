@@ -69,6 +69,9 @@ impl Variables {
         let is_given = !given.is_empty();
         let mut value = |name: &str, default: &str| given.remove(name).unwrap_or_else(|| default.to_owned());
         let (user, password, vhost) = (value(USER, GUEST), value(PASSWORD, GUEST), value(VHOST, "/"));
+        if ["bulk-delete", "without-permissions"].contains(&user.as_str()) {
+            return Err(wrong(format!("{USER} names a route of the management API"), "choose another name"));
+        }
         Ok(Self { account: Account { user, password, vhost, is_given }, port, warnings })
     }
 }
@@ -133,6 +136,7 @@ mod tests {
             ("SSL_CERTFILE=c", "RABBITMQ_SSL_CERTFILE is not supported"),
             ("DEFAULT_PASS=secret\r", "RABBITMQ_DEFAULT_PASS has a line end"),
             (&format!("DEFAULT_VHOST={}", "v".repeat(256)), "RABBITMQ_DEFAULT_VHOST has 256 bytes"),
+            ("DEFAULT_USER=bulk-delete", "names a route"),
             ("NODE_PORT=0", "is not a port"),
             ("NODE_PORT=amqp", "is not a port"),
         ];

@@ -113,10 +113,11 @@ impl Cluster {
         self.need_metadata()?;
         let UserCredentials { name, password_hash } = user;
         let tags = self.metadata().and_then(|meta| meta.user(&name)).map(|known| known.tags.clone());
-        let has_permissions = self.metadata().is_some_and(|meta| meta.vhosts_of(&name).next().is_some());
+        let needs_grant =
+            self.metadata().is_some_and(|meta| meta.vhosts_of(&name).next().is_none() && meta.vhost("/").is_some());
         let tags = tags.unwrap_or_else(|| vec!["administrator".into()]);
         let command = MetaCommand::PutUser { user: NewUser { name: name.clone(), hash: password_hash, tags } };
-        if has_permissions {
+        if !needs_grant {
             return self.ask_for_admin(request, Some(request), command, cx);
         }
         self.ask_for_admin(request, None, command, cx)?;

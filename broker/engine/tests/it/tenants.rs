@@ -102,3 +102,11 @@ fn a_queue_without_a_type_gets_the_default_of_its_vhost() {
     assert_eq!(queue.arguments.get("x-queue-type").and_then(|kind| kind.as_text()), Some("quorum"));
     assert!(matches!(client.call(&mut cluster, 1, declare("", false, true)), Method::QueueDeclareOk { .. }));
 }
+
+#[test]
+fn the_operators_user_is_made_although_the_default_virtual_host_is_gone() {
+    let mut cluster = Cluster::ready(1);
+    manage(&mut cluster, ManagementAction::DeleteVhost { name: "/".into() });
+    let user = holdfast_engine::admin::UserCredentials { name: "app".into(), password_hash: "hash".into() };
+    assert_eq!(cluster.admin(0, AdminAction::PutUser(user)), Ok(AdminReply::Done));
+}
