@@ -87,7 +87,7 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 # The programs of the local cluster are built beside the stages that mostly wait.
 .PHONY: test
 test: ## what CI runs
-	@echo "make test takes about 40 minutes on two cores the first time, and about 20 when everything is compiled."
+	@echo "make test takes about 43 minutes on two cores the first time, and about 22 when everything is compiled."
 	@tests/stages install-console lint compile test-rust sim test-chart "cluster-programs&" test-compat test-console \
 	  "e2e STRIKES=3 CASE=main"
 
