@@ -165,7 +165,7 @@ sim-faults: ## every fault of the list that can be simulated, SEEDS=n runs each
 mutants: ## the simulator's test of itself: within how many seeds each planted bug is found, 200 at most
 	$(COMPILE) --features holdfast-sim/mutants --bin holdfast-sim
 	$(BIN)/holdfast-sim --mutants --seeds 200
-	$(subst cargo build,cargo test,$(COMPILE)) --features holdfast-sim/mutants --test mutants -- --skip every_planted_bug
+	$(subst cargo build,cargo test,$(COMPILE)) --features holdfast-sim/mutants --test mutants -- --include-ignored --skip every_planted_bug
 
 .PHONY: programs
 programs:

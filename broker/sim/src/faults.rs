@@ -11,6 +11,7 @@ use holdfast_queue::MachineVersion;
 
 use crate::client::{GRAVEYARD, POISONED, Role};
 use crate::disk::Damage;
+use crate::exact::Program;
 use crate::nemesis::{Strike, Timed, TransferHit, Who};
 use crate::plan::{MOVES_WITHIN_US, Plan, PlannedClient, Promises, SECOND_US, consumer};
 use crate::rng::Rng;
@@ -291,6 +292,11 @@ fn kill_random(rng: &mut Rng, draft: &mut Draft) {
 fn kill_all(rng: &mut Rng, draft: &mut Draft) {
     for at in times(rng, draft, 5 * SECOND_US) {
         draft.at(at, Strike::KillAll { power_loss: false, down_us: [down(rng), down(rng), down(rng)] });
+    }
+    // Nobody can use a queue while all members are down, so that time must not count for `x-expires`.
+    if rng.chance(30) {
+        let leased = PlannedClient { queue: "exact".to_owned(), role: Role::Exact(Program::Leased) };
+        draft.clients.extend(vec![Some(leased); 3]);
     }
 }
 

@@ -360,6 +360,10 @@ impl Mutation {
             #[cfg(feature = "mutants")]
             Self::OwnClockTrusted => Profile::Fault(24),
             #[cfg(feature = "mutants")]
+            Self::LeaseNotRenewed => Profile::Fault(3),
+            #[cfg(feature = "mutants")]
+            Self::EffectsWithoutLease => Profile::Fault(8),
+            #[cfg(feature = "mutants")]
             Self::LeaseOverstayed
             | Self::AnsweredTooEarly
             | Self::CreditForgotten
@@ -379,7 +383,6 @@ impl Mutation {
             | Self::PartlyCommitted
             | Self::AckedBeforeStored
             | Self::TakenOverTooEarly
-            | Self::LeaseNotRenewed
             | Self::TimedOutAnyway
             | Self::RepliedByNumber
             | Self::ReplyLost
@@ -390,7 +393,6 @@ impl Mutation {
             | Self::ConfirmedWithoutLease
             | Self::LeaderLeaseTooLong
             | Self::LeaderLeaseFromAnswer
-            | Self::EffectsWithoutLease
             | Self::RejectedStillKnown
             | Self::ExpiredStillKnown
             | Self::DroppedStillKnown

@@ -24,7 +24,7 @@ fn every_planted_bug_is_found_within_200_seeds() {
 }
 
 #[test]
-#[cfg_attr(debug_assertions, ignore = "dozens of runs, each to its end: make mutants plays them in a release build")]
+#[cfg_attr(debug_assertions, ignore = "dozens of runs, each to its end: make mutants plays them")]
 fn a_minimised_failing_run_still_fails_when_replayed() {
     let bug = Mutation::SyncSkipped;
     let failure = find(&CAMPAIGN, bug).expect("a build that never syncs loses something");
