@@ -412,7 +412,6 @@ mod tests {
     use crate::security::authority::Authority;
     use crate::security::tls::Certificates;
     use crate::threads::inbox::Lanes;
-    use socket2::SockFilter;
 
     struct Side {
         peers: Peers,
@@ -554,8 +553,9 @@ mod tests {
         };
         let far = accepted.await;
         let (_, mut to_b) = next_handle(&mut a).await;
-        // From here on, this end drops every packet that arrives, as if the network were cut.
-        SockRef::from(far.get_ref().0).attach_filter(&[SockFilter::new(6, 0, 0, 0)]).unwrap();
+        if !crate::network::unanswered::tests::cut(far.get_ref().0) {
+            return;
+        }
         assert!(to_b.send(vec![Bytes::from_static(b"hello")]));
         assert!(
             matches!(next(&mut a).await, Arrival::Input(Input::LinkDown { reason, .. }) if reason == "nothing answers")

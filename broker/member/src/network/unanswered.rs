@@ -61,7 +61,8 @@ fn attempts(socket: RawFd) -> Option<Attempts> {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::io::Write;
     use std::os::fd::AsRawFd;
 
     use socket2::{SockFilter, SockRef};
@@ -83,10 +84,16 @@ mod tests {
         while stream.try_write(&[0; 64 << 10]).is_ok() {}
     }
 
-    /// Drops every packet that arrives at this end, as if the network were cut.
-    fn cut(stream: &TcpStream) {
+    /// Drops every packet that arrives at this end, as if the network were cut. Some kernels let only root do that.
+    /// Another user is then told that the test is left out, and gets false.
+    pub fn cut(stream: &TcpStream) -> bool {
         const RETURN: u16 = 6;
-        SockRef::from(stream).attach_filter(&[SockFilter::new(RETURN, 0, 0, 0)]).unwrap();
+        let Err(error) = SockRef::from(stream).attach_filter(&[SockFilter::new(RETURN, 0, 0, 0)]) else { return true };
+        assert!(!rustix::process::geteuid().is_root(), "{error}");
+        let test = std::thread::current().name().unwrap_or("a test").to_owned();
+        // The harness would hide what `eprintln!` prints in a test that passes.
+        writeln!(std::io::stderr(), "LEFT OUT: {test} needs the right to filter a socket's packets").unwrap();
+        false
     }
 
     #[tokio::test]
@@ -106,8 +113,9 @@ mod tests {
     async fn a_connection_without_answers_is_given_up() {
         let ((near, far), (full, unread)) = (pair().await, pair().await);
         fill(&full);
-        cut(&far);
-        cut(&unread);
+        if !(cut(&far) && cut(&unread)) {
+            return;
+        }
         near.try_write(b"anybody there?").unwrap();
         let both = async {
             tokio::join!(until_unanswered(near.as_raw_fd(), PATIENCE), until_unanswered(full.as_raw_fd(), PATIENCE))
