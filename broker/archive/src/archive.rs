@@ -1,0 +1,189 @@
+//! Reads and writes the objects of one archive.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_queue::codec::Codec;
+
+use crate::keys::Key;
+use crate::retention::BATCH;
+use crate::seal::{Opened, open, seal};
+use crate::{Claim, Creation, Draft, Error, Head, Keys, Page, Salt, Sealed, Store, StoreError, Turn, names};
+
+const MAX_PAGE_BYTES: usize = 256 << 20;
+
+/// A store with its keys. It has no state, and its methods block.
+#[derive(Clone)]
+pub struct Archive {
+    pub(crate) store: Arc<dyn Store>,
+    keys: Keys,
+}
+
+/// The outcome of writing a page.
+#[must_use]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Commit {
+    Stored,
+    /// Another page has this number. [`Archive::follow`] reads it; then see [`Head::standing`] and
+    /// [`Head::check_author`]. It may be an earlier attempt of the same coordinator.
+    Lost,
+}
+
+impl Archive {
+    pub fn new(store: Arc<dyn Store>, keys: Keys) -> Archive {
+        Archive { store, keys }
+    }
+
+    pub fn keys(&self) -> &Keys {
+        &self.keys
+    }
+
+    /// Fails unless the store takes a write and refuses a second one of the same name. Call it before the first page.
+    pub fn probe(&self) -> Result<(), Error> {
+        for _ in 0..2 {
+            match self.store.create(names::PROBE, Bytes::from_static(b"An archive of Holdfast is kept here.\n"))? {
+                Creation::Exists => return Ok(()),
+                Creation::Created => {}
+                Creation::Unknown(why) => return Err(StoreError::Unreachable(why).into()),
+            }
+        }
+        let why = "it has overwritten an object in spite of 'If-None-Match: *', so two clusters could write into one \
+                   archive unnoticed: use a store with conditional writes";
+        Err(StoreError::Refused(why.into()).into())
+    }
+
+    /// Stores a part. After an error it can be called again.
+    pub fn put(&self, part: &Sealed) -> Result<(), Error> {
+        match self.create(part)? {
+            Some(found) if found != part.bytes => Err(Error::damaged(&part.name, "another object has this name")),
+            _ => Ok(()),
+        }
+    }
+
+    /// Stores a page. After an error the page may be stored or not; it can be called again, with a new salt.
+    pub fn commit(&self, page: &Page, salt: Salt) -> Result<Commit, Error> {
+        self.commit_with(page, self.keys.active()?, salt)
+    }
+
+    /// Writes a standby's claim as the page after `head`, and moves `head` on if it is stored. It uses the key of the
+    /// newest page, which the former writer can read.
+    ///
+    /// After [`Commit::Lost`], an error or a restart: follow the archive, see whose claim it has, and if it has none,
+    /// read to the newest point and try again.
+    pub fn claim(&self, head: &mut Head, claim: Claim, salt: Salt) -> Result<Commit, Error> {
+        let next = head.next(Draft { author: head.author.clone(), turn: Turn::Claim { claim }, ..Draft::default() })?;
+        let name = self.open(&names::page(head.page), MAX_PAGE_BYTES)?.key;
+        let outcome = self.commit_with(&next.page, self.keys.get(&name).map(|key| (name.as_str(), key)), salt)?;
+        if outcome == Commit::Stored {
+            *head = next.head;
+        }
+        Ok(outcome)
+    }
+
+    fn commit_with(&self, page: &Page, key: Option<(&str, &Key)>, salt: Salt) -> Result<Commit, Error> {
+        let (name, content) = (names::page(page.number), page.to_bytes());
+        if content.len() > MAX_PAGE_BYTES {
+            return Err(Error::NotAllowed(format!("{name} would have more than {MAX_PAGE_BYTES} bytes")));
+        }
+        let sealed = seal(name, &content, key, &salt)?;
+        let Some(found) = self.create(&sealed)? else { return Ok(Commit::Stored) };
+        let is_same = open(&sealed.name, &found, &self.keys, MAX_PAGE_BYTES).is_ok_and(|it| it.content == content);
+        Ok(if is_same { Commit::Stored } else { Commit::Lost })
+    }
+
+    /// Returns `None` if the object was created, and otherwise what is stored under its name.
+    fn create(&self, object: &Sealed) -> Result<Option<Bytes>, Error> {
+        let why = match self.store.create(&object.name, object.bytes.clone())? {
+            Creation::Created => return Ok(None),
+            Creation::Exists => format!("another write of {} is under way", object.name),
+            Creation::Unknown(why) => why,
+        };
+        Ok(Some(self.store.get(&object.name)?.ok_or(StoreError::Unreachable(why))?))
+    }
+
+    /// The number of the newest page; 0 if there is none. It needs no key, and about 15 listings for a week of pages.
+    pub fn newest_page(&self) -> Result<u64, Error> {
+        // The page `low` exists, and none after `high` does.
+        let (mut low, mut high, mut step) = (0, None, 0u64);
+        loop {
+            let from = match high {
+                Some(high) if high <= low => return Ok(low),
+                Some(high) if high - low < BATCH as u64 => low,
+                Some(high) => low + (high - low) / 2,
+                None => low.saturating_add(step),
+            };
+            let listed = self.store.list(names::PAGES, &names::after(names::PAGES, from), BATCH)?;
+            match listed.iter().filter_map(|name| names::number(name)).filter(|number| *number > from).max() {
+                Some(last) if listed.len() < BATCH => return Ok(last),
+                Some(last) => low = last,
+                None => high = Some(from),
+            }
+            step = step.saturating_mul(4).max(4 * BATCH as u64);
+        }
+    }
+
+    /// The head after the newest page. It reads at most 60 pages.
+    pub fn head(&self) -> Result<Head, Error> {
+        match self.newest_page()? {
+            0 => Ok(Head::default()),
+            newest => self.head_at(newest),
+        }
+    }
+
+    /// The head after an earlier page, for an archive whose newest pages are damaged.
+    pub fn head_at(&self, page: u64) -> Result<Head, Error> {
+        self.head_up_to(page, u64::MAX)
+    }
+
+    pub(crate) fn head_up_to(&self, number: u64, last_point: u64) -> Result<Head, Error> {
+        let last = self.page(number)?;
+        let first = if last.full_page < number { Some(self.page(last.full_page)?) } else { None };
+        let before = first.as_ref().unwrap_or(&last).before.as_deref();
+        let not_full =
+            || Error::damaged(&names::page(last.full_page), format!("{} needs a full page", names::page(number)));
+        let mut head = before.ok_or_else(not_full)?.clone();
+        if let Some(first) = &first {
+            head.apply(first, last_point)?;
+            while head.next_page() < number {
+                head.apply(&self.page(head.next_page())?, last_point)?;
+            }
+        }
+        head.apply(&last, last_point)?;
+        Ok(head)
+    }
+
+    /// Moves `head` on to the newest page. Returns whether there were new pages. After an error, `head` is that of the
+    /// last page that could be read.
+    pub fn follow(&self, head: &mut Head) -> Result<bool, Error> {
+        let before = head.page;
+        loop {
+            // A listing also shows the pages behind one that is missing.
+            let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page), BATCH)?;
+            let last = listed.iter().filter_map(|name| names::number(name)).max().unwrap_or(0);
+            if head.page == 0 && last > 0 {
+                *head = self.head()?;
+            }
+            let is_more = listed.len() == BATCH && head.page < last;
+            while head.page < last {
+                let mut next = head.clone();
+                next.apply(&self.page(head.next_page())?, u64::MAX)?;
+                *head = next;
+            }
+            if !is_more {
+                return Ok(head.page > before);
+            }
+        }
+    }
+
+    pub fn page(&self, number: u64) -> Result<Page, Error> {
+        let name = names::page(number);
+        let page = Page::from_bytes(&self.open(&name, MAX_PAGE_BYTES)?.content);
+        let page = page.map_err(|error| Error::damaged(&name, error))?;
+        if page.number == number { Ok(page) } else { Err(Error::damaged(&name, "it has another number")) }
+    }
+
+    pub(crate) fn open(&self, name: &str, limit: usize) -> Result<Opened, Error> {
+        let object = self.store.get(name)?.ok_or_else(|| Error::Missing { name: name.to_owned() })?;
+        open(name, &object, &self.keys, limit)
+    }
+}

@@ -1,0 +1,36 @@
+//! From when to when a restore is possible.
+
+use crate::{Backup, Gap, Head, Mark};
+
+/// What status and listings show.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Catalogue {
+    /// The first point of the window. Backups may be older.
+    pub first: Option<Mark>,
+    /// The newest point, or that of a successor's claim.
+    pub last: Option<Mark>,
+    /// The newest exact point of the window, which may be in the tail behind a claim.
+    pub last_exact: Option<Mark>,
+    /// Oldest first.
+    pub gaps: Vec<Gap>,
+    pub backups: Vec<Backup>,
+}
+
+impl Head {
+    pub fn catalogue(&self) -> Catalogue {
+        let first = self.bases.first().map(|base| base.complete);
+        let lasting = self.newest.and_then(|newest| self.gap_at(newest.time_ms));
+        Catalogue {
+            first,
+            last: self.last(),
+            last_exact: self.exact.filter(|exact| first.is_some_and(|first| first.point <= exact.point)),
+            gaps: self.gaps.iter().copied().chain(lasting.map(|from_ms| Gap { from_ms, to_ms: None })).collect(),
+            backups: self.backups.clone(),
+        }
+    }
+
+    /// The last point that is not in the tail behind a claim.
+    pub(crate) fn last(&self) -> Option<Mark> {
+        self.standing.claim().map(|claim| claim.point).or(self.newest)
+    }
+}

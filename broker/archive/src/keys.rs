@@ -1,0 +1,126 @@
+//! Named encryption keys, as people save them in a Secret or a file.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD_NO_PAD, URL_SAFE_NO_PAD};
+
+use crate::Error;
+
+pub(crate) type Key = [u8; 32];
+
+const MAX_NAME_BYTES: usize = 253;
+const BYTE_ORDER_MARK: char = '\u{feff}';
+
+/// All keys open objects, and the active one seals them. The default has no keys: objects only have a checksum.
+///
+/// With keys, an object that is not encrypted is refused, since anybody could have written it. A key with the value
+/// `none` allows such objects, for an archive that began without encryption.
+#[derive(Clone, Default)]
+pub struct Keys {
+    keys: BTreeMap<String, Option<Key>>,
+    active: Option<String>,
+}
+
+impl Keys {
+    /// Takes the entries of a Secret. A value is 32 bytes: in base64, in hex, or as they are.
+    ///
+    /// `active` names the key that writes. A single key needs no name, and neither does a reader.
+    pub fn new<'a>(
+        entries: impl IntoIterator<Item = (&'a str, &'a [u8])>,
+        active: Option<&str>,
+    ) -> Result<Keys, Error> {
+        let mut keys = BTreeMap::new();
+        for (name, value) in entries {
+            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+            if name.is_empty() || name.len() > MAX_NAME_BYTES || !name.bytes().all(is_allowed) {
+                let rule = format!("1 to {MAX_NAME_BYTES} letters, digits, '-', '_' or '.'");
+                return Err(Error::Keys(format!("the name of a key must have {rule}")));
+            }
+            if keys.insert(name.to_owned(), decode(name, value)?).is_some() {
+                return Err(Error::Keys(format!("there are two keys with the name '{name}'")));
+            }
+        }
+        if keys.is_empty() {
+            return Err(Error::Keys("there is no key: make one with `openssl rand -base64 32`".into()));
+        }
+        let only = keys.keys().next().filter(|_| keys.len() == 1).cloned();
+        let keys = Keys { active: active.map(str::to_owned).or(only), keys };
+        if active.is_some() {
+            keys.active()?;
+        }
+        Ok(keys)
+    }
+
+    /// Takes a file with a line `NAME: VALUE` or `NAME=VALUE` for each key. Lines that begin with `#` are comments.
+    pub fn parse(file: &[u8], active: Option<&str>) -> Result<Keys, Error> {
+        let text = std::str::from_utf8(file);
+        let text = text.map_err(|_| Error::Keys("the file of keys is not text in UTF-8".into()))?;
+        let mut entries = Vec::new();
+        for (number, line) in (1..).zip(text.trim_start_matches(BYTE_ORDER_MARK).lines().map(str::trim)) {
+            if line.is_empty() || line.starts_with('#') {
+                continue;
+            }
+            // A key in base64 ends with '='. Without a name before it, it must not be taken for a name and be shown.
+            let entry = line.split_once([':', '=']).filter(|(_, value)| !value.trim_matches('=').is_empty());
+            let unnamed = || Error::Keys(format!("line {number} of the file of keys is not 'NAME: VALUE'"));
+            let (name, value) = entry.ok_or_else(unnamed)?;
+            entries.push((name.trim(), value.trim().trim_matches(['"', '\'']).as_bytes()));
+        }
+        Keys::new(entries, active)
+    }
+
+    /// Fails if it is not clear which key writes. A writer calls this when it starts.
+    pub fn check_active(&self) -> Result<(), Error> {
+        self.active().map(drop)
+    }
+
+    /// The key that writes; `None` if objects are not encrypted.
+    pub(crate) fn active(&self) -> Result<Option<(&str, &Key)>, Error> {
+        let names = || self.keys.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
+        match &self.active {
+            None if self.keys.is_empty() => Ok(None),
+            None => Err(Error::Keys(format!("set activeKey to the key that writes, one of {}", names()))),
+            Some(name) => match self.keys.get(name) {
+                Some(key) => Ok(key.as_ref().map(|key| (name.as_str(), key))),
+                None => Err(Error::Keys(format!("activeKey is not the name of a key: there are {}", names()))),
+            },
+        }
+    }
+
+    pub(crate) fn get(&self, name: &str) -> Option<&Key> {
+        self.keys.get(name)?.as_ref()
+    }
+
+    pub(crate) fn allow_plain(&self) -> bool {
+        self.keys.is_empty() || self.keys.values().any(Option::is_none)
+    }
+}
+
+impl fmt::Debug for Keys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Keys").field("names", &self.keys.keys()).field("active", &self.active).finish()
+    }
+}
+
+fn decode(name: &str, value: &[u8]) -> Result<Option<Key>, Error> {
+    let text = std::str::from_utf8(value).map(|text| text.trim_start_matches(BYTE_ORDER_MARK).trim());
+    let bytes = match text.ok().filter(|text| !text.contains(char::is_control)) {
+        Some(text) if text.eq_ignore_ascii_case("none") => return Ok(None),
+        Some(text) if text.len() == 64 && text.bytes().all(|byte| byte.is_ascii_hexdigit()) => {
+            (0..64).step_by(2).map(|at| u8::from_str_radix(&text[at..at + 2], 16).ok()).collect()
+        }
+        // Text of 32 characters is a password, not 32 random bytes.
+        Some(text) => {
+            let text = text.trim_end_matches('=');
+            STANDARD_NO_PAD.decode(text).or_else(|_| URL_SAFE_NO_PAD.decode(text)).ok()
+        }
+        None => Some(value.to_vec()),
+    };
+    let key = bytes.and_then(|bytes| Key::try_from(bytes).ok());
+    key.map(Some).ok_or_else(|| {
+        let rule = "32 random bytes, as they are or in base64 or hex (UTF-8)";
+        Error::Keys(format!("the key '{name}' is not {rule}: make one with `openssl rand -base64 32`"))
+    })
+}

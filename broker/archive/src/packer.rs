@@ -1,0 +1,134 @@
+//! Packs entries and states into sealed parts.
+
+use std::collections::VecDeque;
+
+use holdfast_queue::ids::{GroupId, Incarnation};
+
+use crate::seal::seal;
+use crate::{Error, Keys, Kind, Part, Range, Salt, Sealed, Shipment};
+
+/// The largest content of a part.
+pub const PART_BYTES: usize = 16 << 20;
+
+/// The bytes before the content of a record: index, term and length.
+pub(crate) const RECORD_HEADER_BYTES: u64 = 24;
+
+/// Makes one [`Shipment`]. It compresses and encrypts, but does not call the store.
+///
+/// For each range, call [`Packer::begin`], and then either [`Packer::entry`] for each entry, or [`Packer::payload`] for
+/// each live payload and [`Packer::machine`] last. After each call, store what [`Packer::take_part`] returns. The packer
+/// then holds less than one part. After an error it must not be used.
+pub struct Packer {
+    keys: Keys,
+    salt: Salt,
+    shipment: Shipment,
+    /// The content of the next part.
+    content: Vec<u8>,
+    sealed: VecDeque<Sealed>,
+    /// The bytes of all records so far.
+    length: u64,
+    /// `to` is the index of the last record.
+    open: Option<Range>,
+}
+
+impl Packer {
+    /// `page` is [`crate::Head::next_page`] of the coordinator when it ordered the shipment.
+    pub fn new(keys: &Keys, page: u64, salt: Salt) -> Packer {
+        let id = salt.0[..8].iter().fold(0, |id, byte| id << 8 | u64::from(*byte));
+        let shipment = Shipment { page, id, part_bytes: PART_BYTES as u64, ..Shipment::default() };
+        Packer {
+            keys: keys.clone(),
+            salt,
+            shipment,
+            content: Vec::new(),
+            sealed: VecDeque::new(),
+            length: 0,
+            open: None,
+        }
+    }
+
+    /// Makes smaller parts, for tests and the simulator. Call it before the first record.
+    #[must_use]
+    pub fn with_part_bytes(mut self, bytes: usize) -> Packer {
+        self.shipment.part_bytes = bytes.clamp(1, PART_BYTES) as u64;
+        self
+    }
+
+    /// Begins a range, and ends the previous one. That one is left out if it is a state without its machine, or has no
+    /// entry. So a member can give up one group and still ship the others.
+    pub fn begin(&mut self, group: GroupId, incarnation: Incarnation, kind: Kind, after: u64) {
+        self.end_entries();
+        self.open = Some(Range { group, incarnation, kind, after, to: after, offset: self.length, bytes: 0 });
+    }
+
+    /// Adds the next entry, as the journal has it.
+    pub fn entry(&mut self, index: u64, term: u64, payload: &[u8]) -> Result<(), Error> {
+        self.record(index, term, payload, |range| range.kind == Kind::Entries && range.to.checked_add(1) == Some(index))
+    }
+
+    /// Adds a live payload of a state. Indexes ascend, and are above the range's `after`.
+    pub fn payload(&mut self, index: u64, payload: &[u8]) -> Result<(), Error> {
+        self.record(index, 0, payload, |range| range.kind != Kind::Entries && index > range.to)
+    }
+
+    /// Ends a state with the snapshot of its machine at `index`. `term` is that of the entry `index`.
+    pub fn machine(&mut self, index: u64, term: u64, snapshot: &[u8]) -> Result<(), Error> {
+        self.record(index, term, snapshot, |range| range.kind != Kind::Entries && index >= range.to)?;
+        self.shipment.ranges.extend(self.open.take());
+        Ok(())
+    }
+
+    /// Returns a part that is full.
+    pub fn take_part(&mut self) -> Option<Sealed> {
+        self.sealed.pop_front()
+    }
+
+    /// Returns the remaining parts, and the shipment. Report the shipment only when all its parts are stored.
+    pub fn finish(mut self) -> Result<(Vec<Sealed>, Shipment), Error> {
+        self.end_entries();
+        if !self.content.is_empty() {
+            self.seal_part()?;
+        }
+        Ok((self.sealed.into(), self.shipment))
+    }
+
+    fn end_entries(&mut self) {
+        let entries = self.open.take().filter(|range| range.kind == Kind::Entries && range.to > range.after);
+        self.shipment.ranges.extend(entries);
+    }
+
+    fn record(&mut self, index: u64, term: u64, bytes: &[u8], fits: impl Fn(&Range) -> bool) -> Result<(), Error> {
+        let Some(range) = self.open.as_mut().filter(|range| fits(range)) else {
+            return Err(Error::NotAllowed(format!("the record {index} does not continue {:?}", self.open)));
+        };
+        self.length += RECORD_HEADER_BYTES + bytes.len() as u64;
+        (range.to, range.bytes) = (index, self.length - range.offset);
+        self.write([index, term, bytes.len() as u64].map(u64::to_le_bytes).as_flattened())?;
+        self.write(bytes)
+    }
+
+    fn write(&mut self, mut bytes: &[u8]) -> Result<(), Error> {
+        let part_bytes = self.shipment.part_bytes as usize;
+        while !bytes.is_empty() {
+            let (now, later) = bytes.split_at(bytes.len().min(part_bytes - self.content.len()));
+            let needed = self.content.len() + now.len();
+            self.content.reserve_exact(needed.next_power_of_two().min(part_bytes) - self.content.len());
+            self.content.extend_from_slice(now);
+            bytes = later;
+            if self.content.len() == part_bytes {
+                self.seal_part()?;
+            }
+        }
+        Ok(())
+    }
+
+    fn seal_part(&mut self) -> Result<(), Error> {
+        let name = self.shipment.part_name(self.shipment.parts.len() as u64);
+        // The parts share the salt. Their keys still differ, since they are also derived from the name.
+        let sealed = seal(name, &self.content, self.keys.active()?, &self.salt)?;
+        self.shipment.parts.push(Part { stored_bytes: sealed.bytes.len() as u64, checksum: sealed.checksum });
+        self.sealed.push_back(sealed);
+        self.content.clear();
+        Ok(())
+    }
+}

@@ -1,0 +1,80 @@
+//! Pages: the commits of the archive.
+
+use holdfast_queue::codec::Codec;
+
+use crate::encoding::codec_struct;
+use crate::{Digest, Head, Mark, Point, Shipment, Turn};
+
+/// The cluster that writes the archive.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Author {
+    pub cluster_id: String,
+    /// With a new epoch the archive forgets all groups, and begins a base.
+    pub epoch: u64,
+    /// Random. The coordinator commits it to the metadata before it writes: see [`Head::check_author`].
+    pub token: u64,
+    /// The cluster's machine version. No entry or state up to this page needs a newer one.
+    pub machine_version: u32,
+}
+
+/// Pages that hold a whole state of every group. A reader needs nothing from before them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Base {
+    pub first_page: u64,
+    /// The lowest page number in the name of a part that is listed from `first_page` on.
+    pub first_part: u64,
+    /// The size of the whole states until the next base, before compression.
+    pub bytes: u64,
+    /// The first point that is past all its states.
+    pub complete: Mark,
+}
+
+/// A point with a name. Retention keeps it, and its base.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Backup {
+    pub name: String,
+    pub base: Base,
+    pub point: Mark,
+}
+
+/// Made by [`Head::next`]. Its changes apply in the order of its fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    pub number: u64,
+    /// [`Page::digest`] of the page before.
+    pub previous: Digest,
+    /// The newest full page, which may be this one.
+    pub full_page: u64,
+    /// In a *full* page, the head before it.
+    pub before: Option<Box<Head>>,
+    /// The newest point before this page, so that a time is found by bisection.
+    pub newest: Option<Mark>,
+    /// The newest exact point before this page.
+    pub exact: Option<Mark>,
+    pub author: Author,
+    pub begins_base: bool,
+    pub shipments: Vec<Shipment>,
+    pub points: Vec<Point>,
+    pub released: Vec<String>,
+    pub kept: Vec<Backup>,
+    /// Retention gives up the bases before this page; 0 gives up none.
+    pub keep_from: u64,
+    pub turn: Turn,
+}
+
+impl Page {
+    /// The hash of the page's content, before it is sealed.
+    pub fn digest(&self) -> Digest {
+        Digest::of(&[&self.to_bytes()])
+    }
+}
+
+codec_struct! {
+    Author { cluster_id, epoch, token, machine_version }
+    Base { first_page, first_part, bytes, complete }
+    Backup { name, base, point }
+    Page {
+        number, previous, full_page, before, newest, exact, author, begins_base, shipments, points, released, kept,
+        keep_from, turn,
+    }
+}

@@ -1,0 +1,69 @@
+//! Points: cuts through the logs of all groups.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::ids::{GroupId, Incarnation};
+
+use crate::encoding::codec_struct;
+
+/// How far a restore may fall short of the time asked for without `allowPartial`.
+pub const TOLERANCE_MS: u64 = 5_000;
+
+/// Where a point cuts a group: after the entry `index`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Place {
+    pub incarnation: Incarnation,
+    pub index: u64,
+}
+
+/// What the coordinator has found in one round. It becomes a [`Point`] when a page lists it.
+///
+/// It names all groups that exist, in `places` or `behind` or both. Any other group counts as deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Cut {
+    /// In milliseconds since 1970. A time before that of the previous point is raised to it.
+    pub time_ms: u64,
+    pub places: BTreeMap<GroupId, Place>,
+    /// The groups that may have committed more than their place, or have no known place.
+    pub behind: BTreeSet<GroupId>,
+}
+
+/// A point in a page: its differences from the previous point. The archive can rebuild each group at its place.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Point {
+    pub time_ms: u64,
+    pub moved: Vec<(GroupId, Place)>,
+    pub deleted: Vec<GroupId>,
+    /// All groups whose place is earlier than the cut, or that have none. The point is *exact* if there are none.
+    pub behind: BTreeSet<GroupId>,
+}
+
+/// Identifies a point, and says where it is listed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Mark {
+    /// Points are numbered from 1, without holes.
+    pub point: u64,
+    pub time_ms: u64,
+    pub page: u64,
+}
+
+/// A time of more than [`TOLERANCE_MS`] without an exact point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Gap {
+    pub from_ms: u64,
+    /// The time of the exact point that ended it. `None` if it lasts.
+    pub to_ms: Option<u64>,
+}
+
+codec_struct! {
+    Place { incarnation, index }
+    Point { time_ms, moved, deleted, behind }
+    Mark { point, time_ms, page }
+    Gap { from_ms, to_ms }
+}
+
+/// Milliseconds since 1970 as in RFC 3339.
+pub fn time_text(time_ms: u64) -> String {
+    let time = i64::try_from(time_ms).ok().and_then(|time_ms| jiff::Timestamp::from_millisecond(time_ms).ok());
+    time.unwrap_or(jiff::Timestamp::MAX).to_string()
+}

@@ -1,0 +1,224 @@
+//! Reads groups up to a point, and on from there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use holdfast_queue::ids::{GroupId, Incarnation};
+
+use crate::encoding::codec_struct;
+use crate::unpacker::Unpacker;
+use crate::{Archive, Base, Digest, Error, Kind, Page, Place, Plan, Range, names};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Item {
+    pub group: GroupId,
+    pub incarnation: Incarnation,
+    pub piece: Piece,
+}
+
+/// Each incarnation of a group begins with a state: its payloads, and then its machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Piece {
+    /// The next entry. An empty payload and a change of membership leave the machine as it is.
+    Entry { index: u64, term: u64, payload: Bytes },
+    /// A payload that the next machine needs. It is above the group's place, and may come again after an error.
+    Payload { index: u64, payload: Bytes },
+    /// Replaces the machine, as a Raft snapshot does. Its live payloads have all come, as payloads or as entries.
+    Machine { index: u64, term: u64, snapshot: Bytes },
+}
+
+/// How far a [`Reader`] has come in the pages. It can be saved with [`holdfast_queue::codec::Codec`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Bookmark {
+    cluster_id: String,
+    epoch: u64,
+    /// The base, until its states are read.
+    base: Option<Base>,
+    next_page: u64,
+    /// The digest of the page before that one, if it was read.
+    previous: Option<Digest>,
+    /// Earlier pages with ranges that reach beyond the point.
+    unfinished: BTreeMap<u64, Digest>,
+}
+
+codec_struct! { Bookmark { cluster_id, epoch, base, next_page, previous, unfinished } }
+
+/// Holds one page, one part and one record at a time, and the place of each group.
+#[derive(Clone, Debug, Default)]
+pub struct Reader {
+    only: Option<BTreeSet<GroupId>>,
+    bookmark: Option<Bookmark>,
+    places: BTreeMap<GroupId, Place>,
+}
+
+impl Reader {
+    /// Reads all groups, from nothing.
+    pub fn all() -> Reader {
+        Reader::default()
+    }
+
+    /// Reads only these groups, and only the parts that hold them.
+    pub fn only(groups: impl IntoIterator<Item = GroupId>) -> Reader {
+        Reader { only: Some(groups.into_iter().collect()), ..Reader::default() }
+    }
+
+    /// Goes on with all groups after a restart. `places` says what the caller has. They may be further than they were
+    /// when `bookmark` was taken, but not less far.
+    pub fn resume(bookmark: Bookmark, places: BTreeMap<GroupId, Place>) -> Reader {
+        Reader { only: None, bookmark: Some(bookmark), places }
+    }
+
+    /// `None` before the first [`Reader::advance`].
+    pub fn bookmark(&self) -> Option<&Bookmark> {
+        self.bookmark.as_ref()
+    }
+
+    pub fn places(&self) -> &BTreeMap<GroupId, Place> {
+        &self.places
+    }
+
+    /// Passes to `take` what brings each group to its place in `plan`, and nothing beyond. The items of one group are in
+    /// order, and groups alternate. Groups and incarnations that are not in `plan.places` are skipped; the caller drops
+    /// those that it has from earlier points.
+    ///
+    /// The groups form a point only once this returns `Ok`, and only then are all pages known to be of one archive.
+    /// After an error it can be called again, with the same plan or a later one. An item that `take` refused comes
+    /// again.
+    pub fn advance<E: From<Error>>(
+        &mut self,
+        archive: &Archive,
+        plan: &Plan,
+        mut take: impl FnMut(Item) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let mut bookmark = self.bookmark.take().unwrap_or_else(|| Bookmark {
+            cluster_id: plan.author.cluster_id.clone(),
+            epoch: plan.author.epoch,
+            base: Some(plan.base),
+            next_page: plan.base.first_page,
+            ..Bookmark::default()
+        });
+        let mut pass = Pass { archive, plan, only: self.only.as_ref(), places: &mut self.places, take: &mut take };
+        let outcome = pass.run(&mut bookmark);
+        self.bookmark = Some(bookmark);
+        outcome
+    }
+}
+
+/// One call of [`Reader::advance`].
+struct Pass<'a, E> {
+    archive: &'a Archive,
+    plan: &'a Plan,
+    only: Option<&'a BTreeSet<GroupId>>,
+    places: &'a mut BTreeMap<GroupId, Place>,
+    take: &'a mut dyn FnMut(Item) -> Result<(), E>,
+}
+
+impl<E: From<Error>> Pass<'_, E> {
+    fn run(&mut self, bookmark: &mut Bookmark) -> Result<(), E> {
+        self.begin(bookmark)?;
+        // The entries after a base's state may be in an earlier page than the state. So the states come first.
+        if let Some(base) = bookmark.base {
+            for number in base.first_page..=base.complete.page {
+                self.read(&self.page(number)?, Range::is_whole)?;
+            }
+            bookmark.base = None;
+        }
+        for (number, digest) in bookmark.unfinished.clone() {
+            let page = self.page(number)?;
+            if page.digest() != digest {
+                return Err(Error::damaged(&names::page(number), "it has changed since it was read").into());
+            }
+            if self.read(&page, |_| true)? {
+                bookmark.unfinished.remove(&number);
+            }
+        }
+        let (last, last_digest) = self.plan.last_page;
+        for number in bookmark.next_page..=last {
+            let page = self.page(number)?;
+            let digest = page.digest();
+            if bookmark.previous.is_some_and(|it| it != page.previous) || (number == last && digest != last_digest) {
+                let why = "it or the page before it is of another archive";
+                return Err(Error::damaged(&names::page(number), why).into());
+            }
+            if !self.read(&page, |_| true)? {
+                bookmark.unfinished.insert(number, digest);
+            }
+            (bookmark.next_page, bookmark.previous) = (number.saturating_add(1), Some(digest));
+        }
+        let mut wanted = self.plan.places.iter().filter(|(group, _)| self.wants(**group));
+        match wanted.find(|(group, place)| self.places.get(group) != Some(place)) {
+            None => Ok(()),
+            Some((group, place)) => {
+                let why = format!("the pages up to it do not bring group {group} to index {}", place.index);
+                Err(Error::damaged(&names::page(last), why).into())
+            }
+        }
+    }
+
+    /// Checks that the plan is ahead, and forgets the groups that it does not have.
+    fn begin(&mut self, bookmark: &Bookmark) -> Result<(), Error> {
+        let Plan { author, places, point, last_page, .. } = self.plan;
+        if author.cluster_id != bookmark.cluster_id {
+            return Err(Error::Taken { name: names::page(last_page.0), cluster_id: author.cluster_id.clone() });
+        }
+        if author.epoch != bookmark.epoch {
+            return Err(Error::NewEpoch { epoch: author.epoch });
+        }
+        let wanted = |group: &GroupId, have: &Place| places.get(group).filter(|it| it.incarnation == have.incarnation);
+        if self.places.iter().any(|(group, have)| wanted(group, have).is_some_and(|it| it.index < have.index)) {
+            return Err(Error::NotAllowed(format!("the point {} is before what was read already", point.point)));
+        }
+        self.places.retain(|group, have| wanted(group, have).is_some());
+        Ok(())
+    }
+
+    fn wants(&self, group: GroupId) -> bool {
+        self.only.is_none_or(|only| only.contains(&group))
+    }
+
+    fn page(&self, number: u64) -> Result<Page, Error> {
+        let page = self.archive.page(number)?;
+        match page.author.cluster_id == self.plan.author.cluster_id {
+            true => Ok(page),
+            false => Err(Error::damaged(&names::page(number), "it is of another cluster")),
+        }
+    }
+
+    /// Reads what the plan needs of the chosen ranges. Returns whether later points need nothing more of them.
+    fn read(&mut self, page: &Page, is_chosen: fn(&Range) -> bool) -> Result<bool, E> {
+        let mut is_finished = true;
+        for shipment in &page.shipments {
+            let mut unpacker = Unpacker::new(self.archive, shipment, page.number);
+            for range in shipment.ranges.iter().filter(|range| is_chosen(range)) {
+                if self.wants(range.group) && self.plan.tracks.contains(&(range.group, range.incarnation)) {
+                    is_finished &= self.read_range(&mut unpacker, range)?;
+                }
+            }
+        }
+        Ok(is_finished)
+    }
+
+    fn read_range(&mut self, unpacker: &mut Unpacker<'_>, range: &Range) -> Result<bool, E> {
+        let Range { group, incarnation, .. } = *range;
+        let index_in = |places: &BTreeMap<GroupId, Place>| {
+            places.get(&group).filter(|place| place.incarnation == incarnation).map_or(0, |place| place.index)
+        };
+        let (have, wanted) = (index_in(self.places), index_in(&self.plan.places));
+        if range.to <= have || (range.kind == Kind::BaseState && have > 0) {
+            return Ok(true);
+        }
+        let is_due = if range.kind == Kind::Entries { 0 < have && have < wanted } else { range.to <= wanted };
+        if is_due && range.after <= have {
+            unpacker.read(range, (have, wanted), |piece| {
+                let reached = match piece {
+                    Piece::Entry { index, .. } | Piece::Machine { index, .. } => Some(index),
+                    Piece::Payload { .. } => None,
+                };
+                (self.take)(Item { group, incarnation, piece })?;
+                self.places.extend(reached.map(|index| (group, Place { incarnation, index })));
+                Ok::<(), E>(())
+            })?;
+        }
+        Ok(range.to <= wanted)
+    }
+}

@@ -1,0 +1,77 @@
+//! What one member has stored for one order of the coordinator.
+
+use holdfast_queue::ids::{GroupId, Incarnation};
+
+use crate::encoding::{codec_enum, codec_struct};
+use crate::{Digest, names};
+
+/// A sequence of records, cut into parts. It belongs to the archive once a page lists it.
+///
+/// It can be sent between members with [`holdfast_queue::codec::Codec`].
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Shipment {
+    /// The number of the next page when the shipment was ordered. That page or any later one may list it.
+    pub page: u64,
+    /// Random.
+    pub id: u64,
+    /// The size of the content of each part but the last.
+    pub part_bytes: u64,
+    pub parts: Vec<Part>,
+    pub ranges: Vec<Range>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Part {
+    pub stored_bytes: u64,
+    pub checksum: Digest,
+}
+
+/// The records in a shipment that take one group from the index `after` to the index `to`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Range {
+    pub group: GroupId,
+    pub incarnation: Incarnation,
+    pub kind: Kind,
+    pub after: u64,
+    pub to: u64,
+    /// Where the records begin in the shipment's content.
+    pub offset: u64,
+    pub bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    /// All entries `after + 1..=to`, including empty ones and changes of membership.
+    Entries,
+    /// The machine at `to`, and its live payloads above `after`. It is *whole* if `after` is 0. The archive goes on
+    /// from `to`, and cannot rebuild the group at the indexes that it skips.
+    ///
+    /// Each incarnation of a group begins with a whole state. For a new group, that is its machine at birth, with
+    /// index 1 and term 1.
+    State,
+    /// A whole state for a base, beside the entries: those up to `to` are still shipped, so that no point is lost.
+    BaseState,
+}
+
+impl Shipment {
+    pub fn part_name(&self, part: u64) -> String {
+        names::part(self.page, self.id, part)
+    }
+
+    pub fn stored_bytes(&self) -> u64 {
+        self.parts.iter().fold(0, |sum, part| sum.saturating_add(part.stored_bytes))
+    }
+}
+
+impl Range {
+    pub(crate) fn is_whole(&self) -> bool {
+        self.kind != Kind::Entries && self.after == 0
+    }
+}
+
+codec_struct! {
+    Shipment { page, id, part_bytes, parts, ranges }
+    Part { stored_bytes, checksum }
+    Range { group, incarnation, kind, after, to, offset, bytes }
+}
+codec_enum!(Kind, "kind of range" { 0 => Entries, 1 => State, 2 => BaseState });

@@ -1,0 +1,80 @@
+//! Keys as people save them.
+
+use std::sync::Arc;
+
+use holdfast_archive::*;
+
+use crate::model::{KEY, Source, keys, restore};
+
+const HEX: &str = "000102030405060708090a0b0c0d0e0f101112131415161718191A1B1C1D1E1F";
+
+fn with_keys(source: &Source, keys: Keys) -> Archive {
+    Archive::new(Arc::new(source.store.clone()), keys)
+}
+
+fn parsed(file: &str, active: Option<&str>) -> Keys {
+    Keys::parse(file.as_bytes(), active).unwrap()
+}
+
+#[test]
+fn each_way_to_write_a_key_gives_the_same_key() {
+    let mut source = Source::new(keys());
+    source.run(1);
+    let raw: Vec<u8> = (0..32).collect();
+    let values = [format!("{KEY}\n"), format!("\u{feff}{KEY}\r\n"), KEY.replace('=', ""), format!(" {HEX}\n")];
+    for value in values.iter().map(String::as_bytes).chain([&raw[..]]) {
+        with_keys(&source, Keys::new([("k1", value)], None).unwrap()).head().unwrap();
+    }
+    for file in [format!("k1={KEY}"), format!("\u{feff}# ours\r\n\r\nk0: {HEX}\r\nk1 : \"{KEY}\"\r\n")] {
+        with_keys(&source, parsed(&file, None)).head().unwrap();
+    }
+}
+
+#[test]
+fn bad_keys_are_refused_without_showing_them() {
+    let cases = [
+        (String::new(), None, "there is no key"),
+        (KEY.to_owned(), None, "line 1"),
+        (format!("k1: {}", &KEY[4..]), None, "'k1' is not 32 random bytes"),
+        (format!("k1: {}", &KEY[..32]), None, "'k1' is not 32 random bytes"),
+        (format!("k 1: {KEY}"), None, "the name of a key"),
+        (format!("k1: {KEY}\nk1: {HEX}"), None, "two keys"),
+        (format!("k1: {KEY}"), Some(KEY), "there are k1"),
+    ];
+    for (file, active, expected) in cases {
+        let error = Keys::parse(file.as_bytes(), active).unwrap_err().to_string();
+        assert!(error.contains(expected) && !error.contains(&KEY[8..20]), "{error}");
+    }
+    assert!(parsed(&format!("a: {KEY}\nb: {HEX}"), None).check_active().is_err());
+    assert_eq!(format!("{:?}", keys()), r#"Keys { names: ["k1"], active: Some("k1") }"#);
+}
+
+#[test]
+fn a_wrong_or_absent_key_is_named() {
+    let mut source = Source::new(keys());
+    source.run(1);
+    let (name, key) = (names::page(1), "k1".to_owned());
+    let wrong = parsed(&format!("k1: {}", "f".repeat(64)), None);
+    assert_eq!(with_keys(&source, wrong).head(), Err(Error::WrongKey { name: name.clone(), key: key.clone() }));
+    assert_eq!(with_keys(&source, Keys::default()).head(), Err(Error::NoKey { name, key }));
+    let shows = |object: &bytes::Bytes| object.windows(6).any(|it| it == b"orders" || it == b"machin");
+    assert!(!source.store.with_objects(|all| all.values().any(shows)));
+}
+
+#[test]
+fn encryption_begins_later_and_keys_change() {
+    let mut source = Source::new(Keys::default());
+    source.run(1);
+    assert_eq!(with_keys(&source, keys()).head(), Err(Error::NotEncrypted { name: names::page(1) }));
+    let file = format!("before: none\nk1: {KEY}\nk2: {}", "f".repeat(64));
+    for active in ["k1", "k2"] {
+        source.archive = with_keys(&source, parsed(&file, Some(active)));
+        source.run(1);
+    }
+    let standby = with_keys(&source, parsed(&file, None));
+    let point = restore(&standby, &Target::Latest, false).unwrap().point;
+    let claim = Claim { successor: "b".into(), name: "b".into(), promotion: Promotion::Failover, point };
+    let salt = source.salt();
+    assert_eq!(standby.claim(&mut source.head, claim, salt), Ok(Commit::Stored));
+    assert_eq!(with_keys(&source, keys()).page(4), Err(Error::NoKey { name: names::page(4), key: "k2".into() }));
+}

@@ -1,0 +1,9 @@
+//! The archive as its users see it, on a store in memory.
+
+mod damage;
+mod histories;
+mod keys;
+mod model;
+mod sample;
+mod succession;
+mod targets;

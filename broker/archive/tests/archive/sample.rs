@@ -1,0 +1,79 @@
+//! An archive of format 1, which every later build must read. Its file never changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use holdfast_archive::*;
+use holdfast_queue::ids::{GroupId, Incarnation};
+
+use crate::model::{KEY, Source, restore};
+
+/// A line for each object: its name, and its bytes in base64.
+const SAMPLE: &str = include_str!("format-1.txt");
+
+fn keys(active: &str) -> Keys {
+    Keys::parse(format!("k1: {KEY}\nplain: none").as_bytes(), Some(active)).unwrap()
+}
+
+/// Has each kind of range, debt, turn and standing.
+fn history() -> Source {
+    let mut source = Source::new(keys("plain"));
+    source.run(1);
+    source.archive = Archive::new(Arc::new(source.store.clone()), keys("k1"));
+    let incarnation = Incarnation { counter: 3, nonce: 0x0102_0304_0506_0708 };
+    source.groups.insert(GroupId(300), Place { incarnation, index: 1 });
+    source.now_ms += 9_000;
+    source.second(1);
+    source.second(1);
+    let mut orders = source.entries();
+    orders[1].0 = Kind::State;
+    source.shipments = vec![source.ship(&orders)];
+    source.page(Draft { keep: vec![("first".into(), source.head.exact.unwrap())], ..Draft::default() });
+    source.page(Draft { begins_base: true, ..Draft::default() });
+    source.groups.remove(&GroupId(1));
+    source.second(1);
+    source.shipments = vec![source.ship(&source.states()[..1])];
+    source.page(Draft::default());
+    source.base();
+    source.page(Draft { turn: Turn::HandOver, ..Draft::default() });
+    source.page(Draft { turn: Turn::TakeBack, ..Draft::default() });
+    source.base();
+    source.page(Draft { keep_from_ms: Some(u64::MAX), release: vec!["other".into()], ..Draft::default() });
+    let point = source.head.newest.unwrap();
+    let claim = Claim { successor: "b-id".into(), name: "b".into(), promotion: Promotion::Failover, point };
+    source.page(Draft { turn: Turn::Claim { claim }, ..Draft::default() });
+    source.second(1);
+    source.flush(Draft { turn: Turn::Tail { is_last: true }, begins_base: true, ..Draft::default() });
+    source
+}
+
+#[test]
+fn the_sample_of_format_1_is_read() {
+    let store = MemoryStore::default();
+    let lines = SAMPLE.lines().filter_map(|line| line.split_once(' '));
+    let objects: BTreeMap<_, _> = lines.map(|(name, it)| (name.into(), STANDARD.decode(it).unwrap().into())).collect();
+    store.with_objects(|all| *all = objects);
+    let (archive, expected) = (Archive::new(Arc::new(store), keys("k1")), history());
+    let head = archive.head().unwrap();
+    assert_eq!((head.catalogue(), &head.standing), (expected.head.catalogue(), &expected.head.standing));
+    assert_eq!(archive.verify(&head).unwrap().problems, []);
+    assert_eq!(restore(&archive, &Target::Backup("first".into()), false).unwrap().places, expected.listed[1].places);
+    assert_eq!(restore(&archive, &Target::Point(10), false).unwrap().places, expected.groups);
+    // The sizes and checksums of parts depend on the version of zstd. All else is written today as it was then.
+    for number in 1..=head.page {
+        let [then, now] = [&archive, &expected.archive].map(|archive| {
+            let page = archive.page(number).unwrap();
+            let ranges: Vec<_> = page.shipments.iter().map(|shipment| shipment.ranges.clone()).collect();
+            (ranges, Page { previous: Digest::default(), before: None, shipments: Vec::new(), ..page })
+        });
+        assert_eq!(then, now);
+    }
+}
+
+#[test]
+#[ignore = "prints the sample for a new format"]
+fn print_sample() {
+    history().store.with_objects(|all| all.iter().for_each(|(name, it)| println!("{name} {}", STANDARD.encode(it))));
+}

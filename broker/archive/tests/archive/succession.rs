@@ -1,0 +1,108 @@
+//! One writer, and at most one successor.
+
+use holdfast_archive::*;
+
+use crate::model::{Source, keys, restore};
+
+fn claim(source: &mut Source, head: &mut Head, name: &str, promotion: Promotion) -> Result<Commit, Error> {
+    let claim = Claim { successor: name.into(), name: name.into(), promotion, point: head.newest.unwrap() };
+    let salt = source.salt();
+    source.archive.claim(head, claim, salt)
+}
+
+fn turn(turn: Turn) -> Draft<'static> {
+    Draft { turn, ..Draft::default() }
+}
+
+#[test]
+fn a_switchover_needs_a_hand_over_that_was_not_taken_back() {
+    let mut source = Source::new(keys());
+    source.run(1);
+    let mut head = source.head.clone();
+    assert!(matches!(claim(&mut source, &mut head, "b", Promotion::Switchover), Err(Error::NotAllowed(_))));
+    source.second(1);
+    assert!(source.draft(Draft { overdue_ms: u64::MAX, ..turn(Turn::HandOver) }).is_err(), "it is not exact");
+    source.flush(turn(Turn::HandOver));
+    assert!(source.draft(Draft::default()).is_err());
+    source.archive.follow(&mut head).unwrap();
+    source.page(turn(Turn::TakeBack));
+    assert_eq!(claim(&mut source, &mut head, "b", Promotion::Switchover), Ok(Commit::Lost));
+    source.page(turn(Turn::HandOver));
+    source.archive.follow(&mut head).unwrap();
+    assert_eq!(claim(&mut source, &mut head, "b", Promotion::Switchover), Ok(Commit::Stored));
+    let (back, salt) = (source.draft(turn(Turn::TakeBack)).unwrap(), source.salt());
+    assert_eq!(source.archive.commit(&back.page, salt), Ok(Commit::Lost));
+}
+
+#[test]
+fn a_failover_fences_the_writer_which_then_archives_its_tail() {
+    let mut source = Source::new(keys());
+    source.run(2);
+    let (mut first, mut second) = (source.head.clone(), source.head.clone());
+    assert_eq!(claim(&mut source, &mut first, "b", Promotion::Failover), Ok(Commit::Stored));
+    assert_eq!(claim(&mut source, &mut second, "c", Promotion::Failover), Ok(Commit::Lost));
+    source.archive.follow(&mut second).unwrap();
+    assert_eq!(second, first);
+    assert!(matches!(claim(&mut source, &mut second, "c", Promotion::ForcedFailover), Err(Error::NotAllowed(_))));
+
+    let (next, salt) = (source.draft(Draft::default()).unwrap(), source.salt());
+    assert_eq!(source.archive.commit(&next.page, salt), Ok(Commit::Lost));
+    source.archive.follow(&mut source.head).unwrap();
+    assert!(source.draft(Draft::default()).is_err());
+    source.second(4);
+    source.flush(turn(Turn::Tail { is_last: true }));
+    assert!(matches!(source.head.standing, Standing::Claimed { tail_archived: true, .. }));
+    for target in [Target::Latest, Target::Time(source.now_ms)] {
+        assert_eq!(restore(&source.archive, &target, false).unwrap().point.point, 4);
+    }
+    assert_eq!(restore(&source.archive, &Target::Point(5), false).unwrap().places, source.groups);
+}
+
+#[test]
+fn only_a_forced_failover_claims_an_earlier_point() {
+    let mut source = Source::new(keys());
+    source.run(1);
+    let point = source.head.newest.unwrap();
+    source.run(2);
+    let claim = |promotion| Claim { successor: "b".into(), name: "b".into(), promotion, point };
+    let salt = source.salt();
+    assert!(source.archive.claim(&mut source.head, claim(Promotion::Failover), salt).is_err());
+    assert_eq!(source.archive.claim(&mut source.head, claim(Promotion::ForcedFailover), salt), Ok(Commit::Stored));
+    assert_eq!(restore(&source.archive, &Target::Latest, false).unwrap().point, point);
+}
+
+#[test]
+fn another_cluster_or_token_is_noticed() {
+    let mut source = Source::new(keys());
+    assert_eq!(source.head.check_author("any", |_| false), Ok(()));
+    source.run(1);
+    assert_eq!(source.head.check_author("orders", |token| token == 7), Ok(()));
+    assert!(matches!(source.head.check_author("orders", |token| token == 8), Err(Error::Taken { .. })));
+    source.author.cluster_id = "bills".into();
+    assert!(matches!(source.draft(Draft::default()), Err(Error::Taken { .. })));
+}
+
+#[test]
+fn a_write_with_an_unknown_outcome_is_read_back() {
+    let mut source = Source::new(keys());
+    let page = source.draft(Draft::default()).unwrap().page;
+    let cases: [(&[Fault], bool); 4] = [
+        (&[Fault::RequestLost], false),
+        (&[Fault::AnswerLost, Fault::Unreachable], false),
+        (&[Fault::AnswerLost], true),
+        (&[], true),
+    ];
+    for (faults, is_stored) in cases {
+        source.store.fail(faults.iter().copied().map(Some));
+        let salt = source.salt();
+        assert_eq!(source.archive.commit(&page, salt).ok(), is_stored.then_some(Commit::Stored), "{faults:?}");
+    }
+}
+
+#[test]
+fn a_store_that_overwrites_is_refused() {
+    let source = Source::new(keys());
+    assert_eq!((source.archive.probe(), source.archive.probe()), (Ok(()), Ok(())));
+    source.store.fail([Some(Fault::Overwrites); 2]);
+    assert!(matches!(source.archive.probe(), Err(Error::Store(StoreError::Refused(_)))));
+}

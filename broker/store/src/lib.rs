@@ -1,0 +1,1 @@
+//! Where an archive is kept: on S3 or in a directory.
