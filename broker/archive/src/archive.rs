@@ -11,6 +11,8 @@ use crate::seal::{Opened, open, seal};
 use crate::{Claim, Creation, Draft, Error, Head, Keys, Page, Salt, Sealed, Store, StoreError, Turn, names};
 
 const MAX_PAGE_BYTES: usize = 256 << 20;
+/// A day has 17,280 pages. One round trip for each would take most of the time of a restore.
+const PAGES_AT_ONCE: u64 = 16;
 
 /// A store with its keys. It has no state, and its methods block.
 #[derive(Clone)]
@@ -72,7 +74,8 @@ impl Archive {
     /// read to the newest point and try again.
     pub fn claim(&self, head: &mut Head, claim: Claim, salt: Salt) -> Result<Commit, Error> {
         let next = head.next(Draft { author: head.author.clone(), turn: Turn::Claim { claim }, ..Draft::default() })?;
-        let name = self.open(&names::page(head.page), MAX_PAGE_BYTES)?.key;
+        let newest = names::page(head.page);
+        let name = self.open(&newest, self.store.get(&newest)?, MAX_PAGE_BYTES)?.key;
         let outcome = self.commit_with(&next.page, self.keys.get(&name).map(|key| (name.as_str(), key)), salt)?;
         if outcome == Commit::Stored {
             *head = next.head;
@@ -144,8 +147,8 @@ impl Archive {
         let mut head = before.ok_or_else(not_full)?.clone();
         if let Some(first) = &first {
             head.apply(first, last_point)?;
-            while head.next_page() < number {
-                head.apply(&self.page(head.next_page())?, last_point)?;
+            for pages in self.pages(head.next_page(), number - 1) {
+                pages?.iter().try_for_each(|page| head.apply(page, last_point))?;
             }
         }
         head.apply(&last, last_point)?;
@@ -176,14 +179,27 @@ impl Archive {
     }
 
     pub fn page(&self, number: u64) -> Result<Page, Error> {
+        self.open_page(number, self.store.get(&names::page(number))?)
+    }
+
+    /// The pages `first..=last`, a few at a time.
+    pub(crate) fn pages(&self, first: u64, last: u64) -> impl Iterator<Item = Result<Vec<Page>, Error>> {
+        (first..=last).step_by(PAGES_AT_ONCE as usize).map(move |from| {
+            let numbers = from..=last.min(from.saturating_add(PAGES_AT_ONCE - 1));
+            let objects = self.store.get_all(&numbers.clone().map(names::page).collect::<Vec<_>>())?;
+            numbers.zip(objects).map(|(number, object)| self.open_page(number, object)).collect()
+        })
+    }
+
+    fn open_page(&self, number: u64, object: Option<Bytes>) -> Result<Page, Error> {
         let name = names::page(number);
-        let page = Page::from_bytes(&self.open(&name, MAX_PAGE_BYTES)?.content);
+        let page = Page::from_bytes(&self.open(&name, object, MAX_PAGE_BYTES)?.content);
         let page = page.map_err(|error| Error::damaged(&name, error))?;
         if page.number == number { Ok(page) } else { Err(Error::damaged(&name, "it has another number")) }
     }
 
-    pub(crate) fn open(&self, name: &str, limit: usize) -> Result<Opened, Error> {
-        let object = self.store.get(name)?.ok_or_else(|| Error::Missing { name: name.to_owned() })?;
-        open(name, &object, &self.keys, limit)
+    /// `object` is what the store has under `name`.
+    pub(crate) fn open(&self, name: &str, object: Option<Bytes>, limit: usize) -> Result<Opened, Error> {
+        open(name, &object.ok_or_else(|| Error::Missing { name: name.to_owned() })?, &self.keys, limit)
     }
 }

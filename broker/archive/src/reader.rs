@@ -6,8 +6,11 @@ use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, Incarnation};
 
 use crate::encoding::codec_struct;
-use crate::unpacker::Unpacker;
-use crate::{Archive, Base, Digest, Error, Kind, Page, Place, Plan, Range, names};
+use crate::unpacker::{Fetched, Unpacker};
+use crate::{Archive, Base, Digest, Error, Kind, PART_BYTES, Page, Place, Plan, Range, names};
+
+/// At most this many parts are fetched at the same time. Together they are no larger than one full part.
+const PARTS_AT_ONCE: usize = 64;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
@@ -43,7 +46,7 @@ pub struct Bookmark {
 
 codec_struct! { Bookmark { cluster_id, epoch, base, next_page, previous, unfinished } }
 
-/// Holds one page, one part and one record at a time, and the place of each group.
+/// Holds 16 pages, the bytes of three parts and one record at a time, and the place of each group.
 #[derive(Clone, Debug, Default)]
 pub struct Reader {
     only: Option<BTreeSet<GroupId>>,
@@ -116,34 +119,36 @@ struct Pass<'a, E> {
 impl<E: From<Error>> Pass<'_, E> {
     fn run(&mut self, bookmark: &mut Bookmark) -> Result<(), E> {
         self.begin(bookmark)?;
+        let archive = self.archive;
         // The entries after a base's state may be in an earlier page than the state. So the states come first.
         if let Some(base) = bookmark.base {
-            for number in base.first_page..=base.complete.page {
-                self.read(&self.page(number)?, Range::is_whole)?;
+            for pages in archive.pages(base.first_page, base.complete.page) {
+                self.read_pages(&pages?, Range::is_whole)?;
             }
             bookmark.base = None;
         }
         for (number, digest) in bookmark.unfinished.clone() {
-            let page = self.page(number)?;
+            let page = archive.page(number)?;
             if page.digest() != digest {
                 return Err(Error::damaged(&names::page(number), "it has changed since it was read").into());
             }
-            if self.read(&page, |_| true)? {
+            if self.read_pages(&[page], |_| true)?.is_empty() {
                 bookmark.unfinished.remove(&number);
             }
         }
         let (last, last_digest) = self.plan.last_page;
-        for number in bookmark.next_page..=last {
-            let page = self.page(number)?;
-            let digest = page.digest();
-            if bookmark.previous.is_some_and(|it| it != page.previous) || (number == last && digest != last_digest) {
-                let why = "it or the page before it is of another archive";
-                return Err(Error::damaged(&names::page(number), why).into());
+        for pages in archive.pages(bookmark.next_page, last) {
+            let (pages, mut previous) = (pages?, bookmark.previous);
+            for page in &pages {
+                let digest = page.digest();
+                if previous.is_some_and(|it| it != page.previous) || (page.number == last && digest != last_digest) {
+                    let why = "it or the page before it is of another archive";
+                    return Err(Error::damaged(&names::page(page.number), why).into());
+                }
+                previous = Some(digest);
             }
-            if !self.read(&page, |_| true)? {
-                bookmark.unfinished.insert(number, digest);
-            }
-            (bookmark.next_page, bookmark.previous) = (number.saturating_add(1), Some(digest));
+            bookmark.unfinished.extend(self.read_pages(&pages, |_| true)?);
+            (bookmark.next_page, bookmark.previous) = (bookmark.next_page.saturating_add(pages.len() as u64), previous);
         }
         let mut wanted = self.plan.places.iter().filter(|(group, _)| self.wants(**group));
         match wanted.find(|(group, place)| self.places.get(group) != Some(place)) {
@@ -176,39 +181,64 @@ impl<E: From<Error>> Pass<'_, E> {
         self.only.is_none_or(|only| only.contains(&group))
     }
 
-    fn page(&self, number: u64) -> Result<Page, Error> {
-        let page = self.archive.page(number)?;
-        match page.author.cluster_id == self.plan.author.cluster_id {
-            true => Ok(page),
-            false => Err(Error::damaged(&names::page(number), "it is of another cluster")),
+    /// Reads what the plan needs of the chosen ranges. Returns the pages of which later points need more.
+    fn read_pages(&mut self, pages: &[Page], is_chosen: fn(&Range) -> bool) -> Result<BTreeMap<u64, Digest>, E> {
+        if let Some(page) = pages.iter().find(|page| page.author.cluster_id != self.plan.author.cluster_id) {
+            return Err(Error::damaged(&names::page(page.number), "it is of another cluster").into());
         }
-    }
-
-    /// Reads what the plan needs of the chosen ranges. Returns whether later points need nothing more of them.
-    fn read(&mut self, page: &Page, is_chosen: fn(&Range) -> bool) -> Result<bool, E> {
-        let mut is_finished = true;
-        for shipment in &page.shipments {
-            let mut unpacker = Unpacker::new(self.archive, shipment, page.number);
-            for range in shipment.ranges.iter().filter(|range| is_chosen(range)) {
-                if self.wants(range.group) && self.plan.tracks.contains(&(range.group, range.incarnation)) {
-                    is_finished &= self.read_range(&mut unpacker, range)?;
+        let fetched = self.fetch(pages, is_chosen)?;
+        let mut unfinished = BTreeMap::new();
+        for page in pages {
+            for shipment in &page.shipments {
+                let mut unpacker = Unpacker::new(self.archive, shipment, page.number, &fetched);
+                for range in shipment.ranges.iter().filter(|range| is_chosen(range)) {
+                    if self.is_useful(range) && !self.read_range(&mut unpacker, range)? {
+                        unfinished.entry(page.number).or_insert_with(|| page.digest());
+                    }
                 }
             }
         }
-        Ok(is_finished)
+        Ok(unfinished)
     }
 
+    /// Fetches shipments of one part together. A quiet cluster writes many small ones.
+    fn fetch(&self, pages: &[Page], is_chosen: fn(&Range) -> bool) -> Result<Fetched, Error> {
+        let is_needed = |range: &Range| is_chosen(range) && self.is_useful(range) && self.is_due(range);
+        let (mut names, mut room) = (Vec::new(), PART_BYTES as u64);
+        for shipment in pages.iter().flat_map(|page| &page.shipments) {
+            if let [part] = shipment.parts[..]
+                && part.stored_bytes <= room
+                && names.len() < PARTS_AT_ONCE
+                && shipment.ranges.iter().any(is_needed)
+            {
+                room -= part.stored_bytes;
+                names.push(shipment.part_name(0));
+            }
+        }
+        let objects = self.archive.store.get_all(&names)?;
+        Ok(names.into_iter().zip(objects).collect())
+    }
+
+    /// Whether this point or a later one may need the range.
+    fn is_useful(&self, range: &Range) -> bool {
+        let have = index_in(self.places, range);
+        self.wants(range.group)
+            && self.plan.tracks.contains(&(range.group, range.incarnation))
+            && have < range.to
+            && (range.kind != Kind::BaseState || have == 0)
+    }
+
+    /// Whether the range begins before the point. A state must also end there.
+    fn is_due(&self, range: &Range) -> bool {
+        let (have, wanted) = (index_in(self.places, range), index_in(&self.plan.places, range));
+        if range.kind == Kind::Entries { have.max(range.after) < wanted } else { range.to <= wanted }
+    }
+
+    /// Returns whether later points need nothing more of the range.
     fn read_range(&mut self, unpacker: &mut Unpacker<'_>, range: &Range) -> Result<bool, E> {
         let Range { group, incarnation, .. } = *range;
-        let index_in = |places: &BTreeMap<GroupId, Place>| {
-            places.get(&group).filter(|place| place.incarnation == incarnation).map_or(0, |place| place.index)
-        };
-        let (have, wanted) = (index_in(self.places), index_in(&self.plan.places));
-        if range.to <= have || (range.kind == Kind::BaseState && have > 0) {
-            return Ok(true);
-        }
-        let is_due = if range.kind == Kind::Entries { 0 < have && have < wanted } else { range.to <= wanted };
-        if is_due && range.after <= have {
+        let (have, wanted) = (index_in(self.places, range), index_in(&self.plan.places, range));
+        if self.is_due(range) && range.after <= have && (have > 0 || range.is_whole()) {
             unpacker.read(range, (have, wanted), |piece| {
                 let reached = match piece {
                     Piece::Entry { index, .. } | Piece::Machine { index, .. } => Some(index),
@@ -221,4 +251,9 @@ impl<E: From<Error>> Pass<'_, E> {
         }
         Ok(range.to <= wanted)
     }
+}
+
+/// The index of the range's group and incarnation in `places`; 0 if it is not there.
+fn index_in(places: &BTreeMap<GroupId, Place>, range: &Range) -> u64 {
+    places.get(&range.group).filter(|place| place.incarnation == range.incarnation).map_or(0, |place| place.index)
 }

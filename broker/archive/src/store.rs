@@ -8,6 +8,11 @@ pub trait Store: Send + Sync {
     /// Returns `None` if there is no such object.
     fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError>;
 
+    /// As [`Store::get`] for a few objects. A store that is far away asks for them at the same time.
+    fn get_all(&self, names: &[String]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        names.iter().map(|name| self.get(name)).collect()
+    }
+
     /// Writes an object, whole or not at all, unless one of this name exists.
     fn create(&self, name: &str, bytes: Bytes) -> Result<Creation, StoreError>;
 

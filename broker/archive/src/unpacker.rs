@@ -1,22 +1,28 @@
 //! Reads the records of a shipment, with one part in memory.
 
+use std::collections::BTreeMap;
+
 use bytes::{Buf, Bytes};
 
 use crate::packer::RECORD_HEADER_BYTES;
 use crate::{Archive, Error, Kind, PART_BYTES, Piece, Range, Shipment, names};
+
+/// Parts that were fetched ahead, by name; `None` for one that is missing.
+pub(crate) type Fetched = BTreeMap<String, Option<Bytes>>;
 
 pub(crate) struct Unpacker<'a> {
     archive: &'a Archive,
     shipment: &'a Shipment,
     /// The page that lists the shipment.
     page: u64,
-    /// The number and the content of the part that was read last.
-    part: Option<(u64, Bytes)>,
+    fetched: &'a Fetched,
+    /// The number of the part that was read last, and its content or what is wrong with it.
+    part: Option<(u64, Result<Bytes, Error>)>,
 }
 
 impl<'a> Unpacker<'a> {
-    pub fn new(archive: &'a Archive, shipment: &'a Shipment, page: u64) -> Unpacker<'a> {
-        Unpacker { archive, shipment, page, part: None }
+    pub fn new(archive: &'a Archive, shipment: &'a Shipment, page: u64, fetched: &'a Fetched) -> Unpacker<'a> {
+        Unpacker { archive, shipment, page, fetched, part: None }
     }
 
     /// Passes the records of `range` with indexes in `above + 1..=up_to` to `take`.
@@ -71,18 +77,20 @@ impl<'a> Unpacker<'a> {
     }
 
     fn part(&mut self, number: u64) -> Result<Bytes, Error> {
-        if let Some((_, content)) = self.part.as_ref().filter(|(held, _)| *held == number) {
-            return Ok(content.clone());
-        }
-        self.part = None;
+        let held = self.part.take().filter(|(held, _)| *held == number);
+        let part = held.unwrap_or_else(|| (number, self.open_part(number)));
+        self.part.insert(part).1.clone()
+    }
+
+    fn open_part(&self, number: u64) -> Result<Bytes, Error> {
         let listed = self.shipment.parts.get(number as usize).ok_or_else(|| self.mismatch())?;
         let name = self.shipment.part_name(number);
-        let opened = self.archive.open(&name, PART_BYTES)?;
-        if opened.checksum != listed.checksum {
-            return Err(Error::damaged(&name, format!("it is not the part that {} lists", names::page(self.page))));
+        let object = self.fetched.get(&name).cloned().map_or_else(|| self.archive.store.get(&name), Ok)?;
+        let opened = self.archive.open(&name, object, PART_BYTES)?;
+        match opened.checksum == listed.checksum {
+            true => Ok(opened.content),
+            false => Err(Error::damaged(&name, format!("it is not the part that {} lists", names::page(self.page)))),
         }
-        self.part = Some((number, opened.content.clone()));
-        Ok(opened.content)
     }
 
     fn mismatch(&self) -> Error {

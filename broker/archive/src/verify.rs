@@ -1,6 +1,6 @@
 //! Reads everything that an archive keeps.
 
-use crate::unpacker::Unpacker;
+use crate::unpacker::{Fetched, Unpacker};
 use crate::{Archive, Error, Head, Page, names};
 
 /// A verification stops after this many problems.
@@ -46,8 +46,9 @@ impl Archive {
     }
 
     fn verify_parts(&self, page: &Page, verified: &mut Verified) -> Result<(), Error> {
+        let none = Fetched::new();
         for shipment in &page.shipments {
-            let mut unpacker = Unpacker::new(self, shipment, page.number);
+            let mut unpacker = Unpacker::new(self, shipment, page.number, &none);
             for range in &shipment.ranges {
                 if verified.note(unpacker.read(range, (0, range.to), |_| Ok(())))?.is_some() {
                     verified.ranges += 1;
