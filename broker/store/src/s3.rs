@@ -1,0 +1,220 @@
+//! A store on S3, or on what is compatible with it.
+
+use std::cell::RefCell;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::{StreamExt, TryStreamExt};
+use holdfast_archive::{Creation, Store, StoreError};
+use object_store::aws::{AmazonS3, AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::list::{PaginatedListOptions, PaginatedListStore};
+use object_store::path::Path;
+use object_store::{GetOptions, ObjectStore, PutMode, RetryConfig};
+use tokio::runtime::Runtime;
+
+use crate::credentials::AccessKey;
+use crate::transport::{FAILURE, Failure, Transport};
+use crate::{Credentials, Settings, SettingsError};
+
+/// Few, so that the caller soon learns of a store that is away. It tries again itself.
+const RETRIES: usize = 3;
+const MAX_LISTED: usize = 1000;
+const READS_AT_ONCE: usize = 16;
+
+/// The variables by which a platform gives a workload its identity.
+const AMBIENT: [(&str, AmazonS3ConfigKey); 6] = [
+    ("AWS_WEB_IDENTITY_TOKEN_FILE", AmazonS3ConfigKey::WebIdentityTokenFile),
+    ("AWS_ROLE_ARN", AmazonS3ConfigKey::RoleArn),
+    ("AWS_ROLE_SESSION_NAME", AmazonS3ConfigKey::RoleSessionName),
+    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", AmazonS3ConfigKey::ContainerCredentialsRelativeUri),
+    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", AmazonS3ConfigKey::ContainerCredentialsFullUri),
+    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", AmazonS3ConfigKey::ContainerAuthorizationTokenFile),
+];
+
+pub(crate) struct S3 {
+    client: AmazonS3,
+    bucket: String,
+    /// Empty, or ends with a slash.
+    prefix: String,
+    /// The calling threads drive it. `None` only while the store is dropped.
+    runtime: Option<Runtime>,
+}
+
+/// A request that has failed after all its attempts.
+struct Failed {
+    /// `None` if there was no attempt, or its answer was of no use.
+    failure: Option<Failure>,
+    error: StoreError,
+}
+
+impl S3 {
+    pub fn new(settings: &Settings, bucket: &str, prefix: &str) -> Result<S3, SettingsError> {
+        let transport = Transport::new(settings)?;
+        let retry = RetryConfig { max_retries: RETRIES, retry_timeout: transport.limit, ..RetryConfig::default() };
+        let builder = AmazonS3Builder::new()
+            .with_bucket_name(bucket)
+            .with_region(settings.region.as_deref().unwrap_or("us-east-1"))
+            .with_retry(retry)
+            .with_http_connector(transport);
+        let builder = match &settings.endpoint {
+            Some(endpoint) => builder.with_endpoint(endpoint),
+            // Amazon's certificate does not cover a bucket's name with dots.
+            None => builder.with_virtual_hosted_style_request(!bucket.contains(['.', '_'])),
+        };
+        let builder = match settings.credentials {
+            // With a provider of its own, the library asks no other source, such as the instance's metadata address.
+            Credentials::Keys => {
+                let key = AccessKey(settings.credentials_path.clone());
+                key.read()?;
+                builder.with_credentials(Arc::new(key))
+            }
+            Credentials::Ambient => {
+                AMBIENT.into_iter().fold(builder, |builder, (name, key)| match std::env::var(name) {
+                    Ok(value) => builder.with_config(key, value),
+                    Err(_) => builder,
+                })
+            }
+        };
+        let failed = |why: String| SettingsError(format!("the client for S3 cannot be set up: {why}"));
+        let client = builder.build().map_err(|error| failed(error.to_string()))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let runtime = Some(runtime.map_err(|error| failed(error.to_string()))?);
+        let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
+        Ok(S3 { client, bucket: bucket.to_owned(), prefix, runtime })
+    }
+
+    fn path(&self, name: &str) -> object_store::Result<Path> {
+        Ok(Path::parse(format!("{}{name}", self.prefix))?)
+    }
+
+    fn wait<T>(&self, future: impl Future<Output = T>) -> T {
+        self.runtime.as_ref().expect("the store is not being dropped").block_on(future)
+    }
+
+    async fn request<T>(
+        &self,
+        verb: &str,
+        name: &str,
+        request: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T, Failed> {
+        let noted = FAILURE.scope(RefCell::new(None), async { (request.await, FAILURE.with(RefCell::take)) });
+        let (outcome, failure) = noted.await;
+        outcome.map_err(|error| {
+            let (is_passing, why) = failure.as_ref().map_or_else(|| (false, error.to_string()), explain);
+            let text = format!("{verb} s3://{}/{}{name}: {why}", self.bucket, self.prefix);
+            Failed {
+                failure,
+                error: if is_passing { StoreError::Unreachable(text) } else { StoreError::Refused(text) },
+            }
+        })
+    }
+
+    async fn read(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        let request = async { self.client.get_opts(&self.path(name)?, GetOptions::default()).await?.bytes().await };
+        match self.request("reading", name, request).await {
+            Ok(bytes) => Ok(Some(bytes)),
+            Err(Failed { failure: Some(Failure::Answer { code, .. }), .. }) if code == "NoSuchKey" => Ok(None),
+            Err(failed) => Err(failed.error),
+        }
+    }
+}
+
+/// Whether a failure may pass by itself, and its description.
+fn explain(failure: &Failure) -> (bool, String) {
+    let (status, code) = match failure {
+        Failure::Connecting(why) if why.contains("certificate") => {
+            return (false, format!("{why}; check endpoint and caFile"));
+        }
+        Failure::Connecting(why) | Failure::NoAnswer(why) => return (true, why.clone()),
+        Failure::Answer { status, code } => (status.as_u16(), code.as_str()),
+    };
+    let (is_passing, advice) = match (status, code) {
+        (_, "NoSuchBucket") => (false, "; create the bucket"),
+        (_, "RequestTimeTooSkewed") => (false, "; this machine's clock is wrong"),
+        (300..=399, _) | (_, "AuthorizationHeaderMalformed") => (false, "; check region and endpoint"),
+        (401 | 403, _) => (false, "; check the access key, and that it may list, get, put and delete objects"),
+        (501, _) => (false, "; the store must support conditional writes"),
+        (507, _) => (false, "; the store is full"),
+        (408 | 409 | 429 | 500.., _) | (_, "RequestTimeout") => (true, ""),
+        _ => (false, ""),
+    };
+    (is_passing, format!("{}{advice}", format!("status {status} {code}").trim_end()))
+}
+
+impl Store for S3 {
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.wait(self.read(name))
+    }
+
+    fn get_all(&self, names: &[String]) -> Result<Vec<Option<Bytes>>, StoreError> {
+        self.wait(futures::stream::iter(names).map(|name| self.read(name)).buffered(READS_AT_ONCE).try_collect())
+    }
+
+    fn create(&self, name: &str, bytes: Bytes) -> Result<Creation, StoreError> {
+        let request = async { self.client.put_opts(&self.path(name)?, bytes.into(), PutMode::Create.into()).await };
+        let Err(Failed { failure, error }) = self.wait(self.request("writing", name, request)) else {
+            return Ok(Creation::Created);
+        };
+        match (failure, error) {
+            // Some stores answer 304 where Amazon answers 412.
+            (Some(Failure::Answer { status, .. }), _) if matches!(status.as_u16(), 304 | 412) => Ok(Creation::Exists),
+            (Some(Failure::Answer { .. } | Failure::NoAnswer(_)), StoreError::Unreachable(why)) => {
+                Ok(Creation::Unknown(why))
+            }
+            (_, error) => Err(error),
+        }
+    }
+
+    fn list(&self, folder: &str, after: &str, limit: usize) -> Result<Vec<String>, StoreError> {
+        let prefix = format!("{}{folder}", self.prefix);
+        let offset = (!after.is_empty()).then(|| format!("{}{after}", self.prefix));
+        let (mut names, mut page_token) = (Vec::<String>::new(), None);
+        // An answer may have fewer names than were asked for, even none, although there are more.
+        while names.len() < limit {
+            let max_keys = Some((limit - names.len()).min(MAX_LISTED));
+            let options = PaginatedListOptions {
+                offset: offset.clone(),
+                max_keys,
+                page_token: page_token.clone(),
+                ..Default::default()
+            };
+            let page = self.wait(self.request("listing", folder, self.client.list_paginated(Some(&prefix), options)));
+            let page = page.map_err(|failed| failed.error)?;
+            let found = page.result.objects.iter().filter_map(|it| it.location.as_ref().strip_prefix(&self.prefix));
+            for name in found.filter(|name| name.starts_with(folder)) {
+                if name <= names.last().map_or(after, String::as_str) {
+                    return Err(StoreError::Refused(format!("s3://{} does not list objects in order", self.bucket)));
+                }
+                names.push(name.to_owned());
+            }
+            let next = page.page_token.filter(|token| !token.is_empty());
+            if next.is_some() && next == page_token {
+                return Err(StoreError::Refused(format!("s3://{} lists the same page again", self.bucket)));
+            }
+            page_token = next;
+            if page_token.is_none() {
+                break;
+            }
+        }
+        names.truncate(limit);
+        Ok(names)
+    }
+
+    fn delete(&self, names: &[String]) -> Result<(), StoreError> {
+        for names in names.chunks(MAX_LISTED) {
+            let paths: Vec<_> = names.iter().map(|name| self.path(name)).collect();
+            let request = self.client.delete_stream(futures::stream::iter(paths).boxed()).try_collect::<Vec<_>>();
+            self.wait(self.request("deleting from", &names[0], request)).map_err(|failed| failed.error)?;
+        }
+        Ok(())
+    }
+}
+
+impl Drop for S3 {
+    /// Does not wait, so that the store can also be dropped in an asynchronous task.
+    fn drop(&mut self) {
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}

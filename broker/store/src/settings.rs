@@ -1,0 +1,160 @@
+//! A store in the broker's configuration.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use holdfast_archive::{Keys, Store};
+use serde::{Deserialize, Serialize};
+
+use crate::directory::Directory;
+use crate::s3::S3;
+
+/// Says which setting is wrong. It never contains a secret.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct SettingsError(pub(crate) String);
+
+/// Holds no secret, only the paths of secrets. All but `url` is for S3.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Settings {
+    /// `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, or the path of a directory. The directory must exist.
+    pub url: String,
+    /// Required for Amazon S3. With an `endpoint` the default is `us-east-1`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub region: Option<String>,
+    /// `https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub endpoint: Option<String>,
+    /// Certificates in PEM that are trusted instead of the bundled public ones.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ca_file: Option<PathBuf>,
+    #[serde(default, skip_serializing_if = "Credentials::is_keys")]
+    pub credentials: Credentials,
+    /// A mounted Secret, or a file with lines `NAME=VALUE`: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and perhaps
+    /// `AWS_SESSION_TOKEN`. It is read for each request. Without it, the environment must have these variables.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credentials_path: Option<PathBuf>,
+    /// The time for one attempt of a request, and again for each 2 MiB that it moves. The default is 10.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeout_seconds: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Credentials {
+    /// An access key is required.
+    #[default]
+    Keys,
+    /// The identity of the workload: a web identity (IRSA), a pod or task identity, or else that of the instance, from
+    /// its metadata address.
+    Ambient,
+}
+
+/// The archive's encryption keys in the broker's configuration.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Encryption {
+    /// See [`crate::read_keys`].
+    pub keys_path: PathBuf,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active_key: Option<String>,
+}
+
+impl Encryption {
+    pub fn read(&self) -> Result<Keys, SettingsError> {
+        crate::read_keys(&self.keys_path, self.active_key.as_deref())
+    }
+}
+
+impl Credentials {
+    fn is_keys(&self) -> bool {
+        *self == Credentials::Keys
+    }
+}
+
+enum Location<'a> {
+    Directory(PathBuf),
+    S3 { bucket: &'a str, prefix: &'a str },
+}
+
+impl Settings {
+    /// Checks the settings without reading a file.
+    pub fn check(&self) -> Result<(), SettingsError> {
+        self.location().map(drop)
+    }
+
+    /// The directory, if the store is one.
+    pub fn directory(&self) -> Option<PathBuf> {
+        match self.location() {
+            Ok(Location::Directory(path)) => Some(path),
+            _ => None,
+        }
+    }
+
+    /// Reads the access key and the certificates, and sends no request. A writer then calls
+    /// [`holdfast_archive::Archive::probe`].
+    pub fn open(&self) -> Result<Arc<dyn Store>, SettingsError> {
+        Ok(match self.location()? {
+            Location::Directory(path) => Arc::new(Directory::new(path)),
+            Location::S3 { bucket, prefix } => Arc::new(S3::new(self, bucket, prefix)?),
+        })
+    }
+
+    /// The messages do not quote a URL, since somebody may have put a password into it.
+    fn location(&self) -> Result<Location<'_>, SettingsError> {
+        let directory = |path: &str| {
+            require(!path.is_empty(), "url is empty: it must be s3://BUCKET/PREFIX or a directory")?;
+            let only_url = Settings { url: self.url.clone(), ..Settings::default() };
+            require(*self == only_url, "url is a directory, and the other settings of a store are only for S3")?;
+            Ok(Location::Directory(path.into()))
+        };
+        match self.url.split_once("://").map(|(scheme, rest)| (scheme.to_ascii_lowercase(), rest)) {
+            None => directory(&self.url),
+            Some((scheme, path)) if scheme == "file" && path.starts_with('/') => directory(path),
+            Some((scheme, rest)) if scheme == "s3" => {
+                let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
+                let prefix = prefix.trim_end_matches('/');
+                self.check_s3(bucket, prefix)?;
+                Ok(Location::S3 { bucket, prefix })
+            }
+            Some(_) => Err(SettingsError(
+                "url must be s3://BUCKET/PREFIX or file:///DIRECTORY; the address of a server goes into endpoint"
+                    .into(),
+            )),
+        }
+    }
+
+    fn check_s3(&self, bucket: &str, prefix: &str) -> Result<(), SettingsError> {
+        let is_bucket = is_word(bucket, "-._") && bucket.starts_with(|first: char| first.is_ascii_alphanumeric());
+        require(is_bucket, "the bucket in url may have letters, digits, '-', '.' and '_', and no credentials")?;
+        require(!bucket.ends_with("--x-s3"), "url names a directory bucket, which does not list objects in order")?;
+        let is_folder = |folder: &str| is_word(folder, "-._=") && folder != "." && folder != "..";
+        let rule = "the prefix in url must be names of letters, digits, '-', '.', '_' and '=', with '/' between them";
+        require(prefix.is_empty() || prefix.split('/').all(is_folder), rule)?;
+        require(self.region.as_ref().is_none_or(|it| is_word(it, "-_")), "region must be a name such as eu-north-1")?;
+        require(self.region.is_some() || self.endpoint.is_some(), "set region, or endpoint for a store not of Amazon")?;
+        let rule = "endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without credentials, bucket or path";
+        require(self.endpoint.as_deref().is_none_or(is_endpoint), rule)?;
+        let is_plain = self.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
+        require(!is_plain || self.ca_file.is_none(), "caFile needs an endpoint with https")?;
+        let is_twice = self.credentials == Credentials::Ambient && self.credentials_path.is_some();
+        require(!is_twice, "set either credentialsPath or 'credentials: Ambient'")?;
+        require(self.timeout_seconds.is_none_or(|it| (1..=3600).contains(&it)), "timeoutSeconds must be 1 to 3600")
+    }
+}
+
+fn require(holds: bool, rule: &str) -> Result<(), SettingsError> {
+    if holds { Ok(()) } else { Err(SettingsError(rule.to_owned())) }
+}
+
+fn is_word(text: &str, others: &str) -> bool {
+    !text.is_empty() && text.chars().all(|letter| letter.is_ascii_alphanumeric() || others.contains(letter))
+}
+
+/// The library panics if either of its two parsers refuses an address.
+fn is_endpoint(text: &str) -> bool {
+    let host = text.strip_prefix("https://").or_else(|| text.strip_prefix("http://"));
+    host.is_some_and(|host| is_word(host.trim_end_matches('/'), "-._:[]"))
+        && text.parse::<http::Uri>().is_ok()
+        && url::Url::parse(text).is_ok()
+}

@@ -1,0 +1,139 @@
+//! HTTP for `object_store`, on hyper and rustls, with time limits.
+
+use std::cell::RefCell;
+use std::error::Error;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::StatusCode;
+use http_body_util::BodyExt;
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::{Client, connect};
+use hyper_util::rt::{TokioExecutor, TokioTimer};
+use object_store::ClientOptions;
+use object_store::client::{
+    HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpRequestBody, HttpResponse, HttpService,
+};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use tokio::time::{Instant, timeout_at};
+
+use crate::{Credentials, Settings, SettingsError, secret};
+
+/// A request gets its time limit once more for this many bytes.
+const BYTES_IN_LIMIT: usize = 2 << 20;
+/// More than the largest object of an archive.
+const MAX_ANSWER_BYTES: usize = 260 << 20;
+const IDLE_CONNECTION: Duration = Duration::from_secs(15);
+
+/// Why an attempt failed. The library's own errors hide the status, and quote answers, which may name the access key.
+#[derive(Clone, Debug)]
+pub(crate) enum Failure {
+    /// `code` is S3's name of the error, or empty.
+    Answer { status: StatusCode, code: String },
+    /// Nothing was sent.
+    Connecting(String),
+    /// The request may have had its effect.
+    NoAnswer(String),
+}
+
+tokio::task_local! {
+    /// The failure of the latest attempt of the current request.
+    pub(crate) static FAILURE: RefCell<Option<Failure>>;
+}
+
+#[derive(Clone, Debug)]
+pub(crate) struct Transport {
+    client: Client<HttpsConnector<connect::HttpConnector>, HttpRequestBody>,
+    pub limit: Duration,
+}
+
+impl Transport {
+    pub fn new(settings: &Settings) -> Result<Transport, SettingsError> {
+        let limit = Duration::from_secs(settings.timeout_seconds.unwrap_or(10).into());
+        let tls = rustls::ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .with_safe_default_protocol_versions()
+            .map_err(|error| SettingsError(format!("TLS cannot be set up: {error}")))?
+            .with_root_certificates(roots(settings)?)
+            .with_no_client_auth();
+        let mut tcp = connect::HttpConnector::new();
+        tcp.enforce_http(false);
+        tcp.set_nodelay(true);
+        tcp.set_connect_timeout(Some(limit / 2));
+        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http().enable_http1();
+        let mut client = Client::builder(TokioExecutor::new());
+        client.pool_timer(TokioTimer::new()).pool_idle_timeout(IDLE_CONNECTION);
+        Ok(Transport { client: client.build(connector.wrap_connector(tcp)), limit })
+    }
+
+    async fn exchange(&self, request: HttpRequest) -> Result<http::Response<Vec<u8>>, Failure> {
+        let (began, sent) = (Instant::now(), request.body().content_length());
+        let deadline = |received: usize| began + self.limit * (1 + (sent + received) / BYTES_IN_LIMIT) as u32;
+        let late = |_| Failure::NoAnswer(format!("no whole answer in {} s", began.elapsed().as_secs()));
+        let response = timeout_at(deadline(0), self.client.request(request)).await.map_err(late)?;
+        let response = response.map_err(|error| match error.is_connect() {
+            true => Failure::Connecting(cause(&error)),
+            false => Failure::NoAnswer(cause(&error)),
+        });
+        let (head, mut body) = response?.into_parts();
+        let mut bytes = Vec::new();
+        while let Some(frame) = timeout_at(deadline(bytes.len()), body.frame()).await.map_err(late)? {
+            if let Some(data) = frame.map_err(|error| Failure::NoAnswer(cause(&error)))?.data_ref() {
+                bytes.extend_from_slice(data);
+            }
+            if bytes.len() > MAX_ANSWER_BYTES {
+                return Err(Failure::NoAnswer("the answer is larger than any object of an archive".into()));
+            }
+        }
+        Ok(http::Response::from_parts(head, bytes))
+    }
+}
+
+impl HttpConnector for Transport {
+    fn connect(&self, _: &ClientOptions) -> object_store::Result<HttpClient> {
+        Ok(HttpClient::new(self.clone()))
+    }
+}
+
+#[async_trait::async_trait]
+impl HttpService for Transport {
+    async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
+        let outcome = self.exchange(request).await;
+        let failure = match &outcome {
+            Ok(answer) if answer.status().is_success() => None,
+            Ok(answer) => Some(Failure::Answer { status: answer.status(), code: error_code(answer.body()) }),
+            Err(failure) => Some(failure.clone()),
+        };
+        let _ = FAILURE.try_with(|latest| latest.replace(failure));
+        // This kind is always tried again. That is safe for a write too, since it is create-only.
+        let again = |failure| HttpError::new(HttpErrorKind::Request, io::Error::other(format!("{failure:?}")));
+        outcome.map(|answer| answer.map(Into::into)).map_err(again)
+    }
+}
+
+fn roots(settings: &Settings) -> Result<rustls::RootCertStore, SettingsError> {
+    let mut roots = rustls::RootCertStore::empty();
+    if let Some(path) = &settings.ca_file {
+        let file = secret::file(path)?;
+        let pem = file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&file);
+        if roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).map_while(Result::ok)).0 == 0 {
+            return Err(SettingsError(format!("caFile {} has no certificate in PEM", path.display())));
+        }
+    }
+    // A web identity is exchanged at a public service.
+    if settings.ca_file.is_none() || settings.credentials == Credentials::Ambient {
+        roots.add_parsable_certificates(webpki_root_certs::TLS_SERVER_ROOT_CERTS.iter().cloned());
+    }
+    Ok(roots)
+}
+
+fn cause(error: &(dyn Error + 'static)) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
+fn error_code(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(&body[..body.len().min(4096)]);
+    let code = text.split_once("<Code>").map_or("", |(_, rest)| rest);
+    code.chars().take_while(char::is_ascii_alphanumeric).take(64).collect()
+}

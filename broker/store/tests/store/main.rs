@@ -1,0 +1,6 @@
+//! Stores in a directory, on a scripted server on loopback, and on MinIO.
+
+mod contract;
+mod mock;
+mod s3;
+mod settings;
