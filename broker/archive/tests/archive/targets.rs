@@ -128,3 +128,21 @@ fn a_head_and_a_time_take_few_pages() {
     assert_eq!(source.archive.plan(&source.head, &Target::Time(61_500), false).unwrap().point.point, 61);
     assert!(source.store.requests() - before <= 21 + 10);
 }
+
+#[test]
+fn retention_keeps_a_part_that_was_ordered_before_the_base_that_lists_it() {
+    let mut source = Source::new(keys());
+    source.run(1);
+    source.second(1);
+    let late = source.ship(&source.entries());
+    source.page(Draft::default());
+    source.page(Draft { begins_base: true, ..Draft::default() });
+    let states: Vec<_> = source.head.base_lacks().map(|lack| (Kind::BaseState, lack)).collect();
+    source.shipments = vec![source.ship(&states), late];
+    source.page(Draft::default());
+    source.base();
+    source.page(Draft { keep_from_ms: Some(u64::MAX), ..Draft::default() });
+    source.prune();
+    assert!(!source.names().contains(&names::page(2)));
+    restore(&source.archive, &Target::Point(3), false).unwrap();
+}
