@@ -78,6 +78,17 @@ calls! {
     RenewHold { id: String }: PUT "/v1/backup/barriers/{id}", HoldRenewal => Done;
     ReleaseHold { id: String }: DELETE "/v1/backup/barriers/{id}" => Done;
 
+    GetArchive: GET "/v1/archive" => ArchiveStatus;
+    /// Only the leader of the metadata group can answer this and the next call.
+    PutArchiveBackup { name: String }: PUT "/v1/archive/backups/{name}", ArchiveBackupRequest => ArchiveBackup;
+    ReleaseArchiveBackup { name: String }: DELETE "/v1/archive/backups/{name}" => Done;
+    PutHandOver: PUT "/v1/archive/hand-over", HandOverRequest => Done;
+
+    GetSource: GET "/v1/source" => SourceProgress;
+    ReadSource: PUT "/v1/source", SourceOrder => SourceProgress;
+    ApplySource: POST "/v1/source/apply", ApplySourceRequest => SourceProgress;
+    DiscardSource: DELETE "/v1/source" => Done;
+
     GetRestore: GET "/v1/restore" => RestoreProgress;
     /// The body is the backup's manifest.
     BeginRestore { backup: String, sha256: String }:

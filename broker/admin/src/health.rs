@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::{ArchiveStatus, NamedQueues, SourceProgress};
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum MemberState {
@@ -50,6 +52,14 @@ pub struct Health {
     pub zone_fault_blocker: Option<String>,
     /// What `zone_fault_blocker` describes in a text. Empty if an older broker does not send it.
     pub zone_faults: Vec<ZoneFault>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<SourceProgress>,
+    /// After a restore from an archive or a promotion: queues led by the broker that have not had a majority of their
+    /// intended copies yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lacking_copies: Option<NamedQueues>,
 }
 
 /// Groups led by the broker that would stop if one of these zones failed.

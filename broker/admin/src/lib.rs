@@ -8,6 +8,7 @@
 //!   one that only a newer broker sends is ignored.
 //! - Brokers refuse a body with an unknown field. So a new field of a body is left out unless it is set.
 
+mod archive;
 mod backup;
 mod call;
 pub mod calls;
@@ -21,8 +22,13 @@ mod queues;
 mod recovery;
 mod refusal;
 mod restore;
+mod source;
 mod users;
 
+pub use archive::{
+    ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver,
+    HandOverRequest, HandOverStage, NamedQueues, Promotion, Superseded,
+};
 pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Holds, MissingGroup};
 pub use call::{Call, Done, Encoded, percent_encoded};
 pub use client::{ADMIN_PORT, AdminClient, Answer, TOKEN_HEADER};
@@ -38,4 +44,5 @@ pub use recovery::{
 };
 pub use refusal::{CallError, ErrorBody};
 pub use restore::{ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState, StepDone};
+pub use source::{ApplySourceRequest, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
 pub use users::{Credentials, Password, User, Users};
