@@ -147,6 +147,14 @@ test-dashboards: ## the queries of RabbitMQ's Grafana dashboards against a Prome
 test-csi: programs ## the test storage's driver against csi-sanity (as root)
 	tests/csi/sanity $(BIN)/holdfast-csi
 
+.PHONY: minio
+minio:
+	tests/cluster/build minio
+
+.PHONY: test-store
+test-store: minio ## what an archive needs of S3, against MinIO
+	tests/real-store cargo test --locked --workspace --test store -- --ignored a_real_server_keeps_the_contract
+
 .PHONY: test-image
 test-image: images ## the broker's image without arguments, under a containerd of its own (as root)
 	$(CACHE)/python/bin/python tests/single-member $(IMAGES)/broker.tar
