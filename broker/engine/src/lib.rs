@@ -11,7 +11,7 @@
 //! | `clients` | AMQP sessions: calls, routes, confirms, deliveries; commands to groups and their answers |
 //! | `leaders` | what the leader of a queue does: entries, effects, copies, dead letters, reads |
 //! | `placement` | where replicas and leaders are: moves, repair |
-//! | `safekeeping` | backups, restores and forced recovery |
+//! | `safekeeping` | backups, the archive, restores and forced recovery |
 //! | `admin` | carries out the requests of the admin API, and makes the reports |
 //! | `api` | the types of the admin API's requests, replies and errors |
 //! | `waiting`, `protocol` | who waits for a command to a group; what members tell each other |
@@ -57,12 +57,15 @@ pub use cluster::identity;
 pub use cluster::peer_message::is_sent_again;
 pub use cluster::workers::{Crew, InTurn, Worker};
 pub use cx::budgets::{Budgets, QueueLimit};
-pub use cx::config::MemberConfig;
+pub use cx::config::{ArchiveSettings, MaxBacklog, MemberConfig};
 pub use cx::metrics::{Metrics, Sizes};
 pub use holdfast_replica::{Encoded, Encoding, is_guarded};
 pub use member::lease_facts::{LeaseMessage, Overheard, overhear};
 pub use member::{Member, Start};
 pub use safekeeping::{backup, queue_recovery, recovery, restore};
+pub use seam::archive::{ArchiveJob, ArchiveLane, ArchiveNews};
+pub use seam::archive_pages::{PageJob, PageNews};
+pub use seam::archive_parts::{ShipJob, ShipNews};
 pub use seam::certificates::{CertificateUsers, CertifiedUser};
 pub use seam::reading::{PayloadsRead, Reading};
 pub use seam::{

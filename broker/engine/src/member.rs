@@ -169,6 +169,7 @@ impl Member {
                 self.stopping = Some(Stopping::Done);
             }
             Input::Hold(news) => self.safekeeping.backup.hold_news(news, &mut self.cluster, &mut self.cx),
+            Input::Archive(news) => self.safekeeping.archive.news(news, &mut self.cluster, &mut self.cx),
             Input::Encoded(encoded) => {
                 if let Some(host) = self.cluster.host.as_mut() {
                     host.handle_encoded(encoded, self.cx.now);
@@ -197,6 +198,7 @@ impl Member {
             self.after_replay();
             self.cluster.begin_to_compare_clocks(&mut self.cx);
             self.adopt_groups();
+            any |= self.safekeeping.archive.flush(&mut self.cluster, &mut self.cx);
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
@@ -286,6 +288,7 @@ impl Member {
             self.leaders.tick_versions(&mut self.cluster, &mut self.cx);
             self.safekeeping.backup.drive_barrier(&mut self.cluster, &mut self.cx);
             self.safekeeping.backup.drive_sealing(&mut self.cluster, &mut self.cx);
+            self.safekeeping.archive.tick(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.tick_shutdown();
         }
@@ -297,7 +300,7 @@ impl Member {
             return self.cx.now;
         }
         let host = self.cluster.host.as_ref().and_then(Hosts::next_deadline);
-        host.map_or(self.next_tick, |due| due.min(self.next_tick))
+        host.into_iter().chain(self.safekeeping.archive.next_deadline()).fold(self.next_tick, Instant::min)
     }
 
     pub fn poll(&mut self) -> Option<Output> {

@@ -10,6 +10,9 @@
 //! Nothing here blocks, and no output needs an immediate answer, so other threads may carry outputs out. Outputs to the
 //! same destination (a client, a link, the journal) must stay in order.
 
+pub(crate) mod archive;
+pub(crate) mod archive_pages;
+pub(crate) mod archive_parts;
 pub(crate) mod certificates;
 pub(crate) mod holds;
 pub(crate) mod reading;
@@ -24,6 +27,7 @@ use holdfast_replica::{Encoded, Encoding};
 use crate::api::{AdminError, AdminReply, AdminRequest};
 use crate::figures::SocketDetails;
 use crate::subject::Subject;
+use archive::{ArchiveJob, ArchiveNews};
 use certificates::CertifiedUser;
 use holds::{HoldNews, HoldOrder};
 use reading::{PayloadsRead, Reading};
@@ -97,6 +101,8 @@ pub enum Input {
 
     /// The report on an [`Output::Hold`].
     Hold(HoldNews),
+    /// The result of an [`Output::Archive`].
+    Archive(ArchiveNews),
     /// The result of an [`Output::Encode`].
     Encoded(Encoded),
     /// The result of an [`Output::Read`].
@@ -135,6 +141,9 @@ pub enum Output {
     Journal(Batch),
     /// Carry out this order about files that are held for a backup.
     Hold(HoldOrder),
+    /// Run [`ArchiveJob::perform`] on the thread of its lane, and answer with [`Input::Archive`]. There are no such
+    /// jobs without [`crate::MemberConfig::archive`].
+    Archive(ArchiveJob),
     /// Encode a copy of a group's state on another thread, and answer with [`Input::Encoded`]. Clients do not wait for
     /// it.
     Encode(Encoding),

@@ -13,6 +13,7 @@
 //! (`network::clients`), for a link (`network::peers`) or for the disk (`threads::core`). [`run`] starts all of it.
 
 pub mod admin;
+pub mod archive;
 pub mod backup;
 pub mod clock;
 pub mod config;

@@ -17,9 +17,11 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
+use crate::archive::threads::ArchiveThreads;
 use crate::backup::holds::HoldKeeper;
 use crate::backup::restored_journal;
 use crate::clock::{Clock, random_u64, random_u128, wall_ms};
+use crate::config::archive::ArchiveConfig;
 use crate::config::{ClientTls, Config, Listen, host_and_port};
 use crate::failure::{ExitKind, Failure};
 use crate::monitoring::memory::{self, Watermark};
@@ -310,6 +312,8 @@ impl Process<'_> {
             .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
         let readers = Readers::start(&reader, &inbox.control)
             .map_err(|error| internal("cannot start the threads that read messages back", &error))?;
+        let archive = ArchiveThreads::start(self.config.archive.as_ref(), &reader, &inbox.control)
+            .map_err(|error| internal("cannot start the threads of the archive", &error))?;
         let services = Services {
             inbox: inbox.clone(),
             journal,
@@ -317,6 +321,7 @@ impl Process<'_> {
             passwords,
             encoder,
             readers,
+            archive,
             metrics,
             sockets: self.runtimes.sockets.handle().clone(),
             links: self.runtimes.links.handle().clone(),
@@ -369,6 +374,7 @@ impl Process<'_> {
             recovered_with: recovery::dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),
             certificate_users: self.config.client_tls().map(ClientTls::users).unwrap_or_default(),
+            archive: self.config.archive.as_ref().map(ArchiveConfig::settings),
             ..MemberConfig::default()
         }
     }

@@ -53,6 +53,8 @@ impl MachineVersion {
     pub const WAITING_DEAD_LETTERS: MachineVersion = MachineVersion(9);
     /// A member tells the sender of a direct reply whether it has kept the reply.
     pub const CONFIRMED_REPLIES: MachineVersion = MachineVersion(9);
+    /// Members make points and ship their logs to an archive.
+    pub const ARCHIVE: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -540,6 +540,7 @@ impl World {
                 }
             }
             Output::Hold(order) => return self.hold(member, order),
+            Output::Archive(job) => return Err(format!("m{member} has no archive, and asks for {job:?}")),
             Output::Encode(encoding) => {
                 let (life, encoded) = (self.processes[member].life, Box::new(encoding.run()));
                 let takes_us = ENCODING_US[self.steps as usize % ENCODING_US.len()].min(self.longest_encoding_us);

@@ -76,6 +76,8 @@ impl Member {
             listeners: Listeners { amqp: at(5672), amqps: at(5671), peer: at(5680), admin: at(5690), http: at(15692) },
             management: None,
             clients: None,
+            archive: None,
+            source: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
             tls: member.tls.clone(),
             limits: Limits {

@@ -125,6 +125,8 @@ impl MemberPlan {
             },
             management: Some(management),
             clients: None,
+            archive: None,
+            source: None,
             advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits { journal_segment_mib: SEGMENT_MIB, workers, ..Limits::default() },

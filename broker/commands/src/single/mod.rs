@@ -115,6 +115,8 @@ fn config(args: &SingleArgs, amqp_port: u16, volume: &Volume) -> Config {
         },
         management: Some(ManagementConfig { listen: public(args.management_port), ..ManagementConfig::default() }),
         clients: None,
+        archive: None,
+        source: None,
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

@@ -45,6 +45,34 @@ pub struct MemberConfig {
     /// The disks that the last forced recovery of this member's data directory relied on. Empty if there was no
     /// recovery.
     pub recovered_with: Vec<MemberUuid>,
+    pub archive: Option<ArchiveSettings>,
+}
+
+/// The archive that the cluster writes. The driver has its store and its keys.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveSettings {
+    pub url: String,
+    /// For how long each point can be restored.
+    pub retention_ms: u64,
+    /// If false, the archive is written only until a backup is complete.
+    pub continuous: bool,
+    /// The time between two pages.
+    pub interval_ms: u64,
+    pub max_backlog: MaxBacklog,
+}
+
+/// How much a member keeps only because the archive lacks it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MaxBacklog {
+    /// Of the member's disk.
+    Percent(u32),
+    Bytes(u64),
+}
+
+impl Default for MaxBacklog {
+    fn default() -> Self {
+        Self::Percent(20)
+    }
 }
 
 impl Default for MemberConfig {
@@ -67,6 +95,7 @@ impl Default for MemberConfig {
             recover_after: None,
             replication: HostConfig::default(),
             recovered_with: Vec::new(),
+            archive: None,
         }
     }
 }

@@ -11,6 +11,7 @@
 //! tls: {ca: /etc/holdfast/tls/ca.crt, cert: /etc/holdfast/tls/tls.crt, key: /etc/holdfast/tls/tls.key}
 //! ```
 
+pub mod archive;
 mod text;
 pub mod text_file;
 
@@ -26,6 +27,7 @@ use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+use crate::config::archive::{ArchiveConfig, SourceConfig};
 use crate::config::text::{Complaint, Node};
 use crate::failure::{ExitKind, Failure};
 
@@ -56,6 +58,12 @@ pub struct Config {
     /// If this is `None`, the key is not written, since earlier releases refuse it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub clients: Option<ClientsConfig>,
+    /// If this is `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveConfig>,
+    /// If this is `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<SourceConfig>,
     #[serde(deserialize_with = "section")]
     pub advertise: Advertise,
     #[serde(deserialize_with = "section")]
@@ -465,6 +473,8 @@ impl Config {
             let user = "name the user with whom the cluster was founded; no certificate can log in as that user";
             need(tls.default_user.is_some(), "clients.tls.defaultUser", problem, user)?;
         }
+        self.archive.as_ref().map(|archive| archive.check(keys)).transpose()?;
+        self.source.as_ref().map(|source| source.check(keys)).transpose()?;
         need(self.limits.connections > 0, "limits.connections", "is 0", "write a number above 0")?;
         need(
             self.limits.queues != Some(0),
@@ -552,6 +562,8 @@ fn every_key() -> Value {
             }),
             anonymous_user: Some(String::new()),
         }),
+        archive: Some(ArchiveConfig::with_every_key()),
+        source: Some(SourceConfig::with_every_key()),
         advertise: Advertise::default(),
         tls: TlsFiles { ca: PathBuf::new(), cert: PathBuf::new(), key: PathBuf::new() },
         limits: Limits {

@@ -18,6 +18,7 @@ use holdfast_journal::Batch;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
+use crate::archive::threads::ArchiveThreads;
 use crate::clock::{Clock, wall_ms};
 use crate::monitoring::logging::EventLog;
 use crate::monitoring::metrics::NodeMetrics;
@@ -64,6 +65,7 @@ pub struct Services {
     pub passwords: Passwords,
     pub encoder: Encoder,
     pub readers: Readers,
+    pub archive: ArchiveThreads,
     pub metrics: Arc<NodeMetrics>,
     /// The runtime that the sockets of clients run on, and that of the links between members.
     pub sockets: Handle,
@@ -293,6 +295,7 @@ impl Core {
             Output::Undial { address } => self.services.peers.undial(&address),
             Output::Journal(batch) => self.batches.push(batch),
             Output::Hold(order) => self.holds.push(order),
+            Output::Archive(job) => self.services.archive.perform(job),
             Output::Encode(encoding) => self.services.encoder.encode(encoding),
             Output::Read(reading) => self.services.readers.read(reading),
             Output::CheckPassword { token, hash, password } => self.check_password(token, hash, password),

@@ -76,6 +76,8 @@ impl Newcomers {
                 },
                 management: None,
                 clients: None,
+                archive: None,
+                source: None,
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
                 tls: authority.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },

@@ -15,21 +15,21 @@ use super::{Client, Cluster, MemoryDisk, Running, address};
 
 /// Starts a member. Checkpoints come early, so that logs are compacted within a test.
 pub fn start(
+    cluster: &Cluster,
     at: usize,
     boot: u64,
     recovered: Recovered,
     disk: &MemoryDisk,
-    now: Instant,
-    budgets: Budgets,
-    supports: MachineVersion,
 ) -> Result<Member, IdentityError> {
+    let now = cluster.now;
     let config = MemberConfig {
         name: format!("m{at}"),
         zone: format!("zone-{at}"),
         advertise_peer: address(at),
         replication: HostConfig { checkpoint_entries: 100, ..HostConfig::default() },
-        budgets,
-        supports,
+        budgets: cluster.budgets,
+        supports: cluster.builds[at],
+        archive: cluster.archive.settings.clone(),
         // Members of one cluster may have different numbers of workers.
         workers: 1 + at % 3,
         recover_after: Some(Duration::from_secs(15)),
@@ -177,7 +177,7 @@ impl Cluster {
         let mut recovered = disk.recover();
         damage(&mut recovered);
         self.starts += 1;
-        let member = start(at, 1_000 + self.starts, recovered, &disk, self.now, self.budgets, self.builds[at])?;
+        let member = start(self, at, 1_000 + self.starts, recovered, &disk)?;
         self.members[at] = Some(Running { member, dialled: Vec::new() });
         self.settle();
         for other in 0..self.members.len() {

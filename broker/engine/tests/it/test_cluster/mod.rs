@@ -4,6 +4,7 @@
 #![allow(clippy::disallowed_methods, reason = "it notes how long rounds take")]
 #![allow(dead_code, unused_imports)]
 
+mod archive;
 mod client;
 mod disk;
 mod faults;
@@ -17,7 +18,8 @@ use bytes::Bytes;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, AdminRequest, ExpectedMember, UserCredentials};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{
-    AdminRequestId, Budgets, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member, Output, Reading,
+    AdminRequestId, ArchiveSettings, Budgets, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member, Output,
+    Reading,
 };
 use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
@@ -25,6 +27,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_wire::FrameDecoder;
 
+pub use archive::{TestArchive, archive_settings};
 pub use client::{Client, short};
 pub use disk::MemoryDisk;
 use lines::Lines;
@@ -88,6 +91,7 @@ pub struct Cluster {
     pub slow_reader: Option<(usize, Vec<Reading>)>,
     /// All orders about holds that members have carried out.
     pub holds: Vec<(usize, HoldOrder)>,
+    pub archive: TestArchive,
     pub events: Vec<String>,
     pub exits: Vec<(usize, bool, String)>,
     /// Clients whose sockets accept no more data.
@@ -115,7 +119,16 @@ impl Cluster {
     }
 
     pub fn blank_of(builds: Vec<MachineVersion>, budgets: Budgets) -> Cluster {
-        let count = builds.len();
+        Cluster::blank_archiving(builds, budgets, None)
+    }
+
+    pub fn blank_archiving(
+        builds: Vec<MachineVersion>,
+        budgets: Budgets,
+        settings: Option<ArchiveSettings>,
+    ) -> Cluster {
+        let (count, mut archive) = (builds.len(), TestArchive::default());
+        archive.settings = settings;
         let mut cluster = Cluster {
             now: Instant(1_000_000),
             clocks: [0; 5],
@@ -148,6 +161,7 @@ impl Cluster {
             unmade: None,
             slow_reader: None,
             holds: Vec::new(),
+            archive,
             events: Vec::new(),
             exits: Vec::new(),
             stalled: Vec::new(),
@@ -157,8 +171,7 @@ impl Cluster {
         };
         for at in 0..count {
             let disk = MemoryDisk::default();
-            let (boot, build) = (100 + at as u64, cluster.builds[at]);
-            let member = faults::start(at, boot, Recovered::default(), &disk, cluster.now, budgets, build);
+            let member = faults::start(&cluster, at, 100 + at as u64, Recovered::default(), &disk);
             let member = member.expect("blank");
             cluster.disks.push(disk);
             cluster.members.push(Some(Running { member, dialled: Vec::new() }));
@@ -408,6 +421,7 @@ impl Cluster {
                 }
             }
             Output::Hold(order) => self.hold(at, order),
+            Output::Archive(job) => self.archive_job(at, job),
             Output::Encode(encoding) => self.inputs.push_back((at, Input::Encoded(encoding.run()))),
             Output::Read(reading) => match &mut self.slow_reader {
                 Some((slow, waiting)) if *slow == at => waiting.push(reading),

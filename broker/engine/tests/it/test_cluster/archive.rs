@@ -1,0 +1,71 @@
+//! A cluster's archive, in a store in memory.
+
+use holdfast_archive::{Archive, Keys, MemoryStore, Salt};
+use holdfast_engine::{ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Input, MaxBacklog};
+use holdfast_queue::MachineVersion;
+
+use super::Cluster;
+
+#[derive(Default)]
+pub struct TestArchive {
+    /// For members that start from now on.
+    pub settings: Option<ArchiveSettings>,
+    pub store: MemoryStore,
+    /// All requests fail at once.
+    pub is_away: bool,
+    /// The jobs of these lanes wait until [`Cluster::resume_archive`].
+    pub hanging: Vec<ArchiveLane>,
+    /// Each with its member, and that member's boot.
+    waiting: Vec<(usize, u64, ArchiveJob)>,
+    salts: u64,
+}
+
+/// A continuous archive with a page each second.
+pub fn archive_settings() -> ArchiveSettings {
+    ArchiveSettings {
+        url: "memory".into(),
+        retention_ms: 3_600_000,
+        continuous: true,
+        interval_ms: 1_000,
+        max_backlog: MaxBacklog::Bytes(1 << 30),
+    }
+}
+
+impl Cluster {
+    /// As [`Cluster::ready`], with an archive.
+    pub fn archiving(count: usize, settings: ArchiveSettings) -> Cluster {
+        Cluster::blank_archiving(vec![MachineVersion::NEWEST; count], Budgets::default(), Some(settings)).founded()
+    }
+
+    /// Opens the archive, for a test to read.
+    pub fn archive(&self) -> Archive {
+        Archive::new(std::sync::Arc::new(self.archive.store.clone()), Keys::default())
+    }
+
+    pub(super) fn archive_job(&mut self, at: usize, job: ArchiveJob) {
+        if self.archive.hanging.contains(&job.lane()) {
+            return self.archive.waiting.push((at, self.member(at).boot().0, job));
+        }
+        let archive = self.archive();
+        let away = holdfast_archive::StoreError::Unreachable("no connection".into());
+        let archive = if self.archive.is_away { Err(away.into()) } else { Ok(&archive) };
+        let count = &mut self.archive.salts;
+        let mut salts = || {
+            *count += 1;
+            Salt(std::array::from_fn(|at| count.to_be_bytes()[at % 8]))
+        };
+        let news = job.perform(archive, &self.disks[at], &mut salts);
+        self.inputs.push_back((at, Input::Archive(news)));
+    }
+
+    /// Lets the store answer again. The jobs of members that have ended meanwhile are lost.
+    pub fn resume_archive(&mut self) {
+        (self.archive.is_away, self.archive.hanging) = (false, Vec::new());
+        for (at, boot, job) in std::mem::take(&mut self.archive.waiting) {
+            if self.is_alive(at) && self.member(at).boot().0 == boot {
+                self.archive_job(at, job);
+            }
+        }
+        self.settle();
+    }
+}

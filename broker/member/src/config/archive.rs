@@ -1,0 +1,184 @@
+//! The keys `archive` and `source`: the archive that the cluster writes, and the one that a blank member may read.
+
+use std::fmt;
+use std::path::PathBuf;
+
+use holdfast_engine::{ArchiveSettings, MaxBacklog};
+use holdfast_store::{Credentials, Encryption, Settings};
+use serde::de::{Error, Visitor};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+use crate::config::text::{Complaint, Node};
+
+const DAY_MS: u64 = 24 * 3600 * 1000;
+const MOST_RETENTION_DAYS: u64 = 36_500;
+const MOST_INTERVAL_SECONDS: u64 = 3600;
+const LEAST_BACKLOG_BYTES: u64 = 1 << 20;
+
+/// What the cluster writes. It must be the same on all members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ArchiveConfig {
+    pub store: Settings,
+    /// The keys are read again when they change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+    /// For how many days each point can be restored.
+    #[serde(default = "retention_days")]
+    pub retention_days: u64,
+    /// If false, the archive gets only backups.
+    #[serde(default = "continuous")]
+    pub continuous: bool,
+    /// The time between two pages.
+    #[serde(default = "interval_seconds")]
+    pub interval_seconds: u64,
+    /// How much a member keeps for an archive that lags: a share of its disk such as `20%`, or a number of bytes.
+    #[serde(default, serialize_with = "write_backlog", deserialize_with = "read_backlog")]
+    pub max_backlog: MaxBacklog,
+}
+
+/// What a blank member may read. A member of a cluster uses it only for a claim that the store does not have yet.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct SourceConfig {
+    pub store: Settings,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
+    /// At each start without a cluster, follow the source until this member is promoted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub standby: bool,
+}
+
+fn retention_days() -> u64 {
+    7
+}
+
+fn continuous() -> bool {
+    true
+}
+
+fn interval_seconds() -> u64 {
+    5
+}
+
+impl ArchiveConfig {
+    /// With the defaults, and without encryption.
+    pub fn new(store: Settings) -> Self {
+        Self {
+            store,
+            encryption: None,
+            retention_days: retention_days(),
+            continuous: continuous(),
+            interval_seconds: interval_seconds(),
+            max_backlog: MaxBacklog::default(),
+        }
+    }
+
+    pub fn settings(&self) -> ArchiveSettings {
+        ArchiveSettings {
+            url: self.store.url.clone(),
+            retention_ms: self.retention_days * DAY_MS,
+            continuous: self.continuous,
+            interval_ms: self.interval_seconds * 1000,
+            max_backlog: self.max_backlog,
+        }
+    }
+
+    pub(super) fn with_every_key() -> Self {
+        let SourceConfig { store, encryption, .. } = SourceConfig::with_every_key();
+        Self { encryption, ..Self::new(store) }
+    }
+
+    pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
+        check_store(&self.store, "archive.store", keys)?;
+        let within = |key: &str, value: u64, most: u64| match (1..=most).contains(&value) {
+            true => Ok(()),
+            false => Err(keys.complaint(
+                key,
+                &format!("{value} is out of range"),
+                &format!("write a number from 1 to {most}"),
+            )),
+        };
+        within("archive.retentionDays", self.retention_days, MOST_RETENTION_DAYS)?;
+        within("archive.intervalSeconds", self.interval_seconds, MOST_INTERVAL_SECONDS)?;
+        match self.max_backlog {
+            MaxBacklog::Percent(1..=100) | MaxBacklog::Bytes(LEAST_BACKLOG_BYTES..) => Ok(()),
+            _ => Err(keys.complaint(
+                "archive.maxBacklog",
+                "is out of range",
+                &format!("write 1% to 100%, or a number of bytes from {LEAST_BACKLOG_BYTES}"),
+            )),
+        }
+    }
+}
+
+impl SourceConfig {
+    pub(super) fn with_every_key() -> Self {
+        let store = Settings {
+            url: String::new(),
+            region: Some(String::new()),
+            endpoint: Some(String::new()),
+            ca_file: Some(PathBuf::new()),
+            credentials: Credentials::Ambient,
+            credentials_path: Some(PathBuf::new()),
+            timeout_seconds: Some(0),
+        };
+        let encryption = Some(Encryption { keys_path: PathBuf::new(), active_key: Some(String::new()) });
+        Self { store, encryption, standby: true }
+    }
+
+    pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
+        check_store(&self.store, "source.store", keys)
+    }
+}
+
+fn check_store(store: &Settings, key: &str, keys: &Node) -> Result<(), Complaint> {
+    store.check().map_err(|error| keys.complaint(key, &error.to_string(), "correct that key in the file"))?;
+    match store.directory().filter(|path| !path.is_absolute()) {
+        Some(path) => Err(keys.complaint(
+            &format!("{key}.url"),
+            &format!("`{}` is not an absolute path", path.display()),
+            "write s3://BUCKET/PREFIX, or a directory such as /var/lib/archive",
+        )),
+        None => Ok(()),
+    }
+}
+
+fn write_backlog<S: Serializer>(backlog: &MaxBacklog, serializer: S) -> Result<S::Ok, S::Error> {
+    match backlog {
+        MaxBacklog::Percent(percent) => serializer.collect_str(&format_args!("{percent}%")),
+        MaxBacklog::Bytes(bytes) => serializer.serialize_u64(*bytes),
+    }
+}
+
+fn read_backlog<'de, D: Deserializer<'de>>(deserializer: D) -> Result<MaxBacklog, D::Error> {
+    deserializer.deserialize_any(BacklogVisitor)
+}
+
+struct BacklogVisitor;
+
+impl Visitor<'_> for BacklogVisitor {
+    type Value = MaxBacklog;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a share of the disk such as 20%, or a number of bytes")
+    }
+
+    fn visit_u64<E: Error>(self, bytes: u64) -> Result<MaxBacklog, E> {
+        Ok(MaxBacklog::Bytes(bytes))
+    }
+
+    fn visit_i64<E: Error>(self, bytes: i64) -> Result<MaxBacklog, E> {
+        self.visit_str(&bytes.to_string())
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<MaxBacklog, E> {
+        let read = match text.trim().strip_suffix('%') {
+            Some(percent) => percent.trim_end().parse().map(MaxBacklog::Percent),
+            None => text.trim().parse().map(MaxBacklog::Bytes),
+        };
+        read.map_err(|_| {
+            E::custom(format!("`{text}` is neither a share of the disk such as 20% nor a number of bytes"))
+        })
+    }
+}
