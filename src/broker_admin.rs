@@ -12,14 +12,16 @@ use base64::{Engine, engine::general_purpose::STANDARD as BASE64};
 use bytes::Bytes;
 use futures::{FutureExt, TryFutureExt, future::BoxFuture};
 pub use holdfast_admin::{
-    ADMIN_PORT, Alarm, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials, ExpectedMember, Failover, Group,
-    GroupCounts, Health, KnownMember, MemberState, MissingGroup, Move, PersonNeeded, PlannedCluster, PlannedGroup,
-    PlannedPosition, PlannedQueue, Queue, Rebalance, RecoveryPlan, Replica, RestoreProgress, RestoreState, Survey,
-    Without, ZoneFault, begun_under,
+    ADMIN_PORT, Alarm, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState,
+    ArchiveStatus, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials, ExpectedMember, Failover, Group,
+    GroupCounts, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingGroup, Move, NamedQueues,
+    PersonNeeded, PlannedCluster, PlannedGroup, PlannedPosition, PlannedQueue, Promotion, Queue, Rebalance,
+    RecoveryPlan, Replica, RestoreProgress, RestoreState, SourceOrder, SourceProgress, SourceStage, SourceTrouble,
+    Superseded, Survey, Until, Without, ZoneFault, begun_under,
 };
 use holdfast_admin::{
-    AdminClient, Answer, CallError, Drain, Encoded, ExpectedMembers, Freeze, HoldRenewal, Password, PlanRequest,
-    Replication, calls,
+    AdminClient, Answer, CallError, Drain, Encoded, ExpectedMembers, Freeze, HandOverRequest, HoldRenewal, Password,
+    PlanRequest, Replication, calls,
 };
 use http::Request;
 use rustls::ClientConfig;
@@ -133,6 +135,24 @@ pub trait BrokerAdmin: Send + Sync {
     fn holds<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, Vec<String>>;
     /// Releases a hold. Succeeds also if there is no such hold.
     fn release_hold<'a>(&'a self, endpoint: &'a Endpoint, barrier: &'a str) -> Call<'a, ()>;
+    /// Begins a backup in the archive, or says how far it is. Only the leader of the metadata group can answer.
+    fn archive_backup<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        name: &'a str,
+        request: &'a ArchiveBackupRequest,
+    ) -> Call<'a, ArchiveBackup>;
+    /// Lets retention remove a backup from the archive. Only the leader of the metadata group can answer.
+    fn release_archive_backup<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()>;
+    /// Begins the hand-over with this id, unless it was begun before. None takes a hand-over back.
+    fn hand_over<'a>(&'a self, endpoint: &'a Endpoint, id: Option<&'a str>) -> Call<'a, ()>;
+    /// Makes a blank member read the archive that is its source. Its health says how far it is.
+    fn read_source<'a>(&'a self, endpoint: &'a Endpoint, order: &'a SourceOrder) -> Call<'a, ()>;
+    /// Founds the cluster with what the member has read. As with [`BrokerAdmin::bootstrap`], only one member may get
+    /// this request.
+    fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()>;
+    /// Makes a blank member delete what it has read of an archive.
+    fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()>;
 }
 
 pub struct HttpAdmin {
@@ -303,5 +323,34 @@ impl BrokerAdmin for HttpAdmin {
 
     fn release_hold<'a>(&'a self, endpoint: &'a Endpoint, barrier: &'a str) -> Call<'a, ()> {
         self.tell(endpoint, calls::ReleaseHold { id: barrier.into() }, QUICK)
+    }
+
+    fn archive_backup<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        name: &'a str,
+        request: &'a ArchiveBackupRequest,
+    ) -> Call<'a, ArchiveBackup> {
+        self.ask(endpoint, calls::PutArchiveBackup { name: name.into(), body: request.clone() }, COMMIT)
+    }
+
+    fn release_archive_backup<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
+        self.tell(endpoint, calls::ReleaseArchiveBackup { name: name.into() }, COMMIT)
+    }
+
+    fn hand_over<'a>(&'a self, endpoint: &'a Endpoint, id: Option<&'a str>) -> Call<'a, ()> {
+        self.tell(endpoint, calls::PutHandOver { body: HandOverRequest { id: id.map(str::to_owned) } }, COMMIT)
+    }
+
+    fn read_source<'a>(&'a self, endpoint: &'a Endpoint, order: &'a SourceOrder) -> Call<'a, ()> {
+        self.tell(endpoint, calls::ReadSource { body: order.clone() }, COMMIT)
+    }
+
+    fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()> {
+        self.tell(endpoint, calls::ApplySource { body: request.clone() }, COMMIT)
+    }
+
+    fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
+        self.tell(endpoint, calls::DiscardSource {}, COMMIT)
     }
 }

@@ -11,11 +11,12 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 use super::{
-    AdminError, Barrier, BarrierRequest, Bootstrap, BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, Group,
-    Health, KnownMember, MemberState, Queue, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica,
-    RestoreProgress, Survey,
+    AdminError, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, Barrier, BarrierRequest, Bootstrap,
+    BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, Group, Health, KnownMember, MemberState, Queue,
+    Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, Replica, RestoreProgress, SourceOrder, Survey,
 };
 
+mod archive;
 mod survivors;
 
 /// Founding, joining, users and leaders behave as in the admin API. A member does not answer unless [`Self::set`] has
@@ -239,6 +240,23 @@ impl FakeBrokers {
             state.members.remove(&member);
         }
         futures::future::ready(result).boxed()
+    }
+
+    /// As [`Self::change`], for a call that the broker may refuse.
+    fn attempt<'a, T: Send + 'a>(
+        &self,
+        kind: &str,
+        endpoint: &Endpoint,
+        apply: impl FnOnce(&mut FakeState) -> Result<T, archive::Refusal>,
+    ) -> Call<'a, T> {
+        let member = endpoint.member.clone();
+        let refused = |(status, error): archive::Refusal| AdminError::Refused {
+            member,
+            status,
+            error: error.into(),
+            hint: String::new(),
+        };
+        self.change(kind, endpoint, apply).map(|answer| answer?.map_err(refused)).boxed()
     }
 }
 
@@ -481,5 +499,36 @@ impl BrokerAdmin for FakeBrokers {
                 ids.remove(barrier);
             }
         })
+    }
+
+    fn archive_backup<'a>(
+        &'a self,
+        endpoint: &'a Endpoint,
+        name: &'a str,
+        _: &'a ArchiveBackupRequest,
+    ) -> Call<'a, ArchiveBackup> {
+        self.attempt(&format!("archive_backup {name}"), endpoint, |state| state.archive_backup(&endpoint.member, name))
+    }
+
+    fn release_archive_backup<'a>(&'a self, endpoint: &'a Endpoint, name: &'a str) -> Call<'a, ()> {
+        self.attempt(&format!("release_archive_backup {name}"), endpoint, |state| {
+            state.release_backup(&endpoint.member, name)
+        })
+    }
+
+    fn hand_over<'a>(&'a self, endpoint: &'a Endpoint, id: Option<&'a str>) -> Call<'a, ()> {
+        self.attempt(if id.is_some() { "hand_over" } else { "take_back" }, endpoint, |state| state.hand_over(id))
+    }
+
+    fn read_source<'a>(&'a self, endpoint: &'a Endpoint, order: &'a SourceOrder) -> Call<'a, ()> {
+        self.attempt("read_source", endpoint, |state| state.read_source(&endpoint.member, order))
+    }
+
+    fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()> {
+        self.attempt("apply_source", endpoint, |state| state.apply_source(&endpoint.member, request))
+    }
+
+    fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
+        self.attempt("discard_source", endpoint, |state| state.discard_source(&endpoint.member))
     }
 }

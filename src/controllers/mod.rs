@@ -19,6 +19,7 @@ use crate::{
 };
 
 pub mod applied;
+pub mod archive_store;
 pub mod blocker;
 pub mod calendar;
 pub mod cluster_view;

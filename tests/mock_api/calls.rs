@@ -4,8 +4,9 @@ use std::{sync::Arc, time::Duration};
 
 use futures::FutureExt;
 use holdfast::broker_admin::{
-    Barrier, BarrierRequest, Bootstrap, BrokerAdmin, Call, Credentials, Endpoint, ExpectedMember, FakeBrokers, Group,
-    Health, Queue, Rebalance, RecoveryPart, RecoveryPlan, RecoveryStep, RestoreProgress, Survey,
+    ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, Barrier, BarrierRequest, Bootstrap, BrokerAdmin, Call,
+    Credentials, Endpoint, ExpectedMember, FakeBrokers, Group, Health, Queue, Rebalance, RecoveryPart, RecoveryPlan,
+    RecoveryStep, RestoreProgress, SourceOrder, Survey,
 };
 
 /// The two moments of a call at which a kill of the operator has different effects.
@@ -68,4 +69,10 @@ witnessed! {
     renew_hold(barrier: &'a str, time: Duration) -> ();
     holds() -> Vec<String>;
     release_hold(barrier: &'a str) -> ();
+    archive_backup(name: &'a str, request: &'a ArchiveBackupRequest) -> ArchiveBackup;
+    release_archive_backup(name: &'a str) -> ();
+    hand_over(id: Option<&'a str>) -> ();
+    read_source(order: &'a SourceOrder) -> ();
+    apply_source(request: &'a ApplySourceRequest) -> ();
+    discard_source() -> ();
 }

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::LeftOut;
+use super::{ArchiveRecovery, LeftOut};
 
 /// What a new cluster begins with.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
@@ -17,10 +17,10 @@ pub struct BootstrapSpec {
     pub recovery: Option<RecoverySource>,
 }
 
-/// A backup, by its object or by its snapshots.
+/// A backup, by its object or by its snapshots, or an archive.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
-#[x_kube(validation = Rule::new("has(self.backup) != has(self.volumeSnapshots)").message("name either a backup or volumeSnapshots, not both"))]
+#[x_kube(validation = Rule::new("(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1").message("name either a backup or volumeSnapshots or an archive, not several"))]
 pub struct RecoverySource {
     /// A completed MessageQueueBackup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -30,6 +30,9 @@ pub struct RecoverySource {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), inner(length(min = 1, max = 253)))]
     pub volume_snapshots: Vec<String>,
+    /// An archive, as of a time, a point or a backup. It needs only the store and the keys.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveRecovery>,
     /// The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
@@ -47,10 +50,27 @@ pub struct BackupReference {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct RestoreStatus {
-    /// The barrier of the backup.
+    /// The barrier of a backup in snapshots.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub barrier: String,
     /// SHA-256 of the backup's manifest, hexadecimal.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub manifest_sha256: String,
+    /// The number of the archive's point that was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<i64>,
+    /// The time of that point, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point_time: Option<String>,
+    /// The number of queues in that point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queues: Option<i64>,
+    /// The number of messages in that point.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<i64>,
+    /// The first 20 queues that are behind in that point, as `vhost/name`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queues_behind: Vec<String>,
     /// Bytes of files that the first member has received.
     #[serde(default)]
     pub bytes_present: i64,

@@ -14,8 +14,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    BootstrapSpec, DefaultUserSpec, DefinitionsSpec, InheritedMetadata, LimitsSpec, MessageQueueClusterStatus,
-    ServiceSpec, schema,
+    ArchiveSpec, BootstrapSpec, DefaultUserSpec, DefinitionsSpec, InheritedMetadata, LimitsSpec,
+    MessageQueueClusterStatus, ServiceSpec, StandbySpec, schema,
 };
 
 /// A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own.
@@ -66,7 +66,9 @@ use super::{
     validation = Rule::new("has(self.storage.storageClassName) == has(oldSelf.storage.storageClassName) && (!has(self.storage.storageClassName) || self.storage.storageClassName == oldSelf.storage.storageClassName)")
         .message("storage.storageClassName cannot change once the cluster exists: put the former value back"),
     validation = Rule::new("!(has(self.image) && has(self.version))")
-        .message("set either image (a full reference) or version (a tag of the operator's default image), not both")
+        .message("set either image (a full reference) or version (a tag of the operator's default image), not both"),
+    validation = Rule::new("!(has(self.standby) && has(self.bootstrap) && has(self.bootstrap.recovery))")
+        .message("set either standby or bootstrap.recovery, not both: a standby begins with its primary's archive")
 )]
 pub struct MessageQueueClusterSpec {
     /// Number of brokers. Three members in three zones survive the loss of any one of them; two members survive no
@@ -160,6 +162,16 @@ pub struct MessageQueueClusterSpec {
     /// What a new cluster begins with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<BootstrapSpec>,
+
+    /// An archive in an object store or on a shared volume: for backups, for a restore to any second, and for a
+    /// standby. A change restarts the members one at a time. Removing it deletes nothing in the store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveSpec>,
+
+    /// Makes a new cluster a standby: it follows the archive of another one, and serves no clients until it is promoted.
+    /// Its own `archive` begins then. The field can stay in the spec afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbySpec>,
 
     /// The default user's name and password, from a Secret of your own. Default: the operator generates them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

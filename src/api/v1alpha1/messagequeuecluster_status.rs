@@ -4,7 +4,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{bootstrap::RestoreStatus, definitions::DefinitionsStatus, progress::ProgressStatus};
+use super::{
+    ClusterArchiveStatus, StandbyStatus, bootstrap::RestoreStatus, definitions::DefinitionsStatus,
+    progress::ProgressStatus,
+};
 
 /// The state of the cluster. Only the operator writes it.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
@@ -25,6 +28,14 @@ pub struct MessageQueueClusterStatus {
     /// The backup that the cluster began with.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreStatus>,
+
+    /// What the cluster's archive has.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ClusterArchiveStatus>,
+
+    /// What a standby has, and when it was promoted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<StandbyStatus>,
 
     /// The image that members should run.
     #[serde(default, skip_serializing_if = "Option::is_none")]

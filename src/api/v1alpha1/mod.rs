@@ -1,5 +1,6 @@
 //! `holdfast.dev/v1alpha1`: the data of each kind in `<kind>.rs`, pure methods in `<kind>_ext.rs`.
 
+mod archive;
 mod bootstrap;
 mod certificate_login;
 mod default_user;
@@ -22,6 +23,7 @@ mod reason;
 mod schema;
 mod service;
 
+pub use archive::*;
 pub use bootstrap::*;
 pub use certificate_login::*;
 pub use default_user::*;

@@ -27,6 +27,12 @@ pub enum ConditionType {
     BackupHealthy,
     /// A schedule's last verification found the backup good. Of a cluster: this holds for each schedule.
     BackupVerified,
+    /// The archive has a recent point with no queue behind. Present only with `spec.archive`.
+    ArchiveHealthy,
+    /// A standby has a recent point of its primary. Present only until it is promoted.
+    Following,
+    /// A standby has become the primary in this cluster's place. Present only while true.
+    Superseded,
 }
 
 impl fmt::Display for ConditionType {
@@ -187,6 +193,56 @@ pub enum Reason {
     SnapshotsNotInstalled,
     SnapshotClassMissing,
     DeadlineExceeded,
+
+    // Archives and standbys.
+    /// The store has not answered yet, or the first base is not complete.
+    ArchiveStarting,
+    StoreUnreachable,
+    /// The store answers with an error, most often about the credentials; the message is the store's.
+    StoreRefuses,
+    /// Another cluster writes to the archive's URL, or has written to it.
+    ArchiveTaken,
+    WrongKey,
+    ArchiveDamaged,
+    /// The archive's newest point is too old.
+    Lagging,
+    QueuesBehind,
+    /// The archive has a time without an exact point.
+    ArchiveGap,
+    /// The archive that is read has a newer format or machine version than the brokers.
+    NeedsUpgrade,
+    /// The newest point of the primary's archive is older than a minute.
+    SourceSilent,
+    /// The archive that is read is empty, or lacks the time, point or backup.
+    NotInArchive,
+    /// The point has queues behind, or is too far before the time that was asked for.
+    NeedsAllowPartial,
+    /// A standby is on the way to its first point.
+    ReadingArchive,
+    Following,
+    /// A standby serves no clients.
+    Standby,
+    /// A switchover waits for the primary's `archive.handOver`.
+    WaitingForHandOver,
+    Promoting,
+    Promoted,
+    /// `standby.promote` was not changed on a standby that follows, so it has no effect.
+    PromotionRefused,
+    /// Another standby has become the primary.
+    ClaimedByAnother,
+    /// After a restore or a promotion, some queues have not got a majority of their copies yet.
+    QueuesLackCopies,
+    /// The store does not know of a forced failover yet, so the former primary may still serve.
+    Unfenced,
+    HandingOver,
+    HandedOver,
+    /// The cluster serves again after a hand-over.
+    TakenBack,
+    /// `archive.handOver` has no effect, or the cluster could not store an exact point in time.
+    HandOverFailed,
+    Superseded,
+    /// The store also has what a superseded cluster confirmed after its successor's point.
+    TailArchived,
 
     // Restores into a running cluster.
     /// The cluster exists, but does not serve.

@@ -301,7 +301,7 @@ fn restore(before: Option<RestoreStatus>, plan: &ClusterPlan, now: Timestamp) ->
         damaged: restore.damaged.clone(),
         left_out: source.missing.clone(),
         started_at: same.and_then(|s| s.started_at).or_else(|| Some(now.to_string())),
-        completed_at: None,
+        ..RestoreStatus::default()
     })
 }
 

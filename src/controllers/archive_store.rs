@@ -1,0 +1,172 @@
+//! An archive's store and keys in a pod: volumes and mounts, the section of a broker's configuration, and the options
+//! of a command. Secrets are mounted whole, so that the kubelet renews their files while the pod runs.
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use crate::api::v1alpha1::{ArchiveEncryption, ArchiveStore, StoreCredentials};
+
+/// What a pod does with an archive. A member's pod may have one of each kind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+pub enum Access {
+    /// The cluster's own archive.
+    Write,
+    /// The source of a restore.
+    Read,
+    /// The source of a standby, which writes its claim there when it is promoted.
+    Claim,
+}
+
+/// An archive as a pod reaches it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct MountedArchive {
+    pub store: ArchiveStore,
+    pub encryption: Option<ArchiveEncryption>,
+    pub access: Access,
+}
+
+/// A Secret that the pod needs.
+pub struct NeededSecret<'a> {
+    /// The field that names it, below that of the archive.
+    pub field: &'static str,
+    pub name: &'a str,
+    pub keys: Vec<&'a str>,
+    part: &'static str,
+}
+
+const CREDENTIALS: &str = "credentials";
+const AUTHORITY: &str = "ca";
+const KEYS: &str = "keys";
+const STORE: &str = "store";
+
+impl MountedArchive {
+    pub fn new(store: &ArchiveStore, encryption: Option<&ArchiveEncryption>, access: Access) -> Self {
+        Self { store: store.clone(), encryption: encryption.cloned(), access }
+    }
+
+    /// The URL inside the pod.
+    pub fn url(&self) -> String {
+        match self.store.url.strip_prefix("file://") {
+            Some(folder) => format!("file://{}{}", self.path(STORE), folder.trim_end_matches('/')),
+            None => self.store.url.clone(),
+        }
+    }
+
+    /// Does the pod use the identity of its service account?
+    pub fn is_ambient(&self) -> bool {
+        self.store.credentials == Some(StoreCredentials::Ambient)
+    }
+
+    pub fn secrets(&self) -> Vec<NeededSecret<'_>> {
+        let (store, encryption) = (&self.store, self.encryption.as_ref());
+        let all = [
+            ("store.secretName", &store.secret_name.as_ref(), CREDENTIALS),
+            ("store.caSecretName", &store.ca_secret_name.as_ref(), AUTHORITY),
+            ("encryption", &encryption.map(|it| &it.secret_name), KEYS),
+        ];
+        let keys = |part| match part {
+            CREDENTIALS => vec!["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+            AUTHORITY => vec!["ca.crt"],
+            _ => Vec::from_iter(self.active_key()),
+        };
+        let named = all.into_iter().filter_map(|(field, name, part)| Some((field, (*name)?, part)));
+        named.map(|(field, name, part)| NeededSecret { field, name, keys: keys(part), part }).collect()
+    }
+
+    /// Adds the volumes to a pod's spec, and mounts them in each of its containers.
+    pub fn add_to(&self, pod: &mut Value) {
+        let mut mounts = Vec::new();
+        for NeededSecret { name, part, .. } in self.secrets() {
+            let mut secret = json!({ "secretName": name, "defaultMode": 0o440 });
+            if part == AUTHORITY {
+                // The Secret may also hold the authority's key, which stays out of the pod.
+                secret["items"] = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
+            }
+            push(&mut pod["volumes"], json!({ "name": self.volume(part), "secret": secret }));
+            mounts.push(json!({ "name": self.volume(part), "mountPath": self.path(part), "readOnly": true }));
+        }
+        if let Some(claim) = &self.store.claim_name {
+            // The kubelet does not start a pod that has one claim in two volumes.
+            let mut volumes = pod["volumes"].as_array().into_iter().flatten();
+            let present = volumes.find(|it| it["persistentVolumeClaim"]["claimName"] == *claim);
+            let name = present.map(|it| it["name"].clone()).unwrap_or_else(|| {
+                let name = self.volume(STORE);
+                push(&mut pod["volumes"], json!({ "name": name, "persistentVolumeClaim": { "claimName": claim } }));
+                name.into()
+            });
+            mounts
+                .push(json!({ "name": name, "mountPath": self.path(STORE), "readOnly": self.access == Access::Read }));
+        }
+        for list in ["initContainers", "containers"] {
+            for container in pod.get_mut(list).and_then(Value::as_array_mut).into_iter().flatten() {
+                mounts.iter().for_each(|mount| push(&mut container["volumeMounts"], mount.clone()));
+            }
+        }
+    }
+
+    /// `store` and `encryption`, as the sections `archive` and `source` of a broker's configuration have them.
+    pub fn section(&self) -> Value {
+        let given = self.settings().filter_map(|(key, _, value)| Some((key, value?)));
+        let ambient = self.is_ambient().then(|| ("credentials", "Ambient".to_owned()));
+        let store: Value = [("url", self.url())].into_iter().chain(given).chain(ambient).collect();
+        let mut section = json!({ "store": store });
+        if self.encryption.is_some() {
+            section["encryption"] = json!({ "keysPath": self.path(KEYS) });
+        }
+        if let Some(key) = self.active_key() {
+            section["encryption"]["activeKey"] = json!(key);
+        }
+        section
+    }
+
+    /// The options of a command, without [`Self::url`].
+    pub fn options(&self) -> Vec<String> {
+        let keys = self.encryption.as_ref().map(|_| self.path(KEYS));
+        let all = self.settings().map(|(_, option, value)| (option, value)).chain([("--keys-path", keys)]);
+        let given = all.filter_map(|(option, value)| Some([option.to_owned(), value?])).flatten();
+        given.chain(self.is_ambient().then(|| "--ambient-credentials".to_owned())).collect()
+    }
+
+    /// The store's settings: the key in a configuration, the option of a command, and the value.
+    fn settings(&self) -> impl Iterator<Item = (&'static str, &'static str, Option<String>)> {
+        let store = &self.store;
+        let authority = store.ca_secret_name.as_ref().map(|_| format!("{}/ca.crt", self.path(AUTHORITY)));
+        [
+            ("region", "--region", store.region.clone()),
+            ("endpoint", "--endpoint", store.endpoint.clone()),
+            ("caFile", "--ca-file", authority),
+            ("credentialsPath", "--credentials-path", store.secret_name.as_ref().map(|_| self.path(CREDENTIALS))),
+        ]
+        .into_iter()
+    }
+
+    /// A restore writes nothing, so its Secret need not have the key that once wrote.
+    fn active_key(&self) -> Option<&str> {
+        self.encryption.as_ref()?.active_key.as_deref().filter(|_| self.access != Access::Read)
+    }
+
+    fn volume(&self, part: &str) -> String {
+        let kind = if self.access == Access::Write { "archive" } else { "source" };
+        format!("{kind}-{part}")
+    }
+
+    fn path(&self, part: &str) -> String {
+        format!("/etc/holdfast/{}", self.volume(part))
+    }
+}
+
+fn push(list: &mut Value, item: Value) {
+    match list.as_array_mut() {
+        Some(list) => list.push(item),
+        None => *list = json!([item]),
+    }
+}
+
+/// Do both name the same archive? The region is no part of an archive's name.
+pub fn is_same(one: &ArchiveStore, other: &ArchiveStore) -> bool {
+    let place = |it: &ArchiveStore| {
+        let server = it.endpoint.as_ref().map(|endpoint| endpoint.trim_end_matches('/').to_ascii_lowercase());
+        (it.url.trim_end_matches('/').to_owned(), server, it.claim_name.clone())
+    };
+    place(one) == place(other)
+}
