@@ -178,6 +178,21 @@ impl Archive {
         }
     }
 
+    /// As [`Archive::follow`], but stops after a few pages, or after the page with which `bytes` of ranges are reached.
+    pub fn follow_some(&self, head: &mut Head, bytes: u64) -> Result<bool, Error> {
+        let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page), PAGES_AT_ONCE as usize)?;
+        let last = listed.iter().filter_map(|name| names::number(name)).max().unwrap_or(0);
+        let (before, mut left) = (head.page, bytes.max(1));
+        while head.page < last && left > 0 {
+            let (page, mut next) = (self.page(head.next_page())?, head.clone());
+            next.apply(&page, u64::MAX)?;
+            *head = next;
+            let ranges = page.shipments.iter().flat_map(|shipment| &shipment.ranges);
+            left = ranges.fold(left, |left, range| left.saturating_sub(range.bytes));
+        }
+        Ok(head.page > before)
+    }
+
     pub fn page(&self, number: u64) -> Result<Page, Error> {
         self.open_page(number, self.store.get(&names::page(number))?)
     }

@@ -30,7 +30,7 @@ impl Head {
     }
 
     /// The last point that is not in the tail behind a claim.
-    pub(crate) fn last(&self) -> Option<Mark> {
+    pub fn last(&self) -> Option<Mark> {
         self.standing.claim().map(|claim| claim.point).or(self.newest)
     }
 }

@@ -44,6 +44,29 @@ pub struct Bookmark {
     unfinished: BTreeMap<u64, Digest>,
 }
 
+impl Bookmark {
+    /// Where a new reader begins on its way to `plan`.
+    pub fn before(plan: &Plan) -> Bookmark {
+        Bookmark {
+            cluster_id: plan.author.cluster_id.clone(),
+            epoch: plan.author.epoch,
+            base: Some(plan.base),
+            next_page: plan.base.first_page,
+            ..Bookmark::default()
+        }
+    }
+
+    /// The cluster whose archive is read.
+    pub fn cluster_id(&self) -> &str {
+        &self.cluster_id
+    }
+
+    /// The oldest page that the reader may still need.
+    pub fn first_page(&self) -> u64 {
+        self.unfinished.keys().next().map_or(self.next_page, |page| self.next_page.min(*page))
+    }
+}
+
 codec_struct! { Bookmark { cluster_id, epoch, base, next_page, previous, unfinished } }
 
 /// Holds 16 pages, the bytes of three parts and one record at a time, and the place of each group.
@@ -93,13 +116,7 @@ impl Reader {
         plan: &Plan,
         mut take: impl FnMut(Item) -> Result<(), E>,
     ) -> Result<(), E> {
-        let mut bookmark = self.bookmark.take().unwrap_or_else(|| Bookmark {
-            cluster_id: plan.author.cluster_id.clone(),
-            epoch: plan.author.epoch,
-            base: Some(plan.base),
-            next_page: plan.base.first_page,
-            ..Bookmark::default()
-        });
+        let mut bookmark = self.bookmark.take().unwrap_or_else(|| Bookmark::before(plan));
         let mut pass = Pass { archive, plan, only: self.only.as_ref(), places: &mut self.places, take: &mut take };
         let outcome = pass.run(&mut bookmark);
         self.bookmark = Some(bookmark);

@@ -28,6 +28,8 @@ pub(crate) struct Keeper<F: FileSystem> {
     busy: bool,
     /// The next segment, created ahead of time.
     spare: Option<Spare<F>>,
+    /// See [`Journal::make_no_spares`].
+    wants_spares: bool,
     /// There was no space for a spare segment. The journal tries again when there is space.
     spare_refused: bool,
     /// There was no space for a new segment that only the journal's own records needed. The journal tries again when
@@ -67,6 +69,7 @@ impl<F: FileSystem> Keeper<F> {
         Self {
             busy: false,
             spare: None,
+            wants_spares: true,
             spare_refused: false,
             own_refused: false,
             next_number,
@@ -121,6 +124,11 @@ impl<F: FileSystem> Journal<F> {
         Some(Chore { fs: self.file_system().clone(), task })
     }
 
+    /// For a caller that writes few and large batches. Filling the next segment with zeros would only double its writes.
+    pub fn make_no_spares(&mut self) {
+        self.keeper.wants_spares = false;
+    }
+
     fn next_task(&mut self) -> Option<Task<F>> {
         if let Some(task) = self.spare_task() {
             return Some(task);
@@ -147,7 +155,11 @@ impl<F: FileSystem> Journal<F> {
     fn spare_task(&mut self) -> Option<Task<F>> {
         let (filled, size_bytes) = (self.active_bytes(), self.segment_bytes());
         let keeper = &mut self.keeper;
-        if keeper.spare.is_none() && !keeper.spare_refused && filled >= spare::made_at(size_bytes) {
+        if keeper.wants_spares
+            && keeper.spare.is_none()
+            && !keeper.spare_refused
+            && filled >= spare::made_at(size_bytes)
+        {
             return Some(Task::Spare { number: keeper.new_number(), size_bytes });
         }
         keeper.spare.as_ref()?.next_piece(filled, size_bytes).map(Task::Prepare)

@@ -285,7 +285,7 @@ impl GroupStatus {
 pub(crate) const HOST_PAYLOAD: u8 = 0xff;
 
 /// Tells whether a payload is a command for the machine. The replica host's own payloads never reach machines.
-pub(crate) fn is_machine_payload(payload: &Bytes) -> bool {
+pub fn is_machine_payload(payload: &Bytes) -> bool {
     payload.first().is_some_and(|first| *first != HOST_PAYLOAD)
 }
 

@@ -101,7 +101,7 @@ mod writes;
 
 pub use api::{
     CreateError, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus,
-    ProposalId, ProposeError, Role, TransferError, group_key,
+    ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
 };
 pub use config::HostConfig;
 pub use encoding::{Encoded, Encoding};
@@ -111,5 +111,5 @@ pub use host::Host;
 pub use membership::CAUGHT_UP_LAG;
 pub use memberships::Membership;
 pub use room::Claims;
-pub use salvage::{GroupCopy, Loss, VoterHalves};
+pub use salvage::{GroupCopy, Loss, VoterHalves, reborn};
 pub use succession::{NextIncarnation, SuccessionError};

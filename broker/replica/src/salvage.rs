@@ -194,13 +194,24 @@ impl<M: Machine> GroupCopy<M> {
     /// The new term is one above all terms that this copy knows. No vote is recorded, because promises of an earlier
     /// incarnation do not bind the new one.
     pub fn reborn(&self, key: GroupKey, replica: ReplicaId, machine: Bytes, live: Vec<u64>) -> Vec<Op> {
-        let conf = ConfState { voters: vec![replica.raft_id()], ..ConfState::default() };
-        // `changed_at` must not be 0. Otherwise the recovered group could be taken for one that is just being created.
-        let conf =
-            StoredConf { conf, changed_at: self.last_index, generation: replica.generation, ..StoredConf::default() };
-        let last = (self.last_index, self.last_term);
-        first_records(key, self.term + 1, last, &conf, machine, live)
+        reborn(key, replica, self.term + 1, (self.last_index, self.last_term), machine, live)
     }
+}
+
+/// As [`GroupCopy::reborn`], for a group that begins in `term`, after `last` (index and term). `key` may have a log
+/// already. Its entries up to `last` then serve as the payloads, and later ones are dropped.
+pub fn reborn(
+    key: GroupKey,
+    replica: ReplicaId,
+    term: u64,
+    last: (u64, u64),
+    machine: Bytes,
+    live: Vec<u64>,
+) -> Vec<Op> {
+    let conf = ConfState { voters: vec![replica.raft_id()], ..ConfState::default() };
+    // `changed_at` must not be 0. Otherwise the recovered group could be taken for one that is just being created.
+    let conf = StoredConf { conf, changed_at: last.0, generation: replica.generation, ..StoredConf::default() };
+    first_records(key, term, last, &conf, machine, live)
 }
 
 /// The losses in a damaged copy that can still be used.

@@ -44,6 +44,17 @@ impl MetaMachine {
         Ok(())
     }
 
+    /// Makes the cluster keep its name when it gets another id: without a name of its own, it is called by its id.
+    pub fn keep_cluster_name(&mut self) {
+        let Some(cluster) = &self.cluster else { return };
+        let escaped = |letter: char| match letter {
+            '"' | '\\' | '\0'..' ' => format!("\\u{:04x}", u32::from(letter)),
+            _ => letter.to_string(),
+        };
+        let json = format!("\"{}\"", cluster.cluster_id.chars().map(escaped).collect::<String>());
+        self.global_parameters.entry(CLUSTER_NAME.to_owned()).or_insert(json);
+    }
+
     pub(super) fn set_global_parameter(&mut self, name: String, value: String) -> Outcome {
         self.check_global_parameter(&name, &value)?;
         self.global_parameters.insert(name, value);

@@ -95,6 +95,14 @@ impl MetaMachine {
         Ok(Refounded { founder, dropped, abandoned })
     }
 
+    /// Call this before [`MetaMachine::refound`] if the copy of a group may be of another time than the metadata, and
+    /// so of another incarnation than they name.
+    pub fn note_incarnation(&mut self, group: GroupId, incarnation: Incarnation) {
+        if let Some(info) = self.groups.get_mut(&group) {
+            info.incarnation = incarnation;
+        }
+    }
+
     /// Ends all boots and removes everything that belongs to them, and the queues of groups that are not restored.
     /// Returns [`Refounded::dropped`] and [`Refounded::abandoned`].
     fn end_all_runs(&mut self, groups: &BTreeMap<GroupId, u64>) -> (Vec<(String, String)>, BTreeSet<GroupId>) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use holdfast_journal::{
     Batch, EntryReader, FileSystem, HeldView, Journal, Location, Op, RecoveredGroup, Scrutiny, inspect_with_reader,
 };
-use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
+use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::meta::{NewMember, Restoration, SOURCE_GENERATION, restored_incarnation};
 use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{GroupCopy, group_key};
@@ -40,6 +40,8 @@ pub struct Restored {
     pub abandoned: BTreeSet<u64>,
     /// Queues that are empty because the backup was made without their messages, as `vhost/name`.
     pub missing: Vec<String>,
+    /// Queues that are at an earlier state than the others in an archive's point, or missing in it, as `vhost/name`.
+    pub behind: Vec<String>,
 }
 
 impl Restored {
@@ -227,22 +229,7 @@ impl<T: FileSystem> Builder<'_, T> {
         let mut groups: BTreeMap<GroupId, u64> =
             self.manifest.groups.iter().map(|group| (GroupId(group.place.group), group.place.index)).collect();
         groups.extend(self.manifest.missing.iter().map(|missing| (GroupId(missing.group), 0)));
-        let founder = NewMember {
-            uuid: new.uuid.to_string(),
-            name: new.name.clone(),
-            zone: new.zone.clone(),
-            address: new.address.clone(),
-            boot: None,
-        };
-        let wanted = Restoration {
-            cluster_id: new.cluster_id.clone(),
-            founder,
-            expected: new.expected(),
-            defaults: new.defaults,
-            user: new.user.clone(),
-            nonce: new.nonce,
-            groups,
-        };
+        let wanted = new.restoration(groups);
         let refused = |refusal: holdfast_queue::meta::Refusal| RestoreError::Backup(refusal.text);
         let refounded = machine.refound(&wanted).map_err(refused)?;
         self.founder = refounded.founder;
@@ -253,21 +240,7 @@ impl<T: FileSystem> Builder<'_, T> {
         let dropped = refounded.dropped.into_iter().map(|(vhost, name)| format!("{vhost}/{name}"));
         self.restored.dropped = dropped.collect();
         let place = self.manifest.groups[0].place.place().map_err(RestoreError::Backup)?;
-        let addresses = new.expected().into_iter().map(|member| member.address);
-        let identity = Identity {
-            uuid: new.uuid,
-            membership: Some(Membership {
-                cluster_id: new.cluster_id.clone(),
-                cluster_epoch: 1,
-                meta_incarnation: restored_incarnation(place.incarnation, new.nonce),
-                member: self.founder,
-                joining: false,
-                meta_generation: SOURCE_GENERATION,
-                peers: addresses.filter(|address| !address.is_empty() && *address != new.address).collect(),
-            }),
-            admin_token: new.admin_token,
-            forgetful: false,
-        };
+        let identity = new.identity(self.founder, restored_incarnation(place.incarnation, new.nonce));
         self.put(0, Op::Identity(identity.encode().into()))
     }
 
@@ -307,6 +280,44 @@ impl NewCluster {
             expected.insert(0, holdfast_queue::meta::ExpectedMember { name, address, zone });
         }
         expected
+    }
+
+    /// `groups` is [`Restoration::groups`].
+    pub(super) fn restoration(&self, groups: BTreeMap<GroupId, u64>) -> Restoration {
+        let founder = NewMember {
+            uuid: self.uuid.to_string(),
+            name: self.name.clone(),
+            zone: self.zone.clone(),
+            address: self.address.clone(),
+            boot: None,
+        };
+        Restoration {
+            cluster_id: self.cluster_id.clone(),
+            founder,
+            expected: self.expected(),
+            defaults: self.defaults,
+            user: self.user.clone(),
+            nonce: self.nonce,
+            groups,
+        }
+    }
+
+    pub(super) fn identity(&self, founder: MemberId, meta_incarnation: Incarnation) -> Identity {
+        let addresses = self.expected().into_iter().map(|member| member.address);
+        Identity {
+            uuid: self.uuid,
+            membership: Some(Membership {
+                cluster_id: self.cluster_id.clone(),
+                cluster_epoch: 1,
+                meta_incarnation,
+                member: founder,
+                joining: false,
+                meta_generation: SOURCE_GENERATION,
+                peers: addresses.filter(|address| !address.is_empty() && *address != self.address).collect(),
+            }),
+            admin_token: self.admin_token,
+            forgetful: false,
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! | `cover` | which members' copies have which groups, and what is wrong with a copy |
 //! | `build` | the founder's journal, with each group at its place, from intact copies |
 //! | `in_place` | what a restore into a running cluster reads: the metadata, and one queue at a time |
+//! | `from_archive` | the same from an archive: a restore to a point, a standby, and some groups for a restore in place |
 //! | `check` | reads the new journal again, and compares it with the manifest |
 //!
 //! # How the restored cluster could be confused with the original, and what prevents it
@@ -26,6 +27,7 @@
 mod build;
 mod check;
 mod cover;
+mod from_archive;
 mod in_place;
 
 use holdfast_queue::meta::{ExpectedMember, NewUser};
@@ -33,6 +35,10 @@ use holdfast_queue::meta::{ExpectedMember, NewUser};
 pub use build::{Restored, build};
 pub use check::check;
 pub use cover::{Coverage, HoldCopy};
+pub use from_archive::{
+    ArchiveRestore, ArchivedGroup, Claiming, Contents, SourceError, Standby, check_founder, is_finished, metadata_at,
+    queue_names, read_groups,
+};
 pub use in_place::{OpenCopy, OpenQueue, some_queues};
 
 use crate::cluster::identity::MemberUuid;
