@@ -193,7 +193,8 @@ impl Member {
         self.cx.now = self.cx.now.max(now);
         self.clients.begin_round(&mut self.cluster, &mut self.cx);
         loop {
-            let mut any = self.take_to_self();
+            let mut any = self.end_pause();
+            any |= self.take_to_self();
             any |= self.drain_host();
             self.after_replay();
             self.cluster.begin_to_compare_clocks(&mut self.cx);
@@ -300,7 +301,10 @@ impl Member {
             return self.cx.now;
         }
         let host = self.cluster.host.as_ref().and_then(Hosts::next_deadline);
-        host.into_iter().chain(self.safekeeping.archive.next_deadline()).fold(self.next_tick, Instant::min)
+        host.into_iter()
+            .chain(self.cluster.gate.paused_until())
+            .chain(self.safekeeping.archive.next_deadline())
+            .fold(self.next_tick, Instant::min)
     }
 
     pub fn poll(&mut self) -> Option<Output> {

@@ -105,6 +105,12 @@ pub enum Mutant {
     DuplicateRefused,
     /// An unroutable mandatory message comes back only on a channel with confirms.
     ReturnNeedsConfirms,
+    /// Effects leave a member whose gate is closed for a point.
+    GateIgnored,
+    /// A point counts although a gate had opened by itself before the last answer.
+    LateAnswerCounted,
+    /// The last notes of a member that was not asked still count, so that the groups that it led are not behind.
+    SilentLeaderNotBehind,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

@@ -28,7 +28,7 @@ use crate::writes::After;
 use holdfast_queue::time::Instant;
 
 pub(crate) const BIRTH_INDEX: u64 = 1;
-const BIRTH_TERM: u64 = 1;
+pub(crate) const BIRTH_TERM: u64 = 1;
 
 /// The chosen leader's replica. It waits until its birth record is durable.
 pub(crate) struct Forming<M> {

@@ -34,6 +34,8 @@ pub(crate) struct Context<E> {
     pub dirty: BTreeSet<GroupId>,
     /// Groups that get ticks, because they are not quiesced.
     pub active: BTreeSet<GroupId>,
+    /// Groups whose replicas have done anything since [`crate::Host::take_touched`]. `None` while nobody asks.
+    pub touched: Option<BTreeSet<GroupId>>,
     /// Groups whose replica was restarted from its disk after a panic, in this run of the process.
     pub rebuilt: BTreeSet<GroupKey>,
     /// Scheduled campaigns, by time. Of campaigns with the same time, those of groups that were not quiesced come
@@ -68,6 +70,12 @@ impl<E> Context<E> {
 
     pub fn is_live(&self, member: MemberId) -> bool {
         !self.suspected.contains(&member)
+    }
+
+    pub fn touch(&mut self, group: GroupId) {
+        if let Some(touched) = &mut self.touched {
+            touched.insert(group);
+        }
     }
 
     pub fn next_encoding(&mut self) -> u64 {

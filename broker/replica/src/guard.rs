@@ -49,6 +49,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     ) -> Option<T> {
         let Some(Replica::Running(group)) = self.replicas.get_mut(&id) else { return None };
         let cx = &mut self.cx;
+        cx.touch(id);
         group.log().reads_left.set(cx.reads_left);
         let outcome = guarded(|| {
             let result = call(group, cx);
@@ -99,6 +100,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     pub(crate) fn forget(&mut self, id: GroupId) {
+        self.cx.touch(id);
         self.cx.active.remove(&id);
         self.start_repairs.remove(&id);
         self.resigned.remove(&id);

@@ -61,6 +61,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             boots: BTreeMap::new(),
             dirty: BTreeSet::new(),
             active: BTreeSet::new(),
+            touched: None,
             rebuilt: BTreeSet::new(),
             campaigns: BTreeSet::new(),
             checkpoint_retries: BTreeSet::new(),

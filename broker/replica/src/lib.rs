@@ -32,6 +32,7 @@
 //! | `rebuilding` | restarts a replica from its disk after its code panicked |
 //! | `outdated` | replicas that only a newer build can read |
 //! | `partial` | replicas that follow a group without its older messages |
+//! | `notes` | what replicas have reached, for the points of an archive |
 //! | `salvage` | reads a stopped member's copy of a group for a forced recovery |
 //! | `succession` | turns a running member's copy into the first replica of the group's next incarnation |
 //! | `room` | limits the disk space that copies of groups may take |
@@ -76,6 +77,7 @@ mod leadership;
 mod log;
 mod membership;
 mod memberships;
+mod notes;
 mod outdated;
 mod pace;
 mod parking;
@@ -110,6 +112,7 @@ pub use guard::is_guarded;
 pub use host::Host;
 pub use membership::CAUGHT_UP_LAG;
 pub use memberships::Membership;
+pub use notes::Note;
 pub use room::Claims;
 pub use salvage::{GroupCopy, Loss, VoterHalves, reborn};
 pub use succession::{NextIncarnation, SuccessionError};

@@ -1,13 +1,19 @@
 //! The gate for a backup's barrier. While the gate is closed, this member holds back the effects of the groups that it
 //! leads. The barrier can then record a place in each group's log.
+//!
+//! A point of the archive closes the gate too, for a short *pause*. Pauses and barriers know nothing of each other: the
+//! gate is open while neither closes it.
 
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::barrier::{Led, Place};
 
@@ -27,6 +33,22 @@ struct Closed {
     groups: Vec<GroupId>,
 }
 
+/// The gate is closed for an attempt at a point, until a round calls [`Gate::end_pause`] at or after `until`.
+struct Pause {
+    attempt: u64,
+    asked: Vec<MemberId>,
+    since: Instant,
+    until: Instant,
+    kept: Vec<(MemberId, PeerMessage)>,
+}
+
+/// A pause that has ended.
+pub(crate) struct Paused {
+    pub took: Duration,
+    /// The messages that have waited for it, in order, with their senders.
+    pub kept: Vec<(MemberId, PeerMessage)>,
+}
+
 /// This member's part in barriers, whichever member coordinates them.
 #[derive(Default)]
 pub(crate) struct Gate {
@@ -34,13 +56,58 @@ pub(crate) struct Gate {
     engaged: Option<(MemberId, u64, Instant)>,
     closed: Option<Closed>,
     over: VecDeque<u64>,
+    pause: Option<Pause>,
     /// The effects that are held back, in order, each with the index of its log entry.
     held: BTreeMap<GroupId, VecDeque<(u64, QueueEffect)>>,
 }
 
 impl Gate {
     pub fn is_closed(&self, now: Instant) -> bool {
-        self.closed.as_ref().is_some_and(|closed| now < closed.until)
+        self.is_paused() || self.closed.as_ref().is_some_and(|closed| now < closed.until)
+    }
+
+    pub fn is_paused(&self) -> bool {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::GateIgnored) {
+            return false;
+        }
+        self.pause.is_some()
+    }
+
+    /// Closes the gate for a point, for at most `limit`. Returns false if it is closed for another point.
+    pub fn pause(&mut self, attempt: u64, asked: Vec<MemberId>, limit: Duration, now: Instant) -> bool {
+        let is_free = self.pause.is_none();
+        self.pause.get_or_insert(Pause { attempt, asked, since: now, until: now + limit, kept: Vec::new() });
+        is_free
+    }
+
+    /// Lets the attempt's pause end with this round. Returns false if it has ended already.
+    pub fn cut_pause_short(&mut self, attempt: u64, now: Instant) -> bool {
+        let pause = self.pause.as_mut().filter(|pause| pause.attempt == attempt);
+        pause.map(|pause| pause.until = now).is_some()
+    }
+
+    pub fn paused_until(&self) -> Option<Instant> {
+        self.pause.as_ref().map(|pause| pause.until)
+    }
+
+    pub fn end_pause(&mut self, now: Instant) -> Option<Paused> {
+        let Pause { since, kept, .. } = self.pause.take_if(|pause| pause.until <= now)?;
+        Some(Paused { took: now.since(since), kept })
+    }
+
+    /// Tells whether a member's envelopes must wait for the end of a pause. A member that was not asked has no closed
+    /// gate, so it must not commit anything with the help of this one.
+    pub fn leaves_unread(&self, from: MemberId) -> bool {
+        self.pause.as_ref().is_some_and(|pause| !pause.asked.contains(&from))
+    }
+
+    /// Keeps a message until the pause ends. A gateway would repeat its request only after half a second, and there is
+    /// a pause each second.
+    pub fn keep(&mut self, from: MemberId, message: PeerMessage) {
+        if let Some(pause) = &mut self.pause {
+            pause.kept.push((from, message));
+        }
     }
 
     pub fn is_engaged(&self, now: Instant) -> bool {

@@ -14,7 +14,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{
     Claims, CreateError, Encoded, Envelope, EnvelopeError, GroupBirth, GroupStatus, Host, HostConfig, LogTotals,
-    Membership, MembershipChange, NextIncarnation, PayloadError, ProposalId, ProposeError, SuccessionError,
+    Membership, MembershipChange, NextIncarnation, Note, PayloadError, ProposalId, ProposeError, SuccessionError,
     TransferError,
 };
 
@@ -171,6 +171,21 @@ impl Hosts {
     pub(crate) fn keep_history(&mut self, until: Instant, now: Instant) {
         for worker in &mut self.workers {
             worker.host_mut().keep_history(until, now);
+        }
+    }
+
+    pub(crate) fn note(&self, group: GroupId) -> Option<Note> {
+        self.host(group).note(group)
+    }
+
+    /// The envelopes that have arrived are handled first, so that [`Hosts::note`] shows their terms.
+    pub(crate) fn take_touched(&mut self) -> Vec<GroupId> {
+        self.workers.iter_mut().flat_map(|worker| worker.host_mut().take_touched()).collect()
+    }
+
+    pub(crate) fn forget_touched(&mut self) {
+        for worker in &mut self.workers {
+            worker.host_mut().forget_touched();
         }
     }
 

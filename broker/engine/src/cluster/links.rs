@@ -289,6 +289,9 @@ impl Cluster {
     }
 
     pub(crate) fn envelope(&mut self, from: MemberId, bytes: Bytes, cx: &mut Cx) {
+        if self.gate.leaves_unread(from) {
+            return self.gate.keep(from, PeerMessage::Envelope(bytes));
+        }
         let now = cx.now;
         if let Some(Err(error)) = self.host.as_mut().map(|host| host.arrived(from, bytes, now)) {
             cx.bad_envelope(from, &error);

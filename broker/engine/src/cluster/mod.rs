@@ -12,7 +12,7 @@
 //! | `groups` | who has transient queues; replicas of an earlier incarnation |
 //! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
 //! | `alarms` | memory and disk alarms of this and other members |
-//! | `gate` | holds back the effects of the groups led here during a backup's barrier |
+//! | `gate` | holds back the effects of the groups led here during a backup's barrier, or for a point of the archive |
 //! | `versions` | excludes members whose builds do not support the cluster's machine version |
 //! | `admin_requests`, `names` | the admin requests that wait for an answer; the names of members and queues |
 

@@ -18,6 +18,7 @@ use crate::cluster::timekeeping::ClockQuestion;
 use crate::protocol::barrier::BarrierMessage;
 use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::protocol::dead_letters::RoomWanted;
+use crate::protocol::points::PointMessage;
 use crate::protocol::report::{Question, ReportPart};
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
@@ -187,6 +188,7 @@ pub(crate) enum PeerMessage {
         generation: u32,
     },
     Barrier(BarrierMessage),
+    Point(PointMessage),
     /// Asks which copies the receiver has of groups without a majority, and in which state.
     AskCopies {
         round: u64,
@@ -281,6 +283,7 @@ impl PeerMessage {
             | Self::LeaseProbe { .. }
             | Self::LeaseProbeAck { .. }
             | Self::LeaseGrant { .. } => Lane::Beside,
+            Self::Point(message) if message.is_urgent() => Lane::Beside,
             _ => Lane::InOrder,
         }
     }
@@ -447,6 +450,7 @@ impl Codec for PeerMessage {
             Self::MetadataDamaged { generation } => tagged(out, 33, |out| generation.encode(out)),
             Self::RejoinMetadata { generation } => tagged(out, 34, |out| generation.encode(out)),
             Self::Barrier(message) => tagged(out, 35, |out| message.encode(out)),
+            Self::Point(message) => message.encode(out),
             Self::AskCopies { round } => tagged(out, 36, |out| round.encode(out)),
             Self::Copies { round, copies } => {
                 let lacks = copies.iter().any(|copy| copy.lacks > 0);
@@ -557,6 +561,7 @@ impl Codec for PeerMessage {
             33 => Self::MetadataDamaged { generation: Codec::decode(input)? },
             34 => Self::RejoinMetadata { generation: Codec::decode(input)? },
             35 => Self::Barrier(Codec::decode(input)?),
+            tag @ PointMessage::FIRST_TAG..=PointMessage::LAST_TAG => Self::Point(PointMessage::decode(tag, input)?),
             36 => Self::AskCopies { round: Codec::decode(input)? },
             37 => Self::Copies { round: Codec::decode(input)?, copies: reports(input)? },
             40 => Self::Copies { round: Codec::decode(input)?, copies: with_lacking(reports(input)?, input)? },

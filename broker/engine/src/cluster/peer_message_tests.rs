@@ -152,6 +152,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
     samples.extend(crate::protocol::barrier::samples().into_iter().map(PeerMessage::Barrier));
+    samples.extend(crate::protocol::points::samples().into_iter().map(PeerMessage::Point));
     samples
 }
 

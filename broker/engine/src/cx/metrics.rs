@@ -47,6 +47,8 @@ pub struct Metrics {
     pub dead_letters_waiting: u64,
     /// How often this member, as a gateway, sent commands to a group again or asked it for missing answers.
     pub resent: u64,
+    /// For how long the last point of the archive held back confirms and deliveries.
+    pub archive_pause_us: u64,
     /// Raft entries proposed here.
     pub proposals: u64,
     /// Commands that this member, as a gateway, sent to the leaders of groups. Repeated ones count again.

@@ -38,6 +38,9 @@ impl Leaders {
         let Some(term) = cluster.led.get(&group).copied() else {
             return cluster.send_or_take(from, cluster.led_elsewhere(group), cx);
         };
+        if cluster.gate.is_paused() {
+            return cluster.gate.keep(from, PeerMessage::Attach { group, boot });
+        }
         if !self.leaderships.is_adopted(group) || cluster.gate_is_closed(cx) {
             return; // The gateway asks again when this leader announces that it serves the group.
         }
@@ -73,6 +76,9 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        if cluster.gate.is_paused() {
+            return cluster.gate.keep(from, PeerMessage::DeliveriesAfter { group, queue, consumer, after });
+        }
         let no_room = from != cluster.me() && !self.pushed.may_push(from, 0);
         if no_room || cluster.gate.holds_back(group, cx.now) {
             return; // The gateway asks again.

@@ -6,6 +6,7 @@ use holdfast_queue::queue::QueueEffect;
 
 use crate::clients::consuming::place_of;
 use crate::clients::direct_replies::Replied;
+use crate::cluster::gate::Paused;
 use crate::cluster::hello::Hello;
 use crate::cluster::peer_message::{Frame, PeerMessage};
 use crate::cluster::peers::Lane;
@@ -168,10 +169,25 @@ impl Member {
             PeerMessage::LeftAlone { nonce, groups } => {
                 self.safekeeping.queue_recovery.left_alone(nonce, &groups, &mut self.cluster, &mut self.cx)
             }
+            PeerMessage::Point(message) => {
+                self.safekeeping.archive.points.message(from, message, &mut self.cluster, &mut self.cx)
+            }
             PeerMessage::Barrier(message) => {
                 self.safekeeping.backup.barrier_message(from, message, &mut self.cluster, &mut self.cx)
             }
         }
+    }
+
+    /// Opens the gate after a point: first sends the effects that it held back, then handles the messages that it kept.
+    /// Returns true if it did.
+    pub(crate) fn end_pause(&mut self) -> bool {
+        let Some(Paused { took, kept }) = self.cluster.gate.end_pause(self.cx.now) else { return false };
+        self.cx.metrics.archive_pause_us = took.as_micros() as u64;
+        self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
+        for (from, message) in kept {
+            self.peer_message(from, message);
+        }
+        true
     }
 
     /// Returns true if there were any messages.

@@ -7,12 +7,14 @@
 //! | `barrier`, `copy_report` | the messages about a backup's barrier; the reports for the recovery of queues |
 //! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
 //! | `report` | the questions and reports for the management API |
+//! | `points` | the attempts at the points of an archive, and what members note for them |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
 
 pub(crate) mod barrier;
 pub(crate) mod copy_report;
 pub(crate) mod dead_letters;
 pub(crate) mod groups;
+pub(crate) mod points;
 pub(crate) mod report;
 pub(crate) mod shipping;
 pub(crate) mod uuid;

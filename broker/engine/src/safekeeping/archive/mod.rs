@@ -2,8 +2,11 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `points` | a consistent cut through all groups each second |
 //! | `shipping` | each member's side: carries out orders, and keeps what the archive lacks |
 
+#[allow(dead_code, reason = "nothing wants points yet")]
+pub(crate) mod points;
 pub(crate) mod shipping;
 
 use holdfast_queue::time::Instant;
@@ -11,10 +14,12 @@ use holdfast_queue::time::Instant;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::archive::ArchiveNews;
+use points::Points;
 use shipping::Shipping;
 
 #[derive(Default)]
 pub(crate) struct Archiving {
+    pub(crate) points: Points,
     pub(crate) shipping: Shipping,
 }
 
@@ -32,12 +37,12 @@ impl Archiving {
     }
 
     /// Called in each round, until no part has anything more to do. Returns true if it did anything.
-    pub(crate) fn flush(&mut self, _cluster: &mut Cluster, _cx: &mut Cx) -> bool {
-        false
+    pub(crate) fn flush(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        self.points.drive(cluster, cx)
     }
 
     /// When a round is needed, if that may be before the next tick.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        None
+        self.points.next_deadline()
     }
 }

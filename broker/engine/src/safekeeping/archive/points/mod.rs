@@ -1,0 +1,268 @@
+//! Points: a consistent cut through all groups, once a second (docs/decisions.md, "Points ask members, not groups").
+//!
+//! | file | holds |
+//! |---|---|
+//! | `noting` | each member's part: closes the gate, and notes what its replicas have reached |
+//! | `table` | the notes of all members; each group's place, and whether it is behind |
+//! | `pace` | when the next attempt is made, and how long clients may wait for it |
+//!
+//! The leader of the metadata coordinates. It asks the members that it hears. Each closes its gate
+//! ([`crate::cluster::gate`]), takes its notes, and answers. With the last answer the coordinator takes its own notes,
+//! which is the time of the point, and lets the gates open. Then the members send their notes. A group's place is the
+//! highest index that one of them has applied.
+//!
+//! The cut is consistent because each gate is closed from its member's notes until the time of the point. An effect
+//! that left before that time is therefore in the notes of its sender, and what clients do because of a later effect is
+//! in nobody's notes. A member that was not asked may still lead groups; `table` finds those.
+
+mod noting;
+mod pace;
+mod table;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_archive::Cut;
+use holdfast_queue::ids::{GroupId, MemberId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{Machine, MachineVersion};
+
+use crate::cluster::Cluster;
+use crate::cluster::leases::first_round;
+use crate::cluster::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::protocol::points::{Notes, PointMessage};
+use noting::Noting;
+use pace::Pace;
+use table::Table;
+
+/// An attempt is given up if the notes take longer. They may wait behind large frames.
+const NOTES_WITHIN: Duration = Duration::from_secs(3);
+
+/// A cut, and who can ship it.
+#[derive(Clone, Debug)]
+pub(crate) struct Taken {
+    pub cut: Cut,
+    /// For each group whose place differs from that in the previous cut, and for all in the first: see
+    /// [`Points::holders`].
+    pub holders: BTreeMap<GroupId, Vec<MemberId>>,
+}
+
+#[derive(Default)]
+pub(crate) struct Points {
+    noting: Noting,
+    is_wanted: bool,
+    /// The number of attempts that this process has made.
+    attempts: u64,
+    pace: Pace,
+    /// Present while points are wanted and this member leads the metadata.
+    coordination: Option<Coordination>,
+}
+
+#[derive(Default)]
+struct Coordination {
+    /// Of the metadata.
+    term: u64,
+    table: Table,
+    attempt: Option<Attempt>,
+    cuts: Vec<Taken>,
+}
+
+struct Attempt {
+    number: u64,
+    began: Instant,
+    /// The phase fails at this time.
+    until: Instant,
+    /// With the coordinator.
+    asked: BTreeSet<MemberId>,
+    /// The members whose answers the phase lacks.
+    awaited: BTreeSet<MemberId>,
+    phase: Phase,
+}
+
+#[derive(Clone, Copy)]
+enum Phase {
+    Closing,
+    /// All gates are closed, and the coordinator has yet to apply the metadata up to `commit`.
+    Closed {
+        commit: u64,
+    },
+    /// The gates are open, and the notes are on their way.
+    Opened {
+        time_ms: u64,
+    },
+}
+
+impl Points {
+    /// On the leader of the metadata: whether to make a point each second. Without, all that is known is forgotten.
+    pub(crate) fn want(&mut self, is_wanted: bool) {
+        self.is_wanted = is_wanted;
+        if !is_wanted {
+            self.coordination = None;
+        }
+    }
+
+    /// Makes the next attempt as soon as is allowed. A cut that is under way may still come first.
+    pub(crate) fn hurry(&mut self) {
+        self.pace.hurry();
+    }
+
+    /// The cuts since the last call, oldest first.
+    pub(crate) fn take_cuts(&mut self) -> Vec<Taken> {
+        self.coordination.as_mut().map(|own| std::mem::take(&mut own.cuts)).unwrap_or_default()
+    }
+
+    /// The members that are known to have applied a group up to its newest place: its leader first, partial replicas
+    /// last. There may be none yet for a new group.
+    pub(crate) fn holders(&self, group: GroupId) -> Vec<MemberId> {
+        self.coordination.as_ref().map(|own| own.table.holders(group)).unwrap_or_default()
+    }
+
+    pub(crate) fn message(&mut self, from: MemberId, message: PointMessage, cluster: &mut Cluster, cx: &mut Cx) {
+        match message {
+            PointMessage::Close { attempt, limit_ms, asked, known } => {
+                if cluster.gate.pause(attempt, asked, pace::allowed(limit_ms), cx.now) {
+                    self.noting.note_for_later(attempt, known, cluster, cx.now);
+                    cluster.send(from, PeerMessage::Point(PointMessage::Closed { attempt }), cx);
+                }
+            }
+            PointMessage::Open { attempt } => {
+                let was_closed = cluster.gate.cut_pause_short(attempt, cx.now);
+                if let Some(notes) = self.noting.take(attempt) {
+                    cluster.send(from, PeerMessage::Point(PointMessage::Notes { attempt, was_closed, notes }), cx);
+                }
+            }
+            PointMessage::Closed { attempt } => {
+                let own = self.coordination.as_mut().and_then(|own| own.attempt.as_mut());
+                if let Some(own) = own.filter(|own| own.number == attempt && matches!(own.phase, Phase::Closing)) {
+                    own.awaited.remove(&from);
+                }
+            }
+            PointMessage::Notes { attempt, was_closed, notes } => self.noted(from, attempt, was_closed, notes, cx),
+        }
+    }
+
+    fn noted(&mut self, from: MemberId, number: u64, was_closed: bool, notes: Notes, cx: &Cx) {
+        let Some(own) = self.coordination.as_mut() else { return };
+        let Some(attempt) = own.attempt.as_mut().filter(|attempt| attempt.number == number) else { return };
+        if !matches!(attempt.phase, Phase::Opened { .. }) || !attempt.awaited.remove(&from) {
+            return;
+        }
+        own.table.add(from, number, notes);
+        #[cfg(feature = "mutants")]
+        let was_closed = was_closed || is_planted(Mutant::LateAnswerCounted);
+        if !was_closed {
+            self.pace.failed(attempt.began, cx.now);
+            own.attempt = None;
+        }
+    }
+
+    /// Called in each round. Returns true if it has made a cut.
+    pub(crate) fn drive(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        self.noting.stop_if_unused(cluster, cx.now);
+        let Some(term) = cluster.led.get(&GroupId::META).copied().filter(|_| self.is_wanted) else {
+            self.coordination = None;
+            return false;
+        };
+        let own = self.coordination.take().filter(|own| own.term == term);
+        let mut own = own.unwrap_or_else(|| Coordination { term, ..Coordination::default() });
+        let cuts = own.cuts.len();
+        let attempt = own.attempt.take().or_else(|| self.begin(&own.table, cluster, cx));
+        own.attempt = attempt.and_then(|attempt| self.go_on(attempt, &mut own, cluster, cx));
+        self.coordination.insert(own).cuts.len() > cuts
+    }
+
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        let own = self.coordination.as_ref()?;
+        Some(own.attempt.as_ref().map_or(self.pace.next(), |attempt| attempt.until))
+    }
+
+    fn begin(&mut self, table: &Table, cluster: &mut Cluster, cx: &mut Cx) -> Option<Attempt> {
+        if cx.now < self.pace.next() {
+            return None;
+        }
+        let is_known = cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::ARCHIVE);
+        if !is_known || !cluster.clocks.were_compared() {
+            self.pace.put_off(cx.now);
+            return None;
+        }
+        self.attempts += 1;
+        let (number, limit) = (first_round(cluster.boot) + self.attempts, self.pace.begin(cx.now));
+        let awaited: BTreeSet<MemberId> = cluster.other_members().filter(|member| cluster.hears(*member)).collect();
+        let asked: BTreeSet<MemberId> = awaited.iter().copied().chain([cluster.me()]).collect();
+        for member in &awaited {
+            let (limit_ms, asked) = (limit.as_millis() as u64, asked.iter().copied().collect());
+            let close = PointMessage::Close { attempt: number, limit_ms, asked, known: table.known(*member) };
+            cluster.send(*member, PeerMessage::Point(close), cx);
+        }
+        #[cfg(feature = "mutants")]
+        let limit = if is_planted(Mutant::LateAnswerCounted) { NOTES_WITHIN } else { limit };
+        Some(Attempt { number, began: cx.now, until: cx.now + limit, asked, awaited, phase: Phase::Closing })
+    }
+
+    /// Returns the attempt unless it is over.
+    fn go_on(
+        &mut self,
+        mut attempt: Attempt,
+        own: &mut Coordination,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Option<Attempt> {
+        let host = cluster.host.as_ref()?;
+        let (applied, committed) = (host.applied(GroupId::META), host.commit(GroupId::META));
+        if matches!(attempt.phase, Phase::Closing) && attempt.awaited.is_empty() {
+            attempt.phase = Phase::Closed { commit: committed };
+        }
+        // Followers may apply the metadata before their leader does. It must have caught up, because its machine says
+        // which groups the cut has. A member that was not asked may have applied anything that is committed.
+        let are_all_asked = || cluster.other_members().all(|member| attempt.asked.contains(&member));
+        if let Phase::Closed { commit } = attempt.phase
+            && cx.now < attempt.until
+            && (applied == committed || (applied >= commit && are_all_asked()))
+        {
+            self.open(&mut attempt, &mut own.table, cluster, cx);
+        }
+        match attempt.phase {
+            Phase::Opened { time_ms } if attempt.awaited.is_empty() => {
+                self.pace.succeeded();
+                own.cuts.extend(own.table.cut(time_ms, &attempt.asked));
+                None
+            }
+            Phase::Opened { .. } => {
+                let may_come = attempt.awaited.iter().all(|member| cluster.hears(*member));
+                (may_come && cx.now < attempt.until).then_some(attempt)
+            }
+            _ if cx.now < attempt.until => Some(attempt),
+            _ => {
+                self.pace.failed(attempt.began, cx.now);
+                None
+            }
+        }
+    }
+
+    /// This is the moment of the point, so the coordinator's own gate need not close at all.
+    fn open(&mut self, attempt: &mut Attempt, table: &mut Table, cluster: &mut Cluster, cx: &mut Cx) {
+        let (me, number) = (cluster.me(), attempt.number);
+        table.add(me, number, self.noting.note(number, table.known(me), cluster, cx.now));
+        table.follow_metadata(cluster);
+        attempt.awaited = attempt.asked.iter().copied().filter(|member| *member != me).collect();
+        for member in &attempt.awaited {
+            cluster.send(*member, PeerMessage::Point(PointMessage::Open { attempt: number }), cx);
+        }
+        self.pace.paused(attempt.began, cx.now);
+        cx.metrics.archive_pause_us = cx.now.since(attempt.began).as_micros() as u64;
+        (attempt.phase, attempt.until) = (Phase::Opened { time_ms: cluster.best_time_ms(cx) }, cx.now + NOTES_WITHIN);
+    }
+}
+
+impl Cluster {
+    fn other_members(&self) -> impl Iterator<Item = MemberId> + '_ {
+        let members = self.metadata().into_iter().flat_map(|meta| meta.members());
+        members.map(|(member, _)| member).filter(|member| *member != self.me())
+    }
+
+    fn hears(&self, member: MemberId) -> bool {
+        self.peers.get(member).is_some_and(|peer| !peer.suspected) && self.peers.is_reachable(member)
+    }
+}
