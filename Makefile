@@ -40,6 +40,8 @@ OTHER := target/previous
 MESSAGES ?=
 # The end-to-end cases of `make test`. `make test-all` runs the others that need no name.
 MAIN_CASES := ready management leader-kill roll scale-down backup restore
+# Those that start an S3 server.
+S3_CASES := archive archive-outage standby
 
 # Scripts are found by their first line, since most of them have no extension.
 SHELL_SCRIPTS = $$(git grep -lE '^(\#!/usr/bin/env bash|\# shellcheck shell=bash)')
@@ -253,7 +255,7 @@ e2e-names:
 	$(E2E) list $(CHOSEN_CASES) >/dev/null
 
 .PHONY: e2e
-e2e: e2e-names cluster-images ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
+e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) cluster-images ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
 	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(CHOSEN_CASES)
 
 .PHONY: e2e-upgrade

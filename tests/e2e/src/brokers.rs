@@ -189,6 +189,12 @@ impl Brokers {
     }
 }
 
+impl From<&Brokers> for Endpoints {
+    fn from(brokers: &Brokers) -> Self {
+        brokers.endpoints()
+    }
+}
+
 /// The replicas of a queue.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Replicas {

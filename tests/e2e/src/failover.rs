@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use crate::brokers::Brokers;
 use crate::kubernetes::{Pod, eventually};
 use crate::ledger::{Ledger, Verdict};
-use crate::load::{Consumer, Producer, Whereabouts, wait_until_drained};
+use crate::load::{Consumer, Endpoints, Producer, Whereabouts, wait_until_drained};
 
 /// How a leader is ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -40,8 +40,6 @@ pub struct Failover {
 
 /// How long confirms are watched after a strike.
 const WATCH: Duration = Duration::from_secs(6);
-/// The number of the slow consumer. The others have the numbers of their members.
-const SLOW: u32 = 100;
 
 /// One producer and one consumer for each member. They end when the load is dropped.
 pub struct Load {
@@ -53,6 +51,8 @@ pub struct Load {
     stop: Arc<AtomicBool>,
     producers: JoinSet<Result<()>>,
     consumers: JoinSet<()>,
+    /// Each consumer has a number of its own, since the ledger checks the order for each.
+    consumers_started: u32,
     total: u64,
 }
 
@@ -67,7 +67,15 @@ impl Load {
 
     /// Like [`Load::start`], but without consumers until [`Load::consume`].
     #[must_use]
-    pub fn publish(brokers: &Brokers, queue: &str, members: usize, total: u64, rate: u64, limit: Duration) -> Self {
+    pub fn publish(
+        to: impl Into<Endpoints>,
+        queue: &str,
+        members: usize,
+        total: u64,
+        rate: u64,
+        limit: Duration,
+    ) -> Self {
+        let endpoints = to.into();
         let mut load = Self {
             ledger: Arc::default(),
             published: Arc::default(),
@@ -75,6 +83,7 @@ impl Load {
             stop: Arc::default(),
             producers: JoinSet::new(),
             consumers: JoinSet::new(),
+            consumers_started: 0,
             total,
         };
         let deadline = Instant::now() + limit;
@@ -91,25 +100,45 @@ impl Load {
                 published: load.published.clone(),
                 whereabouts: load.whereabouts.clone(),
             };
-            load.producers.spawn(producer.run(brokers.endpoints(), load.ledger.clone(), deadline));
+            load.producers.spawn(producer.run(endpoints.clone(), load.ledger.clone(), deadline));
         }
         load
     }
 
-    pub fn consume(&mut self, brokers: &Brokers, queue: &str, members: usize) {
+    pub fn consume(&mut self, from: impl Into<Endpoints>, queue: &str, members: usize) {
+        let endpoints = from.into();
         for member in 0..members {
-            let id = u32::try_from(member).unwrap_or(u32::MAX);
-            let consumer = Consumer { id, member, queue: queue.to_owned(), prefetch: 200 };
-            let run = consumer.run(brokers.endpoints(), self.ledger.clone(), self.stop.clone());
-            self.consumers.spawn(run);
+            self.start_consumer(endpoints.clone(), queue, member, Duration::ZERO);
         }
     }
 
     /// Starts one consumer that waits for `pause` after each message.
-    pub fn consume_slowly(&mut self, brokers: &Brokers, queue: &str, pause: Duration) {
-        let consumer = Consumer { id: SLOW, member: 0, queue: queue.to_owned(), prefetch: 200 };
-        let run = consumer.run_slowly(pause, brokers.endpoints(), self.ledger.clone(), self.stop.clone());
-        self.consumers.spawn(run);
+    pub fn consume_slowly(&mut self, from: impl Into<Endpoints>, queue: &str, pause: Duration) {
+        self.start_consumer(from.into(), queue, 0, pause);
+    }
+
+    fn start_consumer(&mut self, endpoints: Endpoints, queue: &str, member: usize, pause: Duration) {
+        let consumer = Consumer { id: self.consumers_started, member, queue: queue.to_owned(), prefetch: 200 };
+        self.consumers_started += 1;
+        self.consumers.spawn(consumer.run_slowly(pause, endpoints, self.ledger.clone(), self.stop.clone()));
+    }
+
+    /// Ends the consumers at once. What they have not acknowledged is delivered again.
+    pub async fn end_consumers(&mut self) {
+        self.consumers.shutdown().await;
+    }
+
+    /// Waits until `count` messages were confirmed.
+    ///
+    /// # Errors
+    /// If that takes longer than `limit`.
+    pub async fn wait_for_confirmed(&self, count: u64, limit: Duration) -> Result<()> {
+        eventually("messages are confirmed", limit, || async {
+            let confirmed = self.ledger.confirmed_count();
+            anyhow::ensure!(confirmed >= count, "{confirmed} of {count} are");
+            Ok(())
+        })
+        .await
     }
 
     /// Waits until `count` messages were sent.

@@ -16,3 +16,4 @@ pub mod prometheus;
 pub mod prometheus_operator;
 pub mod relay;
 pub mod report;
+pub mod s3;

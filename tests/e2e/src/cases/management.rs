@@ -32,17 +32,29 @@ impl Management {
 
     /// Returns the body of the answer, whose status must be 200.
     pub(super) async fn get(&self, path: &str) -> Result<String> {
+        self.ask("GET", path, "").await
+    }
+
+    /// As [`Management::get`], with a request that has a body.
+    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<String> {
+        self.ask("POST", path, &body.to_string()).await
+    }
+
+    async fn ask(&self, method: &str, path: &str, body: &str) -> Result<String> {
         let mut stream =
             TcpStream::connect(&self.address).await.with_context(|| format!("connect to {}", self.address))?;
         let request = format!(
-            "GET {path} HTTP/1.1\r\nhost: {}\r\nauthorization: {}\r\nconnection: close\r\n\r\n",
-            self.address, self.login
+            "{method} {path} HTTP/1.1\r\nhost: {}\r\nauthorization: {}\r\ncontent-type: application/json\r\n\
+             content-length: {}\r\nconnection: close\r\n\r\n{body}",
+            self.address,
+            self.login,
+            body.len()
         );
         stream.write_all(request.as_bytes()).await?;
         let mut answer = String::new();
         stream.read_to_string(&mut answer).await?;
         let (head, body) = answer.split_once("\r\n\r\n").context("an answer")?;
-        ensure!(head.starts_with("HTTP/1.1 200"), "GET {path}: {answer}");
+        ensure!(head.starts_with("HTTP/1.1 200"), "{method} {path}: {answer}");
         Ok(body.to_owned())
     }
 }

@@ -1,6 +1,8 @@
 //! The end-to-end cases. Each proves a behaviour on which users rely. They share one operator and one cluster.
 
 mod alerts;
+mod archive;
+mod archive_outage;
 mod backup;
 mod backup_faults;
 mod backup_schedule;
@@ -17,6 +19,7 @@ mod operator_upgrade;
 mod production;
 mod ready;
 mod recovery;
+mod regions;
 mod replace;
 mod replication_factor;
 mod restore;
@@ -26,6 +29,7 @@ mod retain;
 mod roll;
 mod scale_down;
 mod seed;
+mod standby;
 
 use std::time::{Duration, Instant};
 
@@ -189,6 +193,24 @@ pub const CASES: &[Case] = &[
         shows: "new clusters start from a backup, beside the original and instead of it; a damaged backup is not verified",
         by_name_only: false,
         run: |c| Box::pin(restore::run(c)),
+    },
+    Case {
+        name: "archive",
+        shows: "an encrypted archive on S3 gives a proven backup, a deleted queue, and a new cluster as of a time under load",
+        by_name_only: false,
+        run: |c| Box::pin(archive::run(c)),
+    },
+    Case {
+        name: "archive-outage",
+        shows: "the store is away for longer than the backlog lasts: confirms go on, the gap is reported, and later points are whole",
+        by_name_only: false,
+        run: |c| Box::pin(archive_outage::run(c)),
+    },
+    Case {
+        name: "standby",
+        shows: "a failover fences the primary, and its last messages are fetched; a switchover leads back; nothing is lost",
+        by_name_only: false,
+        run: |c| Box::pin(standby::run(c)),
     },
     Case {
         name: "recovery",

@@ -1,0 +1,123 @@
+//! The S3 server is away while several times as much is published as members may keep for it.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+
+use super::Context;
+use super::regions::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
+use crate::brokers::Brokers;
+use crate::failover::Load;
+use crate::load::declare_durable_queue;
+use crate::{clock, report};
+
+/// The name of the cluster, and the prefix of its archive.
+const CLUSTER: &str = "unreachable";
+const QUEUE: &str = "busy";
+const RATE: u64 = 900;
+/// Makes the consumer so slow that the queue has messages from before, during and after the outage at its end.
+const PAUSE: Duration = Duration::from_millis(15);
+const BACKLOG_MIB: u64 = 8;
+/// Messages of 1 KiB during the outage: four times the backlog.
+const MEANWHILE: u64 = 4 * BACKLOG_MIB * 1024;
+/// Target for the longest time that a producer is without a confirm.
+const LONGEST_WAIT: Duration = Duration::from_secs(1);
+
+pub(super) async fn run(context: &Context) -> Result<()> {
+    Regions::run(context, outage).await
+}
+
+async fn outage(regions: &mut Regions) -> Result<()> {
+    let mut archive = regions.archive(CLUSTER);
+    archive["maxBacklog"] = format!("{BACKLOG_MIB}Mi").into();
+    // Small segments make the journal ask for compactions as often as a real load would.
+    let spec = json!({ "archive": archive, "limits": { "journalSegmentMib": 2 } });
+    let cluster = Cluster::create(&regions.east, CLUSTER, 3, spec).await?;
+    let brokers = cluster.archives().await?;
+    declare_durable_queue(&brokers.endpoints(), QUEUE, STEP).await?;
+    let mut load = Load::publish(&brokers, QUEUE, 3, RATE * WHOLE_CASE.as_secs(), RATE, WHOLE_CASE);
+    load.consume_slowly(&brokers, QUEUE, PAUSE);
+    gets_on(&load, RATE * 3, "before the outage").await?;
+    cluster.next_point().await?;
+
+    regions.s3.stop().await?;
+    let stopped = (Instant::now(), SystemTime::now());
+    let backlog = serves_meanwhile(&brokers, &load).await?;
+    println!("e2e: {}", cluster.is("ArchiveHealthy", "StoreUnreachable").await?);
+    cluster.is("Available", "True").await?;
+    let away = stopped.0.elapsed();
+    let wait = load.ledger.longest_confirm_gap(stopped.0, away, &[0, 1, 2]);
+    println!(
+        "e2e: the store was away for {away:.1?}; longest wait for a confirm {wait:.1?}, largest backlog {backlog} bytes"
+    );
+    report::compare("the longest wait for a confirm without the store", wait, LONGEST_WAIT);
+    regions.s3.start().await?;
+
+    let point = cluster.next_point().await?;
+    let ledger = load.ledger.clone();
+    load.consume(&brokers, QUEUE, 3);
+    loses_nothing(load, "the original").await?;
+    cluster.is("ArchiveHealthy", "True").await?;
+    let in_the_gap = stopped.1 + away / 2;
+    gap_is_reported(regions, &cluster, in_the_gap).await?;
+
+    let refused = cluster.restore(json!({ "time": clock::text(in_the_gap).await? }), QUEUE, "in-the-gap").await?;
+    let why = refused["failure"]["message"].as_str().unwrap_or_default();
+    let names_the_way = why.contains("allowPartial") || why.contains("--allow-partial");
+    ensure!(refused["phase"] == "Failed" && names_the_way, "a restore to a time in the gap is {refused}");
+    let said = cluster.restored(json!({ "time": point.mark().await? }), QUEUE, "after-the-gap").await?;
+    let found = point.is_in(&brokers, "after-the-gap", &ledger).await?;
+    ensure!(said == found, "the restore speaks of {said} messages, and there are {found}");
+    regions.read("verify", CLUSTER).await.map(drop)
+}
+
+/// Waits for the confirms of the outage. No member may have an alarm, or keep much more than it may. Returns the largest
+/// backlog.
+async fn serves_meanwhile(brokers: &Brokers, load: &Load) -> Result<u64> {
+    const LOOKS: u64 = 16;
+    let (pods, mut largest) = (brokers.kubernetes.broker_pods(CLUSTER).await?, 0);
+    for _ in 0..LOOKS {
+        gets_on(load, MEANWHILE / LOOKS, "while the store is away").await?;
+        for pod in &pods {
+            let health = slowly("a member answers", || brokers.admin(pod, "/v1/health")).await?;
+            ensure!(health["alarms"] == json!([]), "{} has an alarm: {health}", pod.name);
+            let backlog =
+                health["archive"]["backlogBytes"].as_u64().with_context(|| format!("no backlog in {health}"))?;
+            // A member gives up its backlog only after it has passed the limit.
+            ensure!(backlog <= 2 * (BACKLOG_MIB << 20), "{} keeps too much: {}", pod.name, health["archive"]);
+            largest = largest.max(backlog);
+        }
+    }
+    ensure!(largest > 0, "no member has reported a backlog");
+    Ok(largest)
+}
+
+/// The status, an Event and the listing have a gap that has ended.
+async fn gap_is_reported(regions: &Regions, cluster: &Cluster, inside: SystemTime) -> Result<()> {
+    slowly("the status has the gap", || async {
+        has_gap(&regions.east.get(&["mqc", CLUSTER]).await?["status"]["archive"], inside).await
+    })
+    .await?;
+    has_gap(&regions.read("list", CLUSTER).await?, inside).await.context("archive list")?;
+    let uid = cluster.region.get(&["mqc", CLUSTER]).await?["metadata"]["uid"].take();
+    let selector =
+        format!("--field-selector=reason=ArchiveGap,involvedObject.uid={}", uid.as_str().unwrap_or_default());
+    slowly("an Event reports the gap", || async {
+        let events = cluster.region.get(&["events", &selector]).await?;
+        println!("e2e: {}", events["items"][0]["message"].as_str().context("there is none")?);
+        Ok(())
+    })
+    .await
+}
+
+async fn has_gap(archive: &Value, inside: SystemTime) -> Result<()> {
+    for gap in archive["gaps"].as_array().into_iter().flatten() {
+        if let (Some(from), Some(to)) = (gap["from"].as_str(), gap["to"].as_str())
+            && (clock::parse(from).await?..clock::parse(to).await?).contains(&inside)
+        {
+            return Ok(());
+        }
+    }
+    anyhow::bail!("no gap around {} has ended: {archive}", clock::text(inside).await?)
+}
