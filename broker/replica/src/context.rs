@@ -36,6 +36,8 @@ pub(crate) struct Context<E> {
     pub active: BTreeSet<GroupId>,
     /// Groups whose replicas have done anything since [`crate::Host::take_touched`]. `None` while nobody asks.
     pub touched: Option<BTreeSet<GroupId>>,
+    /// How often a quiesced replica of a queue was woken.
+    pub woken: u64,
     /// Groups whose replica was restarted from its disk after a panic, in this run of the process.
     pub rebuilt: BTreeSet<GroupKey>,
     /// Scheduled campaigns, by time. Of campaigns with the same time, those of groups that were not quiesced come

@@ -380,6 +380,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.quiesced = false;
         self.quiesced_without = false;
         cx.active.insert(self.id);
+        cx.woken += u64::from(self.id != GroupId::META);
         self.raw.raft.election_elapsed = 0;
         if self.is_leader() {
             self.raw.ping();

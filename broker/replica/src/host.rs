@@ -62,6 +62,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             dirty: BTreeSet::new(),
             active: BTreeSet::new(),
             touched: None,
+            woken: 0,
             rebuilt: BTreeSet::new(),
             campaigns: BTreeSet::new(),
             checkpoint_retries: BTreeSet::new(),

@@ -36,6 +36,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.active.len()
     }
 
+    /// Counts how often a quiesced replica of a queue was woken.
+    pub fn woken_count(&self) -> u64 {
+        self.cx.woken
+    }
+
     /// Sets how long the oldest batch of any host of the member has been at the journal. All hosts share one disk, so
     /// all hand their leaderships over when the disk stalls.
     pub fn set_disk_age(&mut self, age: Duration) {

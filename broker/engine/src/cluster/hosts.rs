@@ -100,6 +100,10 @@ impl Hosts {
         merged(self.all().map(Host::awake_groups))
     }
 
+    pub fn woken_count(&self) -> u64 {
+        self.all().map(Host::woken_count).sum()
+    }
+
     pub fn is_present(&self, group: GroupId) -> bool {
         self.host(group).is_present(group)
     }

@@ -84,6 +84,8 @@ pub struct Metrics {
     /// Consumers of the same queues, whichever member serves them.
     pub queue_consumers: u64,
     pub groups_leading: u64,
+    /// How often a quiesced replica of a queue was woken.
+    pub queues_woken: u64,
     /// Replicas here.
     pub groups: u64,
     /// Bytes of clients' commands that groups have not confirmed yet.

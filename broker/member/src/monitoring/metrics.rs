@@ -511,6 +511,7 @@ impl Snapshot {
                 e.replicas_quarantined,
             ),
             ("holdfast_failovers", "Failovers that replicas here won", e.failovers),
+            ("holdfast_queues_woken", "Times that a replica of an idle queue got work again", e.queues_woken),
         ]
     }
 }
