@@ -123,7 +123,7 @@ impl MountedArchive {
     pub fn options(&self) -> Vec<String> {
         let keys = self.encryption.as_ref().map(|_| self.path(KEYS));
         let all = self.settings().map(|(_, option, value)| (option, value)).chain([("--keys-path", keys)]);
-        let given = all.filter_map(|(option, value)| Some([option.to_owned(), value?])).flatten();
+        let given = all.filter_map(|(option, value)| Some(format!("{option}={}", value?)));
         given.chain(self.is_ambient().then(|| "--ambient-credentials".to_owned())).collect()
     }
 

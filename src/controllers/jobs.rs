@@ -18,6 +18,7 @@ use super::{
 };
 use crate::{api::v1alpha1::Names, broker_admin::ADMIN_PORT};
 
+pub mod archive;
 pub mod observe;
 
 /// Finished and failed Jobs are deleted after this time. If a Job is still needed, it is created again.

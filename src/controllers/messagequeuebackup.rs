@@ -1,5 +1,6 @@
 //! Makes a `MessageQueueBackup`. The brokers take a barrier (a consistent cut through all queues) and hold its files.
 //! The storage takes snapshots of members that together hold everything. Then the brokers release their holds.
+//! With `method: Archive`, the brokers do the work, and the operator asks them until their store keeps the backup.
 
 use std::sync::Arc;
 
@@ -9,6 +10,7 @@ use super::{Context, Error};
 use crate::api::v1alpha1::{BackupPhase, MessageQueueBackup};
 
 mod apply;
+mod archived;
 pub mod build;
 pub mod classes;
 pub mod observe;
@@ -16,6 +18,7 @@ pub mod orphans;
 pub mod plan;
 pub mod remains;
 mod status;
+mod unfinished;
 pub mod verification;
 mod watch;
 
@@ -24,6 +27,9 @@ mod watch;
 pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Result<Action, Error> {
     let Some(backup) = ctx.fresh(&*backup).await? else { return Ok(Action::await_change()) };
     let now = (ctx.clock)();
+    if let Some(next) = unfinished::let_go(&ctx, &backup, now).await? {
+        return Ok(next);
+    }
     if backup.metadata.deletion_timestamp.is_some() {
         return Ok(Action::await_change());
     }
@@ -35,7 +41,7 @@ pub async fn reconcile(backup: Arc<MessageQueueBackup>, ctx: Arc<Context>) -> Re
     }
     let Some(observed) = observe::observe(&ctx, &backup, now).await? else { return Ok(Action::await_change()) };
     let plan = plan::plan(&backup, &observed, now);
-    let outcome = apply::apply(&ctx, &backup, &observed, &plan).await;
+    let outcome = apply::apply(&ctx, &backup, &observed, &plan, now).await;
     status::report(&ctx, &backup, &observed, &plan, &outcome, now).await?;
     match outcome.failure {
         Some(error) => Err(error),

@@ -22,10 +22,10 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
         return Ok(Action::await_change());
     }
     let now = (ctx.clock)();
-    let Some(observed) = observe::observe(&ctx, &schedule).await? else { return Ok(Action::await_change()) };
+    let Some(observed) = observe::observe(&ctx, &schedule, now).await? else { return Ok(Action::await_change()) };
     let calendar = calendar::Calendar::of(&schedule.spec);
     let plan = plan::plan(&schedule, calendar.as_ref().map_err(Clone::clone), &observed, now);
-    let outcome = apply::apply(&ctx, &schedule, &plan).await;
+    let outcome = apply::apply(&ctx, &schedule, &observed, &plan).await;
     status::report(&ctx, &schedule, &observed, &plan, &outcome, now).await?;
     match outcome.failure {
         Some(error) => Err(error),

@@ -1,5 +1,6 @@
-//! Carries out a `MessageQueueRestore`. Jobs read the snapshots of a backup, and send one queue or virtual host to the
-//! running brokers. The brokers hide the data until it is complete. After a failure, partial data is removed.
+//! Carries out a `MessageQueueRestore`. Jobs read the snapshots of a backup, or one Job reads an archive. They send one
+//! queue or virtual host to the running brokers. The brokers hide the data until it is complete. After a failure,
+//! partial data is removed.
 
 use std::sync::Arc;
 

@@ -20,6 +20,7 @@ use crate::{
 
 pub mod applied;
 pub mod archive_store;
+pub mod archive_writer;
 pub mod blocker;
 pub mod calendar;
 pub mod cluster_view;
@@ -27,6 +28,7 @@ pub mod conditions;
 mod counted;
 mod digest;
 mod events;
+mod finalizer;
 mod forced_recovery;
 pub mod jobs;
 mod memory;
@@ -137,6 +139,8 @@ pub enum Error {
     Malformed { what: &'static str, source: serde_json::Error },
     #[error("{what} is not written: an object of that name belongs to something else: {why}")]
     Taken { what: String, why: String },
+    #[error("cannot release backup {name} in its archive: {source}")]
+    Unreleased { name: String, source: crate::broker_admin::AdminError },
     #[error(transparent)]
     Certificates(#[from] CertificateError),
     #[error(transparent)]

@@ -9,8 +9,8 @@ use kube::{
 
 use super::{Context, Doing, Error, blocker::Blocker};
 use crate::api::v1alpha1::{
-    BARRIER_ANNOTATION, BackupPhase, HOLDERS_ANNOTATION, LEFT_OUT_ANNOTATION, LeftOut, MANIFEST_ANNOTATION,
-    MEMBER_LABEL, MessageQueueBackup, MessageQueueBackupStatus, Names, Reason, RecoverySource,
+    ArchivedBackup, BARRIER_ANNOTATION, BackupPhase, HOLDERS_ANNOTATION, LEFT_OUT_ANNOTATION, LeftOut,
+    MANIFEST_ANNOTATION, MEMBER_LABEL, MessageQueueBackup, MessageQueueBackupStatus, Names, Reason, RecoverySource,
 };
 
 pub mod cover;
@@ -69,6 +69,9 @@ pub async fn gone(
     selector: &str,
     backups: &[MessageQueueBackup],
 ) -> Result<BTreeSet<String>, Error> {
+    if backups.iter().filter_map(|backup| backup.status.as_ref()).all(|status| status.snapshots.is_empty()) {
+        return Ok(BTreeSet::new());
+    }
     let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &volume_snapshots());
     let found = match api.list(&ListParams::default().labels(selector)).await {
         Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return Ok(BTreeSet::new()),
@@ -94,7 +97,7 @@ fn completed(name: &str, backup: Option<&MessageQueueBackup>) -> Result<MessageQ
     let blocked = |reason, message| Err(Blocker { reason, message });
     let Some(backup) = backup else {
         let message = format!(
-            "there is no MessageQueueBackup {name} in this namespace: restore from another one, or name its volumeSnapshots"
+            "there is no MessageQueueBackup {name} in this namespace: restore from another one, or name its volumeSnapshots or its archive"
         );
         return blocked(Reason::BackupMissing, message);
     };
@@ -104,6 +107,13 @@ fn completed(name: &str, backup: Option<&MessageQueueBackup>) -> Result<MessageQ
         BackupPhase::Failed => blocked(Reason::BackupFailed, format!("backup {name} failed: restore from another one")),
         phase => blocked(Reason::BackupNotComplete, format!("waiting for backup {name}, which is {phase:?}")),
     }
+}
+
+/// Where the backup is, if it is complete and of method Archive. About any other, [`Copies::read`] says more.
+pub async fn archived(ctx: &Context, namespace: &str, name: &str) -> Result<Option<ArchivedBackup>, Error> {
+    let api = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), namespace);
+    let found = api.get_opt(name).await.doing(|| format!("cannot read backup {name}"))?;
+    Ok(completed(name, found.as_ref()).ok().and_then(|status| status.archive))
 }
 
 /// None if the snapshot does not exist, or if VolumeSnapshots are not installed.
@@ -135,6 +145,11 @@ impl Copies {
                     Ok(status) => status,
                     Err(blocker) => return Ok(Err(blocker)),
                 };
+                // It was not complete yet when the caller asked [`archived`].
+                if status.archive.is_some() {
+                    let message = format!("backup {name} has just been completed in its archive");
+                    return Ok(Err(Blocker { reason: Reason::BackupNotComplete, message }));
+                }
                 let barrier = status.barrier.unwrap_or_default();
                 copies.source.barrier = barrier.id;
                 copies.source.manifest_sha256 = barrier.manifest_sha256.unwrap_or_default();

@@ -58,9 +58,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackupschedules, messagequeuerecoveries]
   verbs: [get, list, watch]
+# A finalizer keeps a backup of method Archive while it is incomplete, so that the store does not keep it for ever.
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackups]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
 # The operator sets and removes a finalizer, which keeps a restore until its partial data is removed.
 - apiGroups: [holdfast.dev]
   resources: [messagequeuerestores]

@@ -1,5 +1,5 @@
 //! `MessageQueueBackup` (`mqb`): one consistent copy of a cluster, as volume snapshots of members that together hold
-//! every queue. Data only; methods are in `messagequeuebackup_ext`.
+//! every queue, or as a point that its archive keeps. Data only; methods are in `messagequeuebackup_ext`.
 
 use std::collections::BTreeMap;
 
@@ -7,6 +7,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+
+use super::{ArchiveEncryption, ArchiveStore};
 
 /// One consistent copy of a cluster. Its spec is immutable: create another backup instead.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -28,6 +30,8 @@ use serde::{Deserialize, Serialize};
     printcolumn(name = "Completed", type_ = "date", json_path = ".status.completedAt"),
     printcolumn(name = "Verified", type_ = "string", json_path = ".status.verification.result"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(name = "Method", type_ = "string", json_path = ".spec.method", priority = 1),
+    printcolumn(name = "Point-Time", type_ = "string", json_path = ".status.archive.pointTime", priority = 1),
     printcolumn(name = "Pause-Ms", type_ = "integer", json_path = ".status.barrier.pauseMs", priority = 1),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 60")
@@ -49,8 +53,8 @@ pub struct MessageQueueBackupSpec {
 }
 
 /// How a backup is verified. A cluster of one member, with its own identity, is created from the backup, and deleted
-/// afterwards. Its broker compares each queue with the checksums that the backed-up cluster's brokers recorded. Its pod
-/// follows the backed-up cluster's `spec.pod`, but has none of its labels.
+/// afterwards. Its broker compares what it reads with the checksums that the backed-up cluster's brokers recorded. Its
+/// pod follows the backed-up cluster's `spec.pod`, but has none of its labels. It never writes to an archive.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct VerificationSpec {
@@ -59,7 +63,8 @@ pub struct VerificationSpec {
     #[schemars(range(min = 10, max = 86400))]
     pub deadline_seconds: i32,
     /// Size of the volume. Default: twice the size of all snapshotted volumes, since the received files and the
-    /// restored data are there at the same time.
+    /// restored data are there at the same time. For `method: Archive`: the size of a member's volume plus twice the
+    /// size of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 20))]
     #[x_kube(validation = Rule::new("self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')").message("storageSize must be a quantity such as 10Gi or 500Mi"))]
@@ -84,6 +89,9 @@ pub struct ClusterReference {
 /// How a backup is made; all of the spec but the cluster.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
+// The API server fills in the defaults of `volumeSnapshot` before it checks this rule.
+#[x_kube(validation = Rule::new("self.method != 'Archive' || !(has(self.volumeSnapshot.className) || has(self.volumeSnapshot.labels) || self.volumeSnapshot.members != 'Covering' || self.volumeSnapshot.holdUntil != 'Cut' || self.volumeSnapshot.owner != 'Backup')")
+    .message("volumeSnapshot has no effect with method Archive: remove it"))]
 pub struct MessageQueueBackupTemplate {
     /// Where the copy is stored.
     #[serde(default)]
@@ -93,7 +101,8 @@ pub struct MessageQueueBackupTemplate {
     #[serde(default)]
     pub volume_snapshot: VolumeSnapshotSpec,
 
-    /// Leave queues without a majority of their replicas out, and list them in the status, instead of failing.
+    /// Leave queues without a majority of their replicas out, and list them in the status, instead of failing. With
+    /// `method: Archive`, the backup may have an earlier state of them.
     #[serde(default)]
     pub allow_partial: bool,
 
@@ -136,6 +145,9 @@ pub enum BackupMethod {
     /// Snapshots of members' volumes, by the storage's CSI driver.
     #[default]
     VolumeSnapshot,
+    /// The store of the cluster's `spec.archive`. It needs no CSI driver. The store keeps a completed backup until a
+    /// schedule's retention or `holdfast-broker archive release` releases it, also if this object is deleted.
+    Archive,
 }
 
 /// How the snapshots are made.
@@ -210,6 +222,8 @@ pub enum BackupPhase {
     Cutting,
     /// Every snapshot is taken and all holds are released; the storage completes the snapshots.
     Finishing,
+    /// With `method: Archive`: the brokers write to the store what the backup needs.
+    Archiving,
     Completed,
     Failed,
 }
@@ -241,7 +255,10 @@ pub struct MessageQueueBackupStatus {
     /// The consistent cut through all queues.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub barrier: Option<BarrierStatus>,
-    /// The contents of the backup.
+    /// With `method: Archive`: where the backup is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchivedBackup>,
+    /// The contents of the backup. With `method: Archive`, they are known only after a verification.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub totals: Option<BackupTotals>,
     #[serde(flatten)]
@@ -290,6 +307,26 @@ pub struct BarrierStatus {
     pub released_at: Option<String>,
 }
 
+/// A backup in an archive. `store`, `encryption` and `name` are all that a restore needs, in any Kubernetes cluster.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchivedBackup {
+    pub store: ArchiveStore,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<ArchiveEncryption>,
+    /// The backup's name in the store. Recorded before the brokers are asked.
+    pub name: String,
+    /// The number of its point. Absent until the store keeps the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<i64>,
+    /// The time of its point, RFC 3339. Everything confirmed before is in the backup.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point_time: Option<String>,
+    /// The size of its base, before compression.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<i64>,
+}
+
 /// The verification of a backup.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
@@ -321,7 +358,7 @@ pub enum VerificationResult {
     Running,
     /// Every queue was restored as it was.
     Verified,
-    /// A file or queue differs from the manifest. Intact queues can still be restored.
+    /// A file, object or queue differs from its checksum. Intact queues can still be restored.
     Damaged,
     /// The verification could not be carried out.
     Failed,
@@ -335,9 +372,9 @@ pub struct BackupTotals {
     pub queues: i64,
     #[serde(default)]
     pub messages: i64,
-    /// Size of the message bodies.
-    #[serde(default)]
-    pub bytes: i64,
+    /// Size of the message bodies. Absent with `method: Archive`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bytes: Option<i64>,
 }
 
 /// Queues that a backup does not contain (`allowPartial`).

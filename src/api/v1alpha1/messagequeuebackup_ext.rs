@@ -10,8 +10,8 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    APP_NAME, BackupPhase, LeftOut, MANAGER, MessageQueueBackup, MessageQueueBackupStatus, MessageQueueBackupTemplate,
-    Names, VerificationResult,
+    APP_NAME, ArchivedBackup, BackupPhase, LeftOut, MANAGER, MessageQueueBackup, MessageQueueBackupStatus,
+    MessageQueueBackupTemplate, Names, VerificationResult,
 };
 
 /// On a backup: the schedule that created it.
@@ -36,6 +36,9 @@ pub const LEFT_OUT_ANNOTATION: &str = "holdfast.dev/left-out";
 /// On a snapshot: the backed-up cluster, as JSON.
 pub const CLUSTER_ANNOTATION: &str = "holdfast.dev/cluster";
 
+/// On a backup of method Archive, from its first attempt until it is complete or the store has released it.
+pub const UNFINISHED_FINALIZER: &str = "holdfast.dev/unfinished-backup";
+
 /// What is left of a complete backup, with the names of its deleted snapshots.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remains {
@@ -44,13 +47,20 @@ pub enum Remains {
     /// Not every queue; single queues and virtual hosts can still be restored.
     Part(Vec<String>),
     Nothing(Vec<String>),
+    /// The archive no longer keeps the backup of this name.
+    Released(String),
 }
 
 impl Remains {
+    pub fn is_nothing(&self) -> bool {
+        matches!(self, Self::Nothing(_) | Self::Released(_))
+    }
+
     /// What was lost, as a message.
     pub fn loss(&self) -> Option<String> {
         match self {
             Self::All => None,
+            Self::Released(name) => Some(format!("the archive no longer keeps backup {name}: it was released")),
             Self::Part(gone) => Some(format!(
                 "VolumeSnapshot {} was deleted, and no other snapshot has all of its queues",
                 gone.join(" and ")
@@ -89,6 +99,17 @@ impl MessageQueueBackup {
         // The member's number tells the snapshots apart, since a backup is of one cluster.
         let number = Names::number(member);
         format!("{}-{attempt}-{number}-{}", self.name_any(), self.short_uid(8))
+    }
+
+    /// The backup's name in an archive. It contains a part of the UID, since the store may keep a backup longer than
+    /// its object exists.
+    pub fn name_in_archive(&self) -> String {
+        format!("{}-{}", self.name_any(), self.short_uid(8))
+    }
+
+    /// Where a backup of method Archive is, once it has begun.
+    pub fn archived(&self) -> Option<&ArchivedBackup> {
+        self.status.as_ref()?.archive.as_ref()
     }
 
     /// The first characters of the UID, without dashes.

@@ -73,6 +73,7 @@ pub struct MessageQueueBackupScheduleSpec {
 
     /// Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
     /// cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
+    /// A backup of method Archive is released in the store first, so it stays while its cluster cannot do that.
     #[serde(default)]
     pub retention: RetentionSpec,
 
@@ -165,7 +166,7 @@ pub struct MessageQueueBackupScheduleStatus {
     /// The next due time, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_schedule_time: Option<String>,
-    /// When the last suspension of the schedule, or hibernation of the cluster, ended, RFC 3339.
+    /// When the last suspension of the schedule, or the cluster's last hibernation or time as a standby, ended, RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resumed_at: Option<String>,
     /// The newest backup that completed.

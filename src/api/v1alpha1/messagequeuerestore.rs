@@ -1,15 +1,15 @@
-//! `MessageQueueRestore` (`mqrs`): restores one queue or one virtual host from a backup into a running cluster. Data
-//! only; methods are in `messagequeuerestore_ext`.
+//! `MessageQueueRestore` (`mqrs`): restores one queue or one virtual host from a backup or an archive into a running
+//! cluster. Data only; methods are in `messagequeuerestore_ext`.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{CustomResource, KubeSchema};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{bootstrap::RecoverySource, messagequeuebackup::ClusterReference, reason::Reason};
+use super::{ArchiveEncryption, ArchiveStore, BackupReference, ClusterReference, Reason};
 
-/// Restores one queue, or one virtual host with everything in it, from a backup into a running cluster. It runs once,
-/// so the object can stay. Its spec is immutable: create another restore instead.
+/// Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running cluster.
+/// It runs once, so the object can stay. Its spec is immutable: create another restore instead.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "holdfast.dev",
@@ -19,7 +19,7 @@ use super::{bootstrap::RecoverySource, messagequeuebackup::ClusterReference, rea
     shortname = "mqrs",
     category = "messagequeue",
     namespaced,
-    doc = "Restores one queue, or one virtual host with everything in it, from a backup into a running MessageQueueCluster. It runs once, so the object can stay. Its spec is immutable: create another restore instead.",
+    doc = "Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running MessageQueueCluster. It runs once, so the object can stay. Its spec is immutable: create another restore instead.",
     status = "MessageQueueRestoreStatus",
     derive = "PartialEq",
     printcolumn(name = "Cluster", type_ = "string", json_path = ".spec.cluster.name"),
@@ -29,6 +29,7 @@ use super::{bootstrap::RecoverySource, messagequeuebackup::ClusterReference, rea
     printcolumn(name = "Ended", type_ = "date", json_path = ".status.endedAt"),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     printcolumn(name = "Backup", type_ = "string", json_path = ".spec.from.backup.name", priority = 1),
+    printcolumn(name = "Point-Time", type_ = "string", json_path = ".status.archive.pointTime", priority = 1),
     printcolumn(name = "Reason", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 50")
         .message("metadata.name has more than 50 characters: names of Jobs are made from it; use a shorter one"),
@@ -41,8 +42,8 @@ pub struct MessageQueueRestoreSpec {
     /// The cluster to restore into.
     pub cluster: ClusterReference,
 
-    /// The backup, of this cluster or of another one.
-    pub from: RecoverySource,
+    /// The backup or archive, of this cluster or of another one.
+    pub from: RestoreSource,
 
     /// The queue to restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -61,6 +62,68 @@ pub struct MessageQueueRestoreSpec {
 /// Half an hour: time to make a volume from a snapshot, and to send some ten gigabytes of messages.
 fn deadline_seconds() -> i32 {
     1800
+}
+
+/// A backup, by its object or by its snapshots, or an archive.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1").message("name either a backup or volumeSnapshots or an archive, not several"))]
+pub struct RestoreSource {
+    /// A completed MessageQueueBackup, of either method.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<BackupReference>,
+    /// The VolumeSnapshots of one backup that together hold all queues. For a backup whose MessageQueueBackup is gone,
+    /// or that comes from another Kubernetes cluster. The operator has annotated them with their contents.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 9), inner(length(min = 1, max = 253)))]
+    pub volume_snapshots: Vec<String>,
+    /// An archive, as of a time, a point or a backup. `{}` is the latest point of the cluster's own.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveToRestore>,
+    /// The storage class for volumes made from the snapshots, or for the scratch volume. Default: the cluster's
+    /// `storage.storageClassName`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub storage_class_name: Option<String>,
+    /// The size of a volume on which the restored queues are rebuilt from an archive, before they are sent. With only
+    /// `storageClassName`, it has the size of a member's volume. With neither, the node's disk is used (an emptyDir).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20))]
+    #[x_kube(validation = Rule::new("self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')").message("scratchSize must be a quantity such as 10Gi or 500Mi"))]
+    pub scratch_size: Option<String>,
+}
+
+/// An archive, and a point in it. The archive is only read. Default: its latest exact point.
+#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+#[x_kube(validation = Rule::new("(has(self.time) ? 1 : 0) + (has(self.point) ? 1 : 0) + (has(self.backup) ? 1 : 0) + (has(self.afterFailover) && self.afterFailover ? 1 : 0) <= 1").message("name only one of time, point, backup and afterFailover"))]
+pub struct ArchiveToRestore {
+    /// Default: the cluster's `archive.store`; with `afterFailover`, its `standby.store`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<ArchiveStore>,
+    /// Required if the archive is encrypted. Default: the keys that the cluster's spec has for this store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<ArchiveEncryption>,
+    /// Restore the last exact point at or before this time, RFC 3339, such as `2026-12-24T09:41:07Z`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 40), extend("format" = "date-time"))]
+    pub time: Option<String>,
+    /// Restore the point that has this number.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 9_007_199_254_740_991_i64))]
+    pub point: Option<i64>,
+    /// Restore the backup that has this name in the store, as `holdfast-broker archive list` shows it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub backup: Option<String>,
+    /// Restore only the messages that a failover has lost: those that the former primary confirmed after the point
+    /// from which its successor went on. The restore waits until the former primary has archived them all.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub after_failover: bool,
+    /// Accept a point at which restored queues are behind, or one more than 5 s before `time`. With `afterFailover`:
+    /// take what the former primary has archived so far.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_partial: bool,
 }
 
 /// A queue, and its new place.
@@ -106,7 +169,7 @@ pub enum RestorePhase {
     /// Nothing has begun: the cluster, the backup or a snapshot is missing or not ready.
     #[default]
     Pending,
-    /// Snapshots are being read and their data sent to the cluster, where it is still hidden.
+    /// Snapshots or an archive are being read and their data sent to the cluster, where it is still hidden.
     Restoring,
     /// The restore failed, and its partial data is being removed.
     CleaningUp,
@@ -139,12 +202,42 @@ pub struct MessageQueueRestoreStatus {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub snapshots: Vec<SnapshotReading>,
+    /// The archive that is read, and the point that was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveReading>,
     /// Why it failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<RestoreFailure>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["type"]))]
     pub conditions: Vec<Condition>,
+}
+
+/// The archive of a restore. It is recorded at the beginning, so that a later change of the cluster has no effect.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct ArchiveReading {
+    pub store: ArchiveStore,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<ArchiveEncryption>,
+    /// The name in the store of the backup that is read, if one is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<String>,
+    /// The number of the point that was restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point: Option<i64>,
+    /// The time of that point, RFC 3339.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub point_time: Option<String>,
+    /// By how much that is earlier than the time asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub short_seconds: Option<i64>,
+    /// The first 20 queues that were restored with an earlier state or not at all, as `vhost/name`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub queues_behind: Vec<String>,
+    /// The number of all such queues.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub queues_behind_count: Option<i64>,
 }
 
 /// The state of reading one snapshot.

@@ -5,7 +5,10 @@ use std::{fmt, time::Duration};
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, RestorePhase};
+use super::{
+    MessageQueueRestore, MessageQueueRestoreSpec, MessageQueueRestoreStatus, RecoverySource, RestorePhase,
+    RestoreSource,
+};
 
 /// On a Job and its pod: the UID of their restore. A later restore of the same name has another one.
 pub const RESTORE_UID_LABEL: &str = "holdfast.dev/restore-uid";
@@ -48,6 +51,18 @@ impl MessageQueueRestoreSpec {
             (None, Some(vhost)) => (&vhost.new_name, None),
             // The API server rejects a restore that names neither a queue nor a virtual host.
             (None, None) => ("", None),
+        }
+    }
+}
+
+impl RestoreSource {
+    /// The fields that name a backup in snapshots.
+    pub fn snapshots(&self) -> RecoverySource {
+        RecoverySource {
+            backup: self.backup.clone(),
+            volume_snapshots: self.volume_snapshots.clone(),
+            storage_class_name: self.storage_class_name.clone(),
+            archive: None,
         }
     }
 }

@@ -192,6 +192,12 @@ pub enum Reason {
     /// The VolumeSnapshot CRDs are not installed.
     SnapshotsNotInstalled,
     SnapshotClassMissing,
+    /// The cluster's spec has no archive, or no longer the one of the backup.
+    ArchiveMissing,
+    /// The brokers write a backup to their archive.
+    Archiving,
+    /// The store may keep a backup that nobody needs; the message says how to release it.
+    BackupNotReleased,
     DeadlineExceeded,
 
     // Archives and standbys.

@@ -23,6 +23,8 @@ pub struct LoaderFacts {
     pub began: bool,
     /// Why the Job's pod does not run.
     pub trouble: Option<String>,
+    /// The kubelet's message if it has evicted a pod of the Job, for example from a full disk.
+    pub evicted: Option<String>,
     /// Why the Job has had no volume for [`VOLUME_PATIENCE`]. The snapshot then counts as unreadable for now.
     pub no_volume: Option<String>,
     /// The program's message about a damaged snapshot, or a snapshot of another backup.
@@ -90,6 +92,7 @@ pub async fn loaders(
                     format!("it has no pod; this says why: kubectl describe job {name} --namespace {namespace}")
                 })
             }),
+            evicted: own().find_map(eviction),
             no_volume,
             damage: own().find_map(|pod| last_words(pod, |code| code == DATA_ERROR)),
             refusal: own().find_map(|pod| last_words(pod, |code| matches!(code, CONFIG_ERROR | USAGE_ERROR))),
@@ -115,6 +118,10 @@ fn has_run(container: &ContainerStatus) -> bool {
 fn result(pod: &Pod) -> Option<String> {
     let ended = containers(pod).filter_map(|container| container.state.as_ref()?.terminated.as_ref());
     ended.filter(|ended| ended.exit_code == 0).find_map(|ended| ended.message.clone())
+}
+
+fn eviction(pod: &Pod) -> Option<String> {
+    pod.status.as_ref().filter(|status| status.reason.as_deref() == Some("Evicted"))?.message.clone()
 }
 
 fn trouble(pod: &Pod) -> Option<String> {

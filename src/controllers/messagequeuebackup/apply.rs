@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::join_all;
+use jiff::Timestamp;
 use kube::{
     Api, ResourceExt,
     api::{DeleteParams, DynamicObject, Patch, PatchParams, PostParams},
@@ -10,16 +11,19 @@ use kube::{
 
 use super::{
     super::{
-        Context, Doing, Error,
+        Context, Doing, Error, finalizer,
         snapshots::{cover, volume_snapshots},
     },
-    build,
+    archived, build,
     observe::{BackedUpFacts, BrokerFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep, HOLD},
 };
 use crate::{
-    api::v1alpha1::{BACKUP_UID_LABEL, MANAGER, MessageQueueBackup, Names, Reason, SnapshotMembers, SnapshotStatus},
-    broker_admin::{AdminError, Barrier, BarrierRequest},
+    api::v1alpha1::{
+        BACKUP_UID_LABEL, MANAGER, MessageQueueBackup, Names, Reason, SnapshotMembers, SnapshotStatus,
+        UNFINISHED_FINALIZER,
+    },
+    broker_admin::{AdminError, ArchiveBackup, Barrier, BarrierRequest},
     controllers::blocker::Blocker,
 };
 
@@ -43,6 +47,10 @@ pub enum Found {
     /// Every snapshotted member still held its files after the storage had taken the last snapshot.
     Proven,
     Released,
+    /// The archive's store keeps the backup.
+    Kept(ArchiveBackup),
+    /// It does not keep it yet.
+    Waits(Blocker),
     /// The attempt failed in this step, and is cleaned up.
     Failed(Blocker),
     /// An earlier failure is cleaned up.
@@ -54,8 +62,13 @@ pub async fn apply(
     backup: &MessageQueueBackup,
     observed: &ObservedBackup,
     plan: &BackupPlan,
+    now: Timestamp,
 ) -> StepOutcome {
     let result = match &plan.step {
+        BackupStep::Begin { .. } if observed.writer.is_some() => {
+            finalizer::set(ctx, backup, UNFINISHED_FINALIZER, true).await.map(|()| Found::Nothing)
+        }
+        BackupStep::Keep => archived::keep(ctx, backup, observed.writer.as_ref(), now).await,
         BackupStep::Wait(_) | BackupStep::Begin { .. } | BackupStep::Await(_) => Ok(Found::Nothing),
         BackupStep::Complete => hand_over(ctx, backup, observed).await,
         BackupStep::TakeBarrier { hold } => take_barrier(ctx, backup, observed, *hold).await,
@@ -134,7 +147,7 @@ async fn take_barrier(
     Ok(Found::Barrier(Box::new(cut), snapshots))
 }
 
-async fn is_there(ctx: &Context, backup: &MessageQueueBackup) -> Result<bool, Error> {
+pub async fn is_there(ctx: &Context, backup: &MessageQueueBackup) -> Result<bool, Error> {
     let present = ctx.fresh(backup).await?;
     Ok(present.is_some_and(|present| present.uid() == backup.uid() && present.metadata.deletion_timestamp.is_none()))
 }

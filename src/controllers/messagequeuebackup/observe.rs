@@ -11,13 +11,17 @@ use kube::{
 use super::{
     super::{
         Context, Doing, Error,
+        archive_writer::{ArchiveWriter, stands_aside},
+        blocker::Blocker,
         cluster_view::observe::brokers_of,
         snapshots::{snapshot_kind, volume_snapshots},
     },
     classes::Classes,
 };
 use crate::{
-    api::v1alpha1::{BACKUP_UID_LABEL, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus},
+    api::v1alpha1::{
+        BACKUP_UID_LABEL, BackupMethod, BackupPhase, MessageQueueBackup, MessageQueueCluster, Names, SnapshotStatus,
+    },
     broker_admin::{Endpoint, Health},
 };
 
@@ -31,12 +35,16 @@ pub struct ObservedBackup {
     pub classes: Classes,
     /// The snapshots of all attempts, by name.
     pub snapshots: BTreeMap<String, SnapshotFacts>,
+    /// Only with `method: Archive`, for which nothing about snapshots is read.
+    pub writer: Option<ArchiveWriter>,
 }
 
 #[derive(Clone, Debug, Default)]
 pub struct BackedUpFacts {
     pub paused: bool,
     pub hibernated: bool,
+    /// Says so if the cluster is a standby, for example.
+    pub stands_aside: Option<Blocker>,
     pub cluster_id: Option<String>,
     pub uid: String,
     pub members: i32,
@@ -113,6 +121,17 @@ pub async fn observe(
     }
     let backups = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), &namespace);
     let others = backups.list(&ListParams::default()).await.doing(|| format!("cannot list backups {}", what()))?;
+    let goes_first = goes_first(backup, &others.items, now);
+    let facts = match &cluster {
+        Some(cluster) => Some(cluster_facts(ctx, cluster, now).await?),
+        None => None,
+    };
+    if backup.spec.template.method == BackupMethod::Archive {
+        let brokers = facts.iter().flat_map(|facts| facts.brokers.values());
+        let answers: Vec<_> = brokers.filter_map(|broker| Some((&broker.endpoint, broker.health.as_ref()?))).collect();
+        let writer = Some(ArchiveWriter::of(&backup.spec.cluster.name, cluster.as_ref(), &answers));
+        return Ok(Some(ObservedBackup { cluster: facts, goes_first, writer, ..ObservedBackup::default() }));
+    }
     let found = snapshots(ctx, backup, &namespace).await?;
     let not_installed = found.is_none();
     let snapshots = found.unwrap_or_default();
@@ -126,12 +145,7 @@ pub async fn observe(
         true => Classes::read(ctx, &Names { cluster: backup.spec.cluster.name.clone(), namespace }).await?,
         false => Classes::default(),
     };
-    let cluster = match cluster {
-        Some(cluster) => Some(cluster_facts(ctx, &cluster, now).await?),
-        None => None,
-    };
-    let goes_first = goes_first(backup, &others.items, now);
-    Ok(Some(ObservedBackup { cluster, goes_first, not_installed, classes, snapshots }))
+    Ok(Some(ObservedBackup { cluster: facts, goes_first, not_installed, classes, snapshots, writer: None }))
 }
 
 async fn cluster_facts(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -> Result<BackedUpFacts, Error> {
@@ -147,6 +161,7 @@ async fn cluster_facts(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp)
     Ok(BackedUpFacts {
         paused: mqc.spec.paused,
         hibernated: mqc.spec.hibernate,
+        stands_aside: stands_aside(mqc),
         cluster_id: status.cluster_id,
         uid: mqc.uid().unwrap_or_default(),
         members: status.member_count,
@@ -160,7 +175,7 @@ async fn cluster_facts(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp)
 }
 
 /// Another backup of the cluster that has to be made before this one, if any. A backup that has begun goes first, then
-/// the oldest one that is not waiting for its next attempt.
+/// the oldest one that is not waiting for its next attempt. Backups of different methods do not wait for each other.
 fn goes_first(backup: &MessageQueueBackup, others: &[MessageQueueBackup], now: Timestamp) -> Option<String> {
     let phase = |b: &MessageQueueBackup| b.status_or_default().phase;
     if phase(backup) != BackupPhase::Pending {
@@ -172,6 +187,7 @@ fn goes_first(backup: &MessageQueueBackup, others: &[MessageQueueBackup], now: T
     let first = others
         .iter()
         .filter(|other| other.spec.cluster == backup.spec.cluster && !phase(other).is_over())
+        .filter(|other| other.spec.template.method == backup.spec.template.method)
         .filter(|other| other.metadata.deletion_timestamp.is_none() && other.pauses_until(now).is_none())
         .min_by_key(|other| rank(other))?;
     (first.name_any() != backup.name_any()).then(|| first.name_any())

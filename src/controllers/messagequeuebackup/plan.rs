@@ -4,7 +4,10 @@ use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
 
-use super::observe::{BackedUpFacts, ObservedBackup, SnapshotFacts};
+use super::{
+    archived,
+    observe::{BackedUpFacts, ObservedBackup, SnapshotFacts},
+};
 use crate::{
     api::v1alpha1::{BackupPhase, HoldUntil, MessageQueueBackup, MessageQueueBackupStatus, Reason, SnapshotStatus},
     controllers::{blocker::Blocker, elapsed},
@@ -58,6 +61,8 @@ pub enum BackupStep {
     /// Every snapshot is taken. Renew each hold once more, which proves that the files were held all the time.
     Prove,
     Release,
+    /// With `method: Archive`: ask the brokers to make the backup, or how far it is.
+    Keep,
     Await(Blocker),
     Complete,
     /// The attempt failed: clean up. The next attempt begins at `again`, if any.
@@ -71,6 +76,9 @@ pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timesta
     let mut status = backup.status_or_default();
     observed.note_snapshots(&mut status.snapshots, now);
     let left = left(backup, now);
+    if let (BackupPhase::Archiving, Some(writer)) = (status.phase, &observed.writer) {
+        return BackupPlan { step: archived::step(backup, writer, now), next: SOON };
+    }
     let (step, next) = match status.phase {
         BackupPhase::Pending => pending(backup, &status, observed, now),
         // After the deadline, the backup still completes if all its snapshots are ready to use. Otherwise it fails.
@@ -81,6 +89,7 @@ pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timesta
             other => other,
         },
         _ if left.is_zero() => (BackupStep::Abandon { why: too_late(backup, &status), again: None }, SOON),
+        BackupPhase::Archiving => (BackupStep::Keep, SOON),
         BackupPhase::Barrier => (BackupStep::TakeBarrier { hold: left.max(SHORTEST_HOLD) }, HOLDING),
         BackupPhase::Cutting => cutting(backup, &status, observed, now),
         BackupPhase::Completed | BackupPhase::Failed => (BackupStep::Complete, SOON),
@@ -88,7 +97,8 @@ pub fn plan(backup: &MessageQueueBackup, observed: &ObservedBackup, now: Timesta
     BackupPlan { step, next }
 }
 
-fn left(backup: &MessageQueueBackup, now: Timestamp) -> Duration {
+/// The time until the deadline.
+pub fn left(backup: &MessageQueueBackup, now: Timestamp) -> Duration {
     backup.spec.template.deadline().saturating_sub(elapsed(backup.begun(now), now))
 }
 
@@ -142,7 +152,14 @@ fn pending(
 /// Does the backup fail if this problem lasts longer than [`PATIENCE`]? Other problems, such as a missing quorum, may
 /// last until the deadline.
 fn is_ours_to_give_up(reason: Reason) -> bool {
-    matches!(reason, Reason::ClusterMissing | Reason::SnapshotsNotInstalled | Reason::SnapshotClassMissing)
+    matches!(
+        reason,
+        Reason::ClusterMissing
+            | Reason::SnapshotsNotInstalled
+            | Reason::SnapshotClassMissing
+            | Reason::ArchiveMissing
+            | Reason::Superseded
+    )
 }
 
 fn no_cluster(backup: &MessageQueueBackup) -> Blocker {
@@ -154,11 +171,15 @@ fn missing(backup: &MessageQueueBackup, observed: &ObservedBackup) -> Option<Blo
     let blocker = |reason, message: String| Some(Blocker { reason, message });
     let Some(cluster) = &observed.cluster else { return Some(no_cluster(backup)) };
     if observed.not_installed {
-        let message = "the API server knows no VolumeSnapshots: install the snapshot CRDs and the snapshot-controller";
+        let message = "the API server knows no VolumeSnapshots: install the snapshot CRDs and the snapshot-controller, or use method Archive";
         return blocker(Reason::SnapshotsNotInstalled, message.into());
     }
-    if let Some(lack) = observed.classes.lack(backup) {
-        return Some(lack);
+    let lack = match &observed.writer {
+        Some(writer) => writer.leader.as_ref().err().cloned(),
+        None => observed.classes.lack(backup),
+    };
+    if lack.is_some() {
+        return lack;
     }
     if cluster.hibernated {
         return blocker(Reason::Hibernated, "the cluster is hibernated: set its spec.hibernate to false".into());
@@ -170,7 +191,10 @@ fn missing(backup: &MessageQueueBackup, observed: &ObservedBackup) -> Option<Blo
         return blocker(Reason::OtherBackup, format!("backup {other} of the same cluster has to end first"));
     }
     if cluster.quorum_member().is_none() {
-        return blocker(Reason::QuorumLost, "no broker reports a quorum".into());
+        return cluster
+            .stands_aside
+            .clone()
+            .or_else(|| blocker(Reason::QuorumLost, "no broker reports a quorum".into()));
     }
     None
 }

@@ -1,4 +1,5 @@
-//! Checks whether the snapshots of a complete backup still exist, since users can delete them directly.
+//! Checks whether the snapshots of a complete backup still exist, since users can delete them directly. Likewise,
+//! they can release a backup in its archive.
 
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use kube::{
 use super::{
     super::{
         Context, Doing, Error,
+        archive_writer::ArchiveWriter,
         conditions::{Truth, Verdict, merged},
         snapshots::gone,
         status::{announce, write_status},
@@ -32,20 +34,27 @@ pub async fn look(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) ->
     let name = &backup.spec.cluster.name;
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &namespace);
     let cluster = clusters.get_opt(name).await.doing(|| format!("cannot read cluster {name}"))?;
-    if cluster.is_some_and(|cluster| !ctx.looks_after(&cluster)) {
+    if cluster.as_ref().is_some_and(|cluster| !ctx.looks_after(cluster)) {
         return Ok(Action::await_change());
     }
     let own = format!("{BACKUP_UID_LABEL}={}", backup.uid().unwrap_or_default());
-    let gone = gone(ctx, &namespace, &own, std::slice::from_ref(backup)).await?;
-    let (before, remains) = (backup.status_or_default(), backup.remains(&gone));
+    let remains = match backup.archived() {
+        Some(_) => ArchiveWriter::find(ctx, name, cluster.as_ref(), now).await?.remains(backup, now),
+        None => backup.remains(&gone(ctx, &namespace, &own, std::slice::from_ref(backup)).await?),
+    };
+    let before = backup.status_or_default();
     let after = next(backup, &remains, now);
     if after != before {
         write_status(ctx, backup, &after).await?;
         if let Some(message) = remains.loss() {
-            announce(ctx, &backup.object_ref(&()), EventType::Warning, Reason::SnapshotMissing, &message).await;
+            announce(ctx, &backup.object_ref(&()), EventType::Warning, reason(&remains), &message).await;
         }
     }
     Ok(if after.phase == BackupPhase::Completed { Action::requeue(LOOK) } else { Action::await_change() })
+}
+
+fn reason(loss: &Remains) -> Reason {
+    if matches!(loss, Remains::Released(_)) { Reason::NotInArchive } else { Reason::SnapshotMissing }
 }
 
 /// The status after a check of the snapshots. Pure.
@@ -60,9 +69,9 @@ fn next(backup: &MessageQueueBackup, remains: &Remains, now: Timestamp) -> Messa
         }
         return status;
     };
-    let verdict = Verdict::new(Truth::False, Reason::SnapshotMissing, message);
+    let verdict = Verdict::new(Truth::False, reason(remains), message);
     let mut verdicts = vec![(ConditionType::Ready, verdict.clone())];
-    if matches!(remains, Remains::Nothing(_)) {
+    if remains.is_nothing() {
         status.phase = BackupPhase::Failed;
         verdicts.push((ConditionType::Stalled, Verdict { status: Truth::True, ..verdict }));
     }

@@ -11,6 +11,7 @@ use super::{
         status::{announce, write_status},
     },
     apply::{Found, StepOutcome},
+    archived,
     observe::{BackedUpFacts, ObservedBackup},
     plan::{self, BackupPlan, BackupStep},
 };
@@ -75,7 +76,14 @@ pub fn next(
     match (&plan.step, &outcome.found) {
         (_, Found::Failed(why)) => note_failure(&mut status, &plan::abandon(backup, why.clone(), now), now),
         (step @ BackupStep::Abandon { .. }, Found::CleanedUp) => note_failure(&mut status, step, now),
-        (BackupStep::Begin { attempt, asked }, _) => begin(&mut status, backup, observed, *attempt, asked, now),
+        (BackupStep::Begin { attempt, asked }, _) if outcome.failure.is_none() => {
+            begin(&mut status, backup, observed, *attempt, asked, now)
+        }
+        (_, Found::Kept(kept)) => {
+            archived::note(&mut status, kept);
+            status.phase = BackupPhase::Completed;
+            status.completed_at = Some(now.to_string());
+        }
         (_, Found::Barrier(cut, snapshots)) => note_barrier(&mut status, cut, snapshots),
         (_, Found::Proven) => {
             status.phase = BackupPhase::Finishing;
@@ -95,6 +103,9 @@ pub fn next(
         _ => {}
     }
     let mut verdict = verdict(&status, plan);
+    if let Found::Waits(why) = &outcome.found {
+        verdict = Verdict::new(Truth::False, why.reason, why.message.clone());
+    }
     if let Some(failure) = &outcome.failure {
         verdict = Verdict::new(Truth::False, Reason::ApplyFailed, failure.to_string());
     }
@@ -116,12 +127,17 @@ fn begin(
     asked: &[String],
     now: Timestamp,
 ) {
-    status.phase = BackupPhase::Barrier;
     status.attempt = attempt;
     status.retry_at = None;
     status.started_at.get_or_insert_with(|| now.to_string());
-    status.barrier =
-        Some(BarrierStatus { id: backup.barrier_id(attempt), asked: asked.to_vec(), ..BarrierStatus::default() });
+    if let Some(writer) = &observed.writer {
+        status.phase = BackupPhase::Archiving;
+        status.archive = archived::place(backup, writer);
+    } else {
+        status.phase = BackupPhase::Barrier;
+        status.barrier =
+            Some(BarrierStatus { id: backup.barrier_id(attempt), asked: asked.to_vec(), ..BarrierStatus::default() });
+    }
     status.cluster = observed.cluster.as_ref().map(backed_up);
     (status.snapshots, status.totals, status.left_out) = (Vec::new(), None, LeftOut::default());
 }
@@ -144,7 +160,7 @@ fn note_barrier(status: &mut MessageQueueBackupStatus, cut: &Barrier, snapshots:
     status.totals = Some(BackupTotals {
         queues: totals.queues as i64,
         messages: totals.messages as i64,
-        bytes: totals.message_bytes as i64,
+        bytes: Some(totals.message_bytes as i64),
     });
     status.left_out = LeftOut::of(cut.missing.iter().flat_map(|group| &group.queues));
     if let Some(barrier) = &mut status.barrier {
@@ -176,6 +192,9 @@ fn note_failure(status: &mut MessageQueueBackupStatus, step: &BackupStep, now: T
 }
 
 pub fn completed(status: &MessageQueueBackupStatus) -> Verdict {
+    if let Some(archive) = &status.archive {
+        return Verdict::new(Truth::True, Reason::BackupCompleted, archived::described(archive, &status.left_out));
+    }
     let totals = status.totals.unwrap_or_default();
     let message = format!(
         "{} of {} in {}{}",
@@ -202,6 +221,7 @@ fn verdict(status: &MessageQueueBackupStatus, plan: &BackupPlan) -> Verdict {
             no(Reason::BackupRetried, status.failures.first().cloned().unwrap_or_else(|| "not begun yet".into()))
         }
         (BackupPhase::Barrier, _) => no(Reason::BackupBegun, "the brokers take the barrier".into()),
+        (BackupPhase::Archiving, _) => no(Reason::BackupBegun, "the brokers are asked for the backup".into()),
         (BackupPhase::Cutting, _) => {
             let cut = status.snapshots.iter().filter(|s| s.creation_time.is_some()).count();
             let troubled = status.snapshots.iter().find(|snapshot| snapshot.error.is_some());

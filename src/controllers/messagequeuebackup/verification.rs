@@ -1,5 +1,5 @@
 //! Verifies a backup by creating a cluster of one member from it. The broker starts that cluster only if every queue
-//! matches the backup's manifest. The cluster is deleted afterwards.
+//! matches the backup's manifest, or every object of its archive matches its checksum. The cluster is deleted afterwards.
 
 use std::time::Duration;
 
@@ -17,10 +17,10 @@ use super::super::{
 };
 use crate::{
     api::v1alpha1::{
-        BackedUpCluster, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, MessageQueueCluster,
-        Reason, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
+        BackedUpCluster, BackupTotals, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupStatus,
+        MessageQueueCluster, Reason, StoreCredentials, VERIFICATION_LABEL, VerificationResult, VerificationStatus,
     },
-    controllers::quantity::quantity_bytes,
+    controllers::{pod_template::merge::merge, quantity::quantity_bytes},
 };
 
 /// Time between two checks of the verifying cluster.
@@ -75,7 +75,10 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
                 _ => (EventType::Warning, Reason::VerificationFailed),
             };
             let message = status.message.clone().unwrap_or_default();
-            note(ctx, backup, status).await?;
+            let before = backup.status_or_default();
+            let totals = before.totals.or_else(|| counted(found.as_ref()?).filter(|_| reason == Reason::Verified));
+            write_status(ctx, backup, &MessageQueueBackupStatus { verification: Some(status), totals, ..before })
+                .await?;
             announce(ctx, &backup.object_ref(&()), type_, reason, &message).await;
         }
         VerificationStep::Remove => {
@@ -87,6 +90,12 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
         }
     }
     Ok(Action::requeue(LOOK))
+}
+
+/// What the cluster has restored from an archive, whose writer does not count it.
+fn counted(cluster: &MessageQueueCluster) -> Option<BackupTotals> {
+    let restore = cluster.status.as_ref()?.restore.as_ref()?;
+    Some(BackupTotals { queues: restore.queues?, messages: restore.messages?, bytes: None })
 }
 
 /// Was the cluster made to verify this backup?
@@ -145,7 +154,7 @@ pub fn step(backup: &MessageQueueBackup, cluster: Option<&MessageQueueCluster>, 
             result,
             ended_at: Some(now.to_string()),
             seconds: Some(now.duration_since(started).as_secs()),
-            messages: verified.then(|| status.totals.unwrap_or_default().messages),
+            messages: verified.then(|| status.totals.or_else(|| counted(cluster?)).unwrap_or_default().messages),
             message: Some(message),
             ..verification.clone()
         })
@@ -162,7 +171,8 @@ pub fn step(backup: &MessageQueueBackup, cluster: Option<&MessageQueueCluster>, 
     let ready = seen.condition(ConditionType::Ready);
     let said = ready.map(|c| format!("{}: {}", c.reason, c.message)).unwrap_or_default();
     // Alarms about memory or disk space do not matter: the data is complete, and nobody publishes.
-    let alarms = [Reason::DiskAlarm, Reason::MemoryAlarm].map(|reason| reason.to_string());
+    // Neither do copies that one member cannot have.
+    let alarms = [Reason::DiskAlarm, Reason::MemoryAlarm, Reason::QueuesLackCopies].map(|reason| reason.to_string());
     let whole = ready.is_some_and(|c| c.status == "True" || alarms.contains(&c.reason));
     if let (Some(restored), true) = (restored, whole) {
         return match restored.damaged.is_empty() {
@@ -173,8 +183,17 @@ pub fn step(backup: &MessageQueueBackup, cluster: Option<&MessageQueueCluster>, 
             ),
         };
     }
-    if ready.is_some_and(|c| c.reason == Reason::BackupDamaged.to_string()) {
-        return end(VerificationResult::Damaged, ready.map(|c| c.message.clone()).unwrap_or_default());
+    // A wrong key is no damage: retention deletes damaged backups, and the right key may still exist.
+    let ends = [
+        (Reason::BackupDamaged, VerificationResult::Damaged),
+        (Reason::ArchiveDamaged, VerificationResult::Damaged),
+        (Reason::WrongKey, VerificationResult::Failed),
+        (Reason::NotInArchive, VerificationResult::Failed),
+    ];
+    for condition in [ready, seen.condition(ConditionType::Stalled)].into_iter().flatten() {
+        if let Some((_, result)) = ends.iter().find(|(reason, _)| condition.reason == reason.to_string()) {
+            return end(*result, condition.message.clone());
+        }
     }
     if is_late {
         return too_late(&said);
@@ -206,7 +225,20 @@ fn cluster(
     let spec = backup.spec.verification.as_ref();
     let class = spec.and_then(|spec| spec.storage_class_name.clone()).or(storage_class_name);
     let snapshots = status.snapshots.len().max(1) as f64;
-    let bytes = quantity_bytes(&storage_size).unwrap_or(0.0) * snapshots * COPIES_ON_VOLUME;
+    let volume = quantity_bytes(&storage_size).unwrap_or(0.0);
+    let bytes = match &status.archive {
+        // Besides the base, the member replays the entries that were written while the base was made.
+        Some(archive) => volume + archive.bytes.unwrap_or_default() as f64 * COPIES_ON_VOLUME,
+        None => volume * snapshots * COPIES_ON_VOLUME,
+    };
+    let mut pod = original.and_then(|original| original.spec.pod.clone()).map(without_labels);
+    // A store trusts a service account by its name, so the cluster's own would not do.
+    let is_ambient = status.archive.is_some_and(|it| it.store.credentials == Some(StoreCredentials::Ambient));
+    if let Some(original) = original.filter(|_| is_ambient) {
+        let mut with_account = json!({ "spec": { "serviceAccountName": original.names().client_service() } });
+        merge(&mut with_account, &pod.unwrap_or_else(|| json!({})));
+        pod = Some(with_account);
+    }
     let size = spec.and_then(|spec| spec.storage_size.clone()).unwrap_or_else(|| format!("{bytes:.0}"));
     let original = original.map(|original| &original.spec);
     let inherited = original.and_then(|spec| spec.inherited_metadata.as_ref());
@@ -227,7 +259,7 @@ fn cluster(
             "imagePullSecrets": original.map(|spec| spec.image_pull_secrets.clone()).unwrap_or_default(),
             "resources": original.map(|spec| spec.resources.clone()).unwrap_or_default(),
             "podIDs": original.map(|spec| spec.pod_ids).unwrap_or_default(),
-            "pod": original.and_then(|spec| spec.pod.clone()).map(without_labels),
+            "pod": pod,
             // Labels are left out, as they are of `pod`.
             "inheritedMetadata": inherited.map(|inherited| json!({ "annotations": inherited.annotations })),
             // The volume's size follows from the original's, which may suffice only for small segments.

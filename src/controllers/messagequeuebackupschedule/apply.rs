@@ -7,6 +7,7 @@ use kube::{
 
 use super::{
     super::{Context, Doing, Error},
+    observe::ObservedSchedule,
     plan::{DeletionCause, SchedulePlan},
 };
 use crate::api::v1alpha1::{
@@ -23,9 +24,14 @@ pub struct ScheduleOutcome {
     pub acted: bool,
 }
 
-pub async fn apply(ctx: &Context, schedule: &MessageQueueBackupSchedule, plan: &SchedulePlan) -> ScheduleOutcome {
+pub async fn apply(
+    ctx: &Context,
+    schedule: &MessageQueueBackupSchedule,
+    observed: &ObservedSchedule,
+    plan: &SchedulePlan,
+) -> ScheduleOutcome {
     let mut outcome = ScheduleOutcome::default();
-    if let Err(error) = carry_out(ctx, schedule, plan, &mut outcome).await {
+    if let Err(error) = carry_out(ctx, schedule, observed, plan, &mut outcome).await {
         outcome.failure = Some(error);
     }
     outcome
@@ -34,6 +40,7 @@ pub async fn apply(ctx: &Context, schedule: &MessageQueueBackupSchedule, plan: &
 async fn carry_out(
     ctx: &Context,
     schedule: &MessageQueueBackupSchedule,
+    observed: &ObservedSchedule,
     plan: &SchedulePlan,
     outcome: &mut ScheduleOutcome,
 ) -> Result<(), Error> {
@@ -62,10 +69,32 @@ async fn carry_out(
     }
     outcome.acted = true;
     for (name, why) in &plan.remove {
+        let backup = observed.backups.iter().find(|backup| backup.name == *name);
+        let in_archive = backup.and_then(|backup| backup.in_archive.as_ref()).filter(|it| it.hindrance.is_none());
+        let release = async || match in_archive.zip(observed.leader.as_ref()) {
+            Some((it, leader)) => ctx.brokers.release_archive_backup(leader, &it.name).await,
+            None => Ok(()),
+        };
+        // A backup that the store keeps is released first: a crash in between must not leave it there without an
+        // object. After one failure no other is tried, since each may take long.
+        if in_archive.is_some() && backup.is_some_and(|backup| backup.has_something) {
+            if outcome.failure.is_none() {
+                outcome.failure = release().await.err().map(|source| Error::Unreleased { name: name.clone(), source });
+            }
+            if outcome.failure.is_some() {
+                continue;
+            }
+        }
         match backups.delete(name, &DeleteParams::background()).await {
             Ok(_) => {}
             Err(kube::Error::Api(status)) if status.code == 404 => continue,
             Err(error) => return Err(error).doing(|| format!("cannot delete backup {name}")),
+        }
+        // The finalizer releases an unfinished backup, but this one may have been completed since it was read.
+        if *why == DeletionCause::Replaced
+            && let Err(error) = release().await
+        {
+            tracing::info!(backup = name, %error, "cannot release a replaced backup at once");
         }
         let why = match why {
             DeletionCause::Surplus => "no rule of retention keeps it",

@@ -1,21 +1,29 @@
 //! Step 1: reads the schedule's backups, and whether its cluster exists.
 
-use std::collections::BTreeSet;
-
 use jiff::Timestamp;
 use kube::{Api, ResourceExt, api::ListParams};
 
-use super::super::{Context, Doing, Error, snapshots::gone};
+use super::super::{
+    Context, Doing, Error,
+    archive_writer::{ArchiveWriter, Keeper, stands_aside},
+    blocker::Blocker,
+    snapshots::gone,
+};
 use crate::api::v1alpha1::{
     BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
-    MessageQueueRestore, RecoverySource, Remains, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION, VerificationResult,
-    VerificationStatus,
+    MessageQueueRestore, RecoverySource, Remains, RestoreSource, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION,
+    VerificationResult, VerificationStatus,
 };
+use crate::broker_admin::Endpoint;
 
 #[derive(Clone, Debug, Default)]
 pub struct ObservedSchedule {
     pub has_cluster: bool,
     pub is_hibernated: bool,
+    /// Says so if the cluster is a standby, for example.
+    pub stands_aside: Option<Blocker>,
+    /// The member that can release backups in the cluster's archive, if the schedule has such backups.
+    pub leader: Option<Endpoint>,
     /// The schedule's backups, except those that are being deleted.
     pub backups: Vec<BackupFacts>,
 }
@@ -41,6 +49,39 @@ pub struct BackupFacts {
     pub since_verified: Option<u32>,
     /// Does an unfinished restore or a new cluster still read from this backup?
     pub is_needed: bool,
+    /// None unless the backup is of method Archive and has begun.
+    pub in_archive: Option<InArchive>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct InArchive {
+    pub name: String,
+    /// Why the cluster cannot release the backup now.
+    pub hindrance: Option<String>,
+}
+
+/// What a restore or a new cluster reads, by each name that it may have for a backup.
+#[derive(Default)]
+struct Read {
+    backup: Option<String>,
+    snapshots: Vec<String>,
+    name_in_archive: Option<String>,
+    /// A backup's point can be restored for as long as the store keeps the backup.
+    point: Option<i64>,
+}
+
+impl From<RecoverySource> for Read {
+    fn from(source: RecoverySource) -> Self {
+        let (name_in_archive, point) = source.archive.map(|it| (it.backup, it.point)).unwrap_or_default();
+        Self { backup: source.backup.map(|it| it.name), snapshots: source.volume_snapshots, name_in_archive, point }
+    }
+}
+
+impl From<RestoreSource> for Read {
+    fn from(source: RestoreSource) -> Self {
+        let (name_in_archive, point) = source.archive.map(|it| (it.backup, it.point)).unwrap_or_default();
+        Self { backup: source.backup.map(|it| it.name), snapshots: source.volume_snapshots, name_in_archive, point }
+    }
 }
 
 impl BackupFacts {
@@ -56,7 +97,11 @@ impl BackupFacts {
 }
 
 /// Returns None if the schedule's cluster belongs to another operator.
-pub async fn observe(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Result<Option<ObservedSchedule>, Error> {
+pub async fn observe(
+    ctx: &Context,
+    schedule: &MessageQueueBackupSchedule,
+    now: Timestamp,
+) -> Result<Option<ObservedSchedule>, Error> {
     let namespace = schedule.namespace().unwrap_or_default();
     let clusters = Api::<MessageQueueCluster>::namespaced(ctx.client.clone(), &namespace)
         .list(&ListParams::default())
@@ -70,8 +115,8 @@ pub async fn observe(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Re
     let has_cluster = cluster.is_some();
     let is_hibernated = cluster.is_some_and(|cluster| cluster.spec.hibernate);
     let mut needed = open_restores(ctx, &namespace).await?;
-    let blank = clusters.into_iter().filter(|cluster| !cluster.status_or_default().was_founded());
-    needed.extend(blank.filter_map(|cluster| cluster.spec.bootstrap?.recovery));
+    let blank = clusters.iter().filter(|cluster| !cluster.status_or_default().was_founded());
+    needed.extend(blank.filter_map(|cluster| cluster.spec.bootstrap.clone()?.recovery).map(Read::from));
     let own = format!("{SCHEDULE_LABEL}={}", schedule.name_any());
     let backups = Api::<MessageQueueBackup>::namespaced(ctx.client.clone(), &namespace)
         .list(&ListParams::default().labels(&own))
@@ -80,12 +125,34 @@ pub async fn observe(ctx: &Context, schedule: &MessageQueueBackupSchedule) -> Re
     let mut backups = backups.items;
     backups.retain(|backup| backup.metadata.deletion_timestamp.is_none());
     let gone = gone(ctx, &namespace, &own, &backups).await?;
-    let backups = backups.iter().map(|backup| facts(backup, &needed, &gone)).collect();
-    Ok(Some(ObservedSchedule { has_cluster, is_hibernated, backups }))
+    let writer = match backups.iter().any(|backup| backup.archived().is_some()) {
+        true => Some(ArchiveWriter::find(ctx, &schedule.spec.cluster.name, cluster, now).await?),
+        false => None,
+    };
+    let facts = |backup: &MessageQueueBackup| match backup.archived().zip(writer.as_ref()) {
+        Some((archived, writer)) => {
+            let hindrance = match writer.keeper(backup) {
+                Keeper::Leader(_) => None,
+                Keeper::Away(why) | Keeper::Gone(why) => Some(why.message),
+            };
+            let in_archive = Some(InArchive { name: archived.name.clone(), hindrance });
+            BackupFacts { in_archive, ..facts(backup, &needed, writer.remains(backup, now)) }
+        }
+        None => facts(backup, &needed, backup.remains(&gone)),
+    };
+    let backups = backups.iter().map(facts).collect();
+    let leader = writer.and_then(|writer| Some(writer.leader.ok()?.endpoint));
+    Ok(Some(ObservedSchedule {
+        has_cluster,
+        is_hibernated,
+        stands_aside: cluster.and_then(stands_aside),
+        leader,
+        backups,
+    }))
 }
 
 /// The backups or snapshots that unfinished restores read.
-async fn open_restores(ctx: &Context, namespace: &str) -> Result<Vec<RecoverySource>, Error> {
+async fn open_restores(ctx: &Context, namespace: &str) -> Result<Vec<Read>, Error> {
     let restores = Api::<MessageQueueRestore>::namespaced(ctx.client.clone(), namespace);
     let restores = match restores.list(&ListParams::default()).await {
         // If the CRD is not installed, or the operator has no permission to read restores, none are assumed.
@@ -93,28 +160,31 @@ async fn open_restores(ctx: &Context, namespace: &str) -> Result<Vec<RecoverySou
         found => found.doing(|| format!("cannot list the restores in {namespace}"))?,
     };
     let open = restores.into_iter().filter(|restore| !restore.status_or_default().phase.is_over());
-    Ok(open.map(|restore| restore.spec.from).collect())
+    Ok(open.map(|restore| restore.spec.from.into()).collect())
 }
 
 /// Does the source name this backup, or one of its snapshots? They would be deleted together with the backup.
-fn names(source: &RecoverySource, backup: &MessageQueueBackup) -> bool {
+fn names(source: &Read, backup: &MessageQueueBackup) -> bool {
     let mut snapshots = backup.status.iter().flat_map(|status| &status.snapshots);
-    source.backup.as_ref().is_some_and(|named| named.name == backup.name_any())
-        || snapshots.any(|snapshot| source.volume_snapshots.contains(&snapshot.name))
+    source.backup == Some(backup.name_any())
+        || snapshots.any(|snapshot| source.snapshots.contains(&snapshot.name))
+        || backup.archived().is_some_and(|archived| {
+            source.name_in_archive.as_ref() == Some(&archived.name)
+                || source.point.is_some_and(|it| archived.point == Some(it))
+        })
 }
 
-fn facts(backup: &MessageQueueBackup, needed: &[RecoverySource], gone: &BTreeSet<String>) -> BackupFacts {
+fn facts(backup: &MessageQueueBackup, needed: &[Read], remains: Remains) -> BackupFacts {
     let status = backup.status.clone().unwrap_or_default();
     let ready = status.conditions.iter().find(|c| c.type_ == ConditionType::Ready.to_string());
     // Do not rely on the backup's status alone. The schedule decides from these facts which backups it deletes for
     // good, and the backup's own controller checks the snapshots only every ten minutes.
-    let remains = backup.remains(gone);
     let loss = remains.loss();
     BackupFacts {
         name: backup.name_any(),
         created: backup.metadata.creation_timestamp.as_ref().map(|time| time.0),
         phase: if loss.is_some() { BackupPhase::Failed } else { status.phase },
-        has_something: status.phase == BackupPhase::Completed && !matches!(remains, Remains::Nothing(_)),
+        has_something: status.phase == BackupPhase::Completed && !remains.is_nothing(),
         completed: status.completed_at.as_ref().and_then(|at| at.parse().ok()),
         is_verified: backup.spec.verification.is_some(),
         cluster_id: status.cluster.map(|cluster| cluster.cluster_id).unwrap_or_default(),
@@ -122,6 +192,7 @@ fn facts(backup: &MessageQueueBackup, needed: &[RecoverySource], gone: &BTreeSet
         verification: status.verification,
         since_verified: backup.annotations().get(SINCE_VERIFIED_ANNOTATION).and_then(|count| count.parse().ok()),
         is_needed: needed.iter().any(|source| names(source, backup)),
+        in_archive: None,
         message: loss.or_else(|| ready.map(|c| c.message.clone())).unwrap_or_default(),
     }
 }

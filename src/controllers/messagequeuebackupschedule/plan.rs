@@ -1,6 +1,9 @@
 //! Steps 2 and 3: decides which backup is due and which are deleted. Pure.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use jiff::Timestamp;
 use kube::ResourceExt;
@@ -28,6 +31,8 @@ pub struct SchedulePlan {
     pub problem: Option<Blocker>,
     /// No backup is made, because a hibernated cluster does not change.
     pub is_hibernated: bool,
+    /// No backup is made, because another cluster is or becomes the primary.
+    pub stands_aside: Option<Blocker>,
     /// The backup to create. Its name follows from its time, so a repeated pass does not create a second one.
     pub create: Option<String>,
     /// Should the new backup be verified?
@@ -39,6 +44,8 @@ pub struct SchedulePlan {
     /// A due time that is skipped, because the named backup is still being made.
     pub left_out: Option<(Timestamp, String)>,
     pub remove: Vec<(String, DeletionCause)>,
+    /// Says which backups stay only because the store cannot be told to release them.
+    pub unreleased: Option<String>,
     pub next_due: Option<Timestamp>,
     pub next: Duration,
 }
@@ -72,7 +79,7 @@ pub fn plan(
     if spec.suspend {
         return SchedulePlan { next_due: None, next: LONGEST, ..plan };
     }
-    plan.remove = surplus(schedule, calendar, observed, now);
+    (plan.remove, plan.unreleased) = releasable(surplus(schedule, calendar, observed, now), observed);
     if next_due.is_none() {
         let message = format!("schedule: '{}' names a day that never comes", spec.schedule);
         plan.problem = Some(Blocker { reason: Reason::InvalidSpec, message });
@@ -86,6 +93,9 @@ pub fn plan(
     if observed.is_hibernated {
         // No backup is made now. When the cluster runs again, one backup is made for the last due time that has passed.
         return SchedulePlan { is_hibernated: true, next_due: None, ..plan };
+    }
+    if observed.stands_aside.is_some() {
+        return SchedulePlan { stands_aside: observed.stands_aside.clone(), next_due: None, ..plan };
     }
     let Some(due) = due(schedule, calendar, now) else { return plan };
     plan.acted_on = Some(due);
@@ -106,6 +116,23 @@ pub fn plan(
         }
     }
     plan
+}
+
+/// Takes out the backups that a store keeps and that their cluster cannot release now, and says why. Without its
+/// object, nobody would release such a backup later.
+fn releasable(
+    mut surplus: Vec<(String, DeletionCause)>,
+    observed: &ObservedSchedule,
+) -> (Vec<(String, DeletionCause)>, Option<String>) {
+    let kept = observed.backups.iter().filter(|backup| backup.has_something);
+    let hindered: BTreeMap<&String, &String> =
+        kept.filter_map(|backup| Some((&backup.name, backup.in_archive.as_ref()?.hindrance.as_ref()?))).collect();
+    let held: Vec<_> = surplus.extract_if(.., |(name, _)| hindered.contains_key(name)).collect();
+    let message = held.first().map(|(name, _)| {
+        let more = if held.len() > 1 { format!(" and {} more", held.len() - 1) } else { String::new() };
+        format!("retention cannot release {name}{more} in the store: {}", hindered[name])
+    });
+    (surplus, message)
 }
 
 /// Counts the backups since the last one with a verification, including the new backup. None if no backup had a
@@ -242,7 +269,7 @@ mod tests {
 
     fn planned(schedule: &MessageQueueBackupSchedule, backups: Vec<BackupFacts>, now: &str) -> SchedulePlan {
         let calendar = Calendar::of(&schedule.spec);
-        let observed = ObservedSchedule { has_cluster: true, is_hibernated: false, backups };
+        let observed = ObservedSchedule { has_cluster: true, backups, ..ObservedSchedule::default() };
         plan(schedule, calendar.as_ref().map_err(Clone::clone), &observed, at(now))
     }
 

@@ -78,8 +78,11 @@ pub fn next(
     };
     status.last_completed = completed.map(|(mention, ..)| mention);
     status.last_failed = failed.map(|(mention, ..)| mention);
-    let ready = ready(schedule, plan, outcome);
-    if schedule.rests() && !matches!(ready.reason, Reason::Hibernated | Reason::Suspended) {
+    let mut ready = ready(schedule, plan, outcome);
+    if let Some(unreleased) = &plan.unreleased {
+        ready.message = format!("{}; {unreleased}", ready.message);
+    }
+    if schedule.rests() && !MessageQueueBackupSchedule::RESTING.contains(&ready.reason) {
         status.resumed_at = Some(now.to_string());
     }
     let mut verdicts = vec![(ConditionType::Ready, ready), (ConditionType::BackupHealthy, health)];
@@ -163,6 +166,9 @@ fn ready(schedule: &MessageQueueBackupSchedule, plan: &SchedulePlan, outcome: &S
             schedule.spec.cluster.name
         );
         return Verdict::new(Truth::True, Reason::Hibernated, message);
+    }
+    if let Some(why) = &plan.stands_aside {
+        return Verdict::new(Truth::True, why.reason, format!("no backup is created, since {}", why.message));
     }
     let next = plan.next_due.map_or_else(|| "never".into(), |time| time.to_string());
     Verdict::new(Truth::True, Reason::Scheduled, format!("{}: the next backup is due at {next}", schedule.name_any()))

@@ -3,19 +3,15 @@
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
-use kube::{
-    Api, Resource, ResourceExt,
-    api::{Patch, PatchParams},
-};
-use serde_json::json;
+use kube::{Resource, ResourceExt};
 
 use super::{
-    super::{Context, Doing, Error, delete_jobs, object::Object, ownership},
+    super::{Context, Error, delete_jobs, finalizer, object::Object, ownership},
     build,
     observe::{ObservedRestore, loaders_of},
     plan::{RestorePlan, RestoreStep},
 };
-use crate::api::v1alpha1::{MANAGER, MessageQueueRestore, RESTORE_FINALIZER};
+use crate::api::v1alpha1::{MessageQueueRestore, RESTORE_FINALIZER};
 
 pub async fn apply(
     ctx: &Context,
@@ -30,8 +26,15 @@ pub async fn apply(
         | RestoreStep::GiveUp(_)
         | RestoreStep::Await
         | RestoreStep::Complete(_)
+        | RestoreStep::CompleteFromArchive(_)
         | RestoreStep::End(_) => Ok(()),
-        RestoreStep::Choose(_) => keep(ctx, restore, true).await,
+        RestoreStep::Choose(_) | RestoreStep::ChooseArchive(_) => keep(ctx, restore, true).await,
+        RestoreStep::ReadArchive { name, create, .. } => {
+            let reading = restore.status.as_ref().and_then(|status| status.archive.as_ref());
+            let Some((cluster, reading)) = cluster.zip(reading).filter(|_| *create) else { return Ok(()) };
+            let job = build::archive_reader(restore, cluster, reading, name);
+            make(ctx, restore, &job, restore.controller_owner_ref(&())).await
+        }
         RestoreStep::Load { readings, create, remove, .. } => {
             delete(ctx, restore, remove).await?;
             let (Some(cluster), Ok(copies)) = (cluster, &observed.copies) else { return Ok(()) };
@@ -74,22 +77,6 @@ pub async fn let_go(ctx: &Context, restore: &MessageQueueRestore, now: Timestamp
     keep(ctx, restore, false).await
 }
 
-/// Sets or removes the finalizer, if needed.
 async fn keep(ctx: &Context, restore: &MessageQueueRestore, wanted: bool) -> Result<(), Error> {
-    if restore.is_kept() == wanted {
-        return Ok(());
-    }
-    let name = restore.name_any();
-    let finalizers: &[&str] = if wanted { &[RESTORE_FINALIZER] } else { &[] };
-    let patch = json!({
-        "apiVersion": MessageQueueRestore::api_version(&()),
-        "kind": MessageQueueRestore::kind(&()),
-        // With the UID, the patch fails if the object was deleted, even if a new one has its name.
-        "metadata": { "name": name, "uid": restore.uid(), "finalizers": finalizers },
-    });
-    let api = Api::<MessageQueueRestore>::namespaced(ctx.client.clone(), &restore.namespace().unwrap_or_default());
-    match api.patch(&name, &PatchParams::apply(MANAGER).force(), &Patch::Apply(patch)).await {
-        Err(kube::Error::Api(status)) if !wanted && matches!(status.code, 404 | 409) => Ok(()),
-        other => other.map(drop).doing(|| format!("cannot set the finalizer of restore {name}")),
-    }
+    finalizer::set(ctx, restore, RESTORE_FINALIZER, wanted).await
 }

@@ -5,15 +5,20 @@ use kube::{Resource, ResourceExt};
 
 use super::{
     super::{
+        archive_store::{Access, MountedArchive},
         cluster_view::validate::ValidatedCluster,
-        jobs::{Errand, admin_args, backup_args, job},
+        jobs::{
+            Errand, admin_args,
+            archive::{self, Scratch},
+            backup_args, job,
+        },
         object::Object,
         snapshots::Source,
     },
     plan::{loader_name, read_together},
 };
 use crate::api::v1alpha1::{
-    BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
+    ArchiveReading, BROKER_CONTAINER, MessageQueueRestore, Names, RESTORE_UID_LABEL, SnapshotReading, object_labels,
 };
 
 /// `app.kubernetes.io/component` of the Jobs.
@@ -30,10 +35,7 @@ pub fn loader(
     reading: &SnapshotReading,
 ) -> Option<Object> {
     let snapshot = source.snapshots.iter().find(|snapshot| snapshot.name == reading.name)?;
-    let mut args = vec!["restore".to_owned()];
-    args.extend(what(restore));
-    args.push(format!("--id={}", restore.id()));
-    args.push(format!("--result={RESULT_PATH}"));
+    let mut args = restore_args(restore);
     args.extend(backup_args(source));
     args.extend(admin_args(&cluster.names, &cluster.members));
     let copies = read_together(readings);
@@ -43,6 +45,40 @@ pub fn loader(
     let name = loader_name(restore, readings, reading);
     let errand = errand(restore, cluster, name, restore.controller_owner_ref(&()), args);
     Some(job(cluster, Errand { reads: Some((source, snapshot)), expires: false, ..errand }))
+}
+
+/// The Job that reads an archive. The brokers remember the point of the restore's first run under its id, so a repeated
+/// Job continues there, also if the archive has grown.
+pub fn archive_reader(
+    restore: &MessageQueueRestore,
+    cluster: &ValidatedCluster,
+    reading: &ArchiveReading,
+    name: &str,
+) -> Object {
+    let from = &restore.spec.from;
+    let asked = from.archive.clone().unwrap_or_default();
+    let source = MountedArchive::new(&reading.store, reading.encryption.as_ref(), Access::Read);
+    let mut args = restore_args(restore);
+    args.extend(archive::args(&source));
+    args.extend(asked.time.map(|time| format!("--time={time}")));
+    args.extend(asked.point.map(|point| format!("--point={point}")));
+    args.extend(reading.backup.as_ref().map(|backup| format!("--backup={backup}")));
+    args.extend(asked.after_failover.then(|| "--after-failover".to_owned()));
+    // A MessageQueueBackup has queues behind only if its own `allowPartial` accepted that.
+    args.extend((asked.allow_partial || from.backup.is_some()).then(|| "--allow-partial".to_owned()));
+    args.extend(admin_args(&cluster.names, &cluster.members));
+    let errand = errand(restore, cluster, name.to_owned(), restore.controller_owner_ref(&()), args);
+    let scratch = Scratch { size: from.scratch_size.as_deref(), storage_class: from.storage_class_name.as_deref() };
+    archive::job(cluster, Errand { expires: false, ..errand }, &source, scratch)
+}
+
+/// The command, with the arguments that are the same for snapshots and archives.
+fn restore_args(restore: &MessageQueueRestore) -> Vec<String> {
+    let mut args = vec!["restore".to_owned()];
+    args.extend(what(restore));
+    args.push(format!("--id={}", restore.id()));
+    args.push(format!("--result={RESULT_PATH}"));
+    args
 }
 
 /// The Job that removes partial data. Its owner is the cluster, because the Job must outlive a deleted restore.

@@ -17,9 +17,11 @@ use super::super::{
     snapshots::Copies,
 };
 use crate::api::v1alpha1::{
-    ConditionType, MemberStatus, MessageQueueCluster, MessageQueueRestore, Names, RESTORE_UID_LABEL, Reason,
-    RestorePhase,
+    ArchiveReading, ConditionType, MemberStatus, MessageQueueCluster, MessageQueueRestore, Names, RESTORE_UID_LABEL,
+    Reason, RestorePhase,
 };
+
+mod archive;
 
 #[derive(Clone, Debug)]
 pub struct ObservedRestore {
@@ -27,6 +29,8 @@ pub struct ObservedRestore {
     pub cluster: Option<TargetFacts>,
     /// The backup in `spec.from`, or why it cannot be used. Empty if the restore no longer needs the backup.
     pub copies: Result<Copies, Blocker>,
+    /// The archive to read instead of snapshots, or why it cannot be used. Only until the restore has begun.
+    pub archive: Option<Result<ArchiveReading, Blocker>>,
     pub loaders: Loaders,
 }
 
@@ -53,11 +57,23 @@ pub async fn observe(
         return Ok(None);
     }
     // The clean-up needs no backup, and must not fail because of one.
-    let reads = matches!(restore.status_or_default().phase, RestorePhase::Pending | RestorePhase::Restoring)
-        && restore.metadata.deletion_timestamp.is_none();
+    let status = restore.status_or_default();
+    let archive = match status.phase {
+        RestorePhase::Pending => archive::find(ctx, restore, found.as_ref()).await?,
+        _ => None,
+    };
+    let reads = matches!(status.phase, RestorePhase::Pending | RestorePhase::Restoring)
+        && restore.metadata.deletion_timestamp.is_none()
+        && archive.is_none()
+        && status.archive.is_none();
     Ok(Some(ObservedRestore {
         cluster: found.filter(|cluster| cluster.metadata.deletion_timestamp.is_none()).map(|mqc| facts(ctx, &mqc)),
-        copies: if reads { Copies::read(ctx, &namespace, &restore.spec.from).await? } else { Ok(Copies::default()) },
+        copies: if reads {
+            Copies::read(ctx, &namespace, &restore.spec.from.snapshots()).await?
+        } else {
+            Ok(Copies::default())
+        },
+        archive,
         loaders: loaders_of(ctx, restore, now).await?,
     }))
 }

@@ -15,7 +15,8 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{
-        MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason, RestorePhase, SnapshotReading,
+        ArchiveReading, MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason, RestorePhase,
+        SnapshotReading,
     },
     controllers::{
         blocker::Blocker,
@@ -28,6 +29,9 @@ use crate::{
 };
 
 mod clean_up;
+mod from_archive;
+
+pub use from_archive::ArchiveResult;
 
 /// Time between passes, since pods and snapshots are polled and not watched.
 const SOON: Duration = Duration::from_secs(2);
@@ -35,22 +39,36 @@ const SOON: Duration = Duration::from_secs(2);
 /// the restore first.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct RestorePlan {
     pub step: RestoreStep,
     pub next: Duration,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum RestoreStep {
     /// The restore cannot begin yet. The blocker says why.
     Wait(Blocker),
     /// Record which snapshots to read: at the beginning, and again if a snapshot is unusable.
     Choose(Vec<SnapshotReading>),
     /// Create missing Jobs, and delete those of snapshots that are no longer read.
-    Load { readings: Vec<SnapshotReading>, create: Vec<SnapshotReading>, remove: Vec<String>, state: Blocker },
+    Load {
+        readings: Vec<SnapshotReading>,
+        create: Vec<SnapshotReading>,
+        remove: Vec<String>,
+        state: Blocker,
+    },
     /// Everything is restored.
     Complete(Vec<SnapshotReading>),
+    /// Record which archive to read.
+    ChooseArchive(Box<ArchiveReading>),
+    /// The Job of this name reads the archive. Create it if it is missing.
+    ReadArchive {
+        name: String,
+        create: bool,
+        state: Blocker,
+    },
+    CompleteFromArchive(ArchiveResult),
     /// The restore failed. This is recorded before anything is removed.
     GiveUp(Blocker),
     /// Delete these Jobs, so that nothing more is sent.
@@ -68,18 +86,26 @@ pub fn plan(restore: &MessageQueueRestore, observed: &ObservedRestore, now: Time
     let late = elapsed(restore.begun(now), now) >= restore.spec.deadline();
     let step = match status.phase {
         RestorePhase::Pending => pending(restore, observed, late, now),
-        RestorePhase::Restoring => restoring(restore, &status, observed, late),
+        RestorePhase::Restoring => match &status.archive {
+            Some(reading) => from_archive::step(restore, reading, observed, late),
+            None => restoring(restore, &status, observed, late),
+        },
         RestorePhase::CleaningUp => clean_up::step(restore, &status, observed, now),
         RestorePhase::Completed | RestorePhase::Failed => RestoreStep::Await,
     };
     // The next pass creates the Jobs, and does not have to wait.
-    let next = if matches!(step, RestoreStep::Choose(_)) { Duration::ZERO } else { SOON };
+    let next =
+        if matches!(step, RestoreStep::Choose(_) | RestoreStep::ChooseArchive(_)) { Duration::ZERO } else { SOON };
     RestorePlan { step, next }
 }
 
 fn pending(restore: &MessageQueueRestore, observed: &ObservedRestore, late: bool, now: Timestamp) -> RestoreStep {
-    match begin(restore, observed) {
-        Ok(readings) => RestoreStep::Choose(readings),
+    let first = match &observed.archive {
+        Some(reading) => running(restore, observed).and(reading.clone()).map(Box::new).map(RestoreStep::ChooseArchive),
+        None => begin(restore, observed).map(RestoreStep::Choose),
+    };
+    match first {
+        Ok(step) => step,
         Err(why) if late => {
             let message = format!("not begun after {} s: {}", restore.spec.deadline().as_secs(), why.message);
             RestoreStep::GiveUp(Blocker { reason: Reason::DeadlineExceeded, message })
@@ -92,14 +118,18 @@ fn pending(restore: &MessageQueueRestore, observed: &ObservedRestore, late: bool
 /// How long this problem may last before the restore fails. The deadline applies as well.
 fn patience(reason: Reason) -> Duration {
     match reason {
-        Reason::BackupFailed => Duration::ZERO,
-        Reason::ClusterMissing | Reason::BackupMissing | Reason::SnapshotMissing => PATIENCE,
+        Reason::BackupFailed | Reason::NotRestorable => Duration::ZERO,
+        Reason::ClusterMissing | Reason::BackupMissing | Reason::SnapshotMissing | Reason::ArchiveMissing => PATIENCE,
         _ => Duration::MAX,
     }
 }
 
 fn begin(restore: &MessageQueueRestore, observed: &ObservedRestore) -> Result<Vec<SnapshotReading>, Blocker> {
     let copies = observed.copies.as_ref().map_err(Clone::clone)?;
+    if restore.spec.from.scratch_size.is_some() {
+        let message = "from.scratchSize has no effect with snapshots: make a restore without it".into();
+        return Err(Blocker { reason: Reason::NotRestorable, message });
+    }
     running(restore, observed)?;
     if !copies.unfinished.is_empty() {
         let names: Vec<&str> = copies.unfinished.iter().map(String::as_str).collect();
@@ -174,7 +204,6 @@ fn restoring(
     observed: &ObservedRestore,
     late: bool,
 ) -> RestoreStep {
-    let give_up = |reason, message| RestoreStep::GiveUp(Blocker { reason, message });
     let readings: Vec<SnapshotReading> =
         status.snapshots.iter().map(|reading| seen(restore, status, observed, reading)).collect();
     let readings = without_volumes(restore, status, observed, readings);
@@ -185,23 +214,12 @@ fn restoring(
     if !lacks_one && at_work().count() > 0 && at_work().all(|reading| reading.state == ReadingState::Done) {
         return RestoreStep::Complete(readings);
     }
-    if restore.metadata.deletion_timestamp.is_some() {
-        return give_up(Reason::RestoreDeleted, "it was deleted before all was there".into());
-    }
-    if observed.cluster.is_none() {
-        return give_up(Reason::ClusterMissing, format!("cluster {} was deleted meanwhile", restore.spec.cluster.name));
-    }
-    if let Some(why) = observed.loaders.jobs.values().find_map(|loader| loader.refusal.as_ref()) {
-        let advice = match why == TOO_OLD {
-            true => "then make another restore",
-            false => "where the name is taken, make a restore with another newName",
-        };
-        return give_up(Reason::RestoreRefused, format!("{why}; {advice}"));
+    if let Some(why) = ended(restore, observed) {
+        return RestoreStep::GiveUp(why);
     }
     let state = state(restore, status, observed, &readings);
     if late {
-        let message = format!("not complete after {} s: {}", restore.spec.deadline().as_secs(), state.message);
-        return give_up(Reason::DeadlineExceeded, message);
+        return RestoreStep::GiveUp(too_late(restore, &state));
     }
     if lacks_one {
         return instead(observed, readings);
@@ -216,6 +234,32 @@ fn restoring(
     let is_over = |(name, loader): &(&String, &LoaderFacts)| loader.failed || !wanted.contains(name);
     let remove = observed.loaders.jobs.iter().filter(is_over).map(|(name, _)| name.clone()).collect();
     RestoreStep::Load { readings, create, remove, state }
+}
+
+/// Why a restore that has begun cannot go on, whatever it reads.
+fn ended(restore: &MessageQueueRestore, observed: &ObservedRestore) -> Option<Blocker> {
+    let because = |reason, message| Some(Blocker { reason, message });
+    if restore.metadata.deletion_timestamp.is_some() {
+        return because(Reason::RestoreDeleted, "it was deleted before all was there".into());
+    }
+    if observed.cluster.is_none() {
+        return because(Reason::ClusterMissing, format!("cluster {} was deleted meanwhile", restore.spec.cluster.name));
+    }
+    let why = observed.loaders.jobs.values().find_map(|loader| loader.refusal.as_ref())?;
+    let advice = match why == TOO_OLD {
+        true => "then make another restore",
+        // The store may refuse, too.
+        false if restore.status_or_default().archive.is_some() => {
+            "correct that and make another restore, with another newName where the name is taken"
+        }
+        false => "where the name is taken, make a restore with another newName",
+    };
+    because(Reason::RestoreRefused, format!("{why}; {advice}"))
+}
+
+fn too_late(restore: &MessageQueueRestore, state: &Blocker) -> Blocker {
+    let message = format!("not complete after {} s: {}", restore.spec.deadline().as_secs(), state.message);
+    Blocker { reason: Reason::DeadlineExceeded, message }
 }
 
 /// Marks a snapshot as unusable if its volume cannot be provided and other snapshots hold all of its data. Otherwise
@@ -362,7 +406,7 @@ mod tests {
         }))
         .expect("a restore");
         let copies = Err(Blocker { reason: Reason::BackupMissing, message: "there is none".into() });
-        let observed = ObservedRestore { cluster: None, copies, loaders: Default::default() };
+        let observed = ObservedRestore { cluster: None, copies, archive: None, loaders: Default::default() };
         let step = |now: &str| plan(&restore, &observed, now.parse().expect("a time")).step;
         assert!(matches!(step("2026-11-22T03:00:00Z"), RestoreStep::Wait(_)));
         assert!(matches!(step("2026-11-23T03:00:59Z"), RestoreStep::Wait(_)));

@@ -14,8 +14,8 @@ use super::{
     plan::{RestorePlan, RestoreStep},
 };
 use crate::api::v1alpha1::{
-    ConditionType, MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason, RestoreFailure, RestorePhase,
-    SnapshotReading,
+    ArchiveReading, ConditionType, LeftOut, MessageQueueRestore, MessageQueueRestoreStatus, ReadingState, Reason,
+    RestoreFailure, RestorePhase, SnapshotReading,
 };
 
 /// Writes the status if it changed, and publishes Events.
@@ -115,6 +115,17 @@ fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Time
             status.messages = sum(readings, |reading| reading.messages);
             status.snapshots = readings.clone();
         }
+        RestoreStep::ChooseArchive(reading) => {
+            status.phase = RestorePhase::Restoring;
+            status.started_at = Some(now.to_string());
+            status.archive = Some((**reading).clone());
+        }
+        RestoreStep::CompleteFromArchive(result) => {
+            status.phase = RestorePhase::Completed;
+            status.ended_at = Some(now.to_string());
+            (status.queues, status.messages) = (result.queues, result.messages);
+            result.add_to(status.archive.get_or_insert_default());
+        }
         RestoreStep::GiveUp(Blocker { reason, message }) => {
             status.failure = Some(RestoreFailure { reason: *reason, message: message.clone(), at: now.to_string() });
             // Before the first Job there is no partial data.
@@ -129,7 +140,11 @@ fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Time
                 failure.message = format!("{}; {left}", failure.message);
             }
         }
-        RestoreStep::Wait(_) | RestoreStep::Stop(_) | RestoreStep::Abandon(_) | RestoreStep::Await => {}
+        RestoreStep::Wait(_)
+        | RestoreStep::ReadArchive { .. }
+        | RestoreStep::Stop(_)
+        | RestoreStep::Abandon(_)
+        | RestoreStep::Await => {}
     }
     if status.phase == RestorePhase::Failed {
         status.ended_at.get_or_insert_with(|| now.to_string());
@@ -153,7 +168,8 @@ fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, st
             _,
             None,
             RestoreStep::Wait(Blocker { reason, message })
-            | RestoreStep::Load { state: Blocker { reason, message }, .. },
+            | RestoreStep::Load { state: Blocker { reason, message }, .. }
+            | RestoreStep::ReadArchive { state: Blocker { reason, message }, .. },
         ) => no(*reason, message.clone()),
         (_, None, _) => no(Reason::Restoring, format!("{} is being restored", restore.spec)),
     }
@@ -162,5 +178,19 @@ fn verdict(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus, st
 fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -> String {
     let messages =
         status.messages.map(|messages| format!(", with {}", counted(messages, "message"))).unwrap_or_default();
-    format!("{} is restored{messages}", restore.spec)
+    let point = status.archive.as_ref().and_then(point).unwrap_or_default();
+    format!("{} is restored{messages}{point}", restore.spec)
+}
+
+/// Names the restored point and what it lacks, as the end of a message.
+fn point(reading: &ArchiveReading) -> Option<String> {
+    let mut text = format!(", as of {} (point {})", reading.point_time.as_ref()?, reading.point?);
+    if let Some(seconds) = reading.short_seconds.filter(|seconds| *seconds > 0) {
+        text.push_str(&format!(", {seconds} s before the time asked for"));
+    }
+    let behind = LeftOut { queues: reading.queues_behind.clone(), count: reading.queues_behind_count.unwrap_or(0) };
+    if !behind.is_empty() {
+        text.push_str(&format!("; these queues were behind, and have an earlier state or none: {behind}"));
+    }
+    Some(text)
 }

@@ -1,0 +1,116 @@
+//! An attempt with `method: Archive`. All attempts ask for the same name, so a later one finds what an earlier one has
+//! achieved, and nothing is released between them.
+
+use jiff::Timestamp;
+
+use super::{
+    super::{
+        Context, Error,
+        archive_writer::{ArchiveWriter, Keeper, Leader},
+        blocker::Blocker,
+    },
+    apply::{Found, is_there},
+    plan::{BackupStep, abandon, left},
+};
+use crate::{
+    api::v1alpha1::{ArchivedBackup, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, Reason},
+    broker_admin::{AdminError, ArchiveBackup, ArchiveBackupRequest, ArchiveState, ArchiveStatus},
+};
+
+/// Where the attempt that begins now will put the backup.
+pub fn place(backup: &MessageQueueBackup, writer: &ArchiveWriter) -> Option<ArchivedBackup> {
+    let archive = writer.archive.clone().ok()?;
+    let name = backup.name_in_archive();
+    Some(ArchivedBackup { store: archive.store, encryption: archive.encryption, name, ..ArchivedBackup::default() })
+}
+
+/// The step of an attempt that has begun. The brokers are asked once more after the deadline, since the store may have
+/// got the backup in time while no operator ran. Pure.
+pub fn step(backup: &MessageQueueBackup, writer: &ArchiveWriter, now: Timestamp) -> BackupStep {
+    match writer.keeper(backup) {
+        Keeper::Leader(_) => BackupStep::Keep,
+        Keeper::Away(why) if left(backup, now).is_zero() => abandon(backup, too_late(backup, &why), now),
+        Keeper::Away(why) => BackupStep::Await(why),
+        Keeper::Gone(why) => {
+            let message = format!("{}; the store may keep the backup as {}", why.message, backup.name_in_archive());
+            abandon(backup, Blocker { message, ..why }, now)
+        }
+    }
+}
+
+/// Asks the brokers to make the backup, or how far it is.
+pub async fn keep(
+    ctx: &Context,
+    backup: &MessageQueueBackup,
+    writer: Option<&ArchiveWriter>,
+    now: Timestamp,
+) -> Result<Found, Error> {
+    let Some(Keeper::Leader(Leader { endpoint, status })) = writer.map(|writer| writer.keeper(backup)) else {
+        return Ok(Found::Nothing);
+    };
+    let request = ArchiveBackupRequest { allow_partial: backup.spec.template.allow_partial };
+    let why = match ctx.brokers.archive_backup(endpoint, &backup.name_in_archive(), &request).await {
+        // A backup that was deleted meanwhile must not become complete, or nobody would release it.
+        Ok(kept) if kept.point.is_some() => {
+            return Ok(if is_there(ctx, backup).await? { Found::Kept(kept) } else { Found::Nothing });
+        }
+        Ok(begun) => hindrance(status, begun.waits_for),
+        Err(error @ (AdminError::NoAnswer { .. } | AdminError::Refused { status: 503, .. })) => {
+            hindrance(status, Some(error.to_string()))
+        }
+        Err(refusal) => {
+            let reason = trouble(status).unwrap_or(Reason::BackupFailed);
+            return Ok(Found::Failed(Blocker { reason, message: refusal.to_string() }));
+        }
+    };
+    Ok(if left(backup, now).is_zero() { Found::Failed(too_late(backup, &why)) } else { Found::Waits(why) })
+}
+
+/// The reason for a state of the archive in which no backup gets complete.
+fn trouble(archive: &ArchiveStatus) -> Option<Reason> {
+    match archive.state {
+        ArchiveState::WaitingForMembers => Some(Reason::WaitingForMembers),
+        ArchiveState::StoreUnreachable => Some(Reason::StoreUnreachable),
+        ArchiveState::StoreRefuses => Some(Reason::StoreRefuses),
+        ArchiveState::ArchiveTaken => Some(Reason::ArchiveTaken),
+        ArchiveState::WrongKey => Some(Reason::WrongKey),
+        ArchiveState::ArchiveDamaged => Some(Reason::ArchiveDamaged),
+        _ => None,
+    }
+}
+
+/// What an unfinished backup waits for. `said` is the brokers' answer about the backup.
+fn hindrance(archive: &ArchiveStatus, said: Option<String>) -> Blocker {
+    let reason = trouble(archive);
+    let message = reason.and(archive.message.clone()).or(said);
+    Blocker {
+        reason: reason.unwrap_or(Reason::Archiving),
+        message: message.unwrap_or_else(|| "the brokers write the backup to the store".into()),
+    }
+}
+
+fn too_late(backup: &MessageQueueBackup, why: &Blocker) -> Blocker {
+    let message = format!("not complete after {} s: {}", backup.spec.template.deadline().as_secs(), why.message);
+    Blocker { reason: Reason::DeadlineExceeded, message }
+}
+
+/// Records what the store keeps.
+pub fn note(status: &mut MessageQueueBackupStatus, kept: &ArchiveBackup) {
+    let behind = &kept.queues_behind;
+    status.left_out = LeftOut { count: behind.count as i64, ..LeftOut::of(behind.names.iter()) };
+    if let (Some(archive), Some(point)) = (&mut status.archive, kept.point) {
+        archive.point = Some(point.point as i64);
+        archive.point_time = Timestamp::from_millisecond(point.time_ms as i64).ok().map(|at| at.to_string());
+        archive.bytes = Some(kept.bytes as i64);
+    }
+}
+
+/// Describes a complete backup.
+pub fn described(archive: &ArchivedBackup, behind: &LeftOut) -> String {
+    let (point, time) = (archive.point.unwrap_or_default(), archive.point_time.as_deref().unwrap_or_default());
+    let kept = format!("{} keeps point {point} of {time} as backup {}", archive.store.url, archive.name);
+    match behind.is_empty() {
+        true => kept,
+        false => format!("{kept}; these queues were behind, so it has an earlier state of them or none: {behind}"),
+    }
+}

@@ -1,0 +1,70 @@
+//! A restore from an archive: one Job, which is created again until it has succeeded or cannot succeed.
+
+use serde::Deserialize;
+
+use super::{super::observe::ObservedRestore, RestoreStep, ended, job_name, too_late};
+use crate::{
+    api::v1alpha1::{ArchiveReading, MessageQueueRestore, Reason},
+    controllers::{blocker::Blocker, jobs::observe::LoaderFacts},
+};
+
+/// The result that the Job writes. It is empty if the Job's pod is gone.
+#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ArchiveResult {
+    pub queues: Option<i64>,
+    pub messages: Option<i64>,
+    point: Option<i64>,
+    point_time: Option<String>,
+    short_seconds: Option<f64>,
+    queues_behind: Vec<String>,
+    queues_behind_count: Option<i64>,
+}
+
+impl ArchiveResult {
+    pub fn add_to(&self, reading: &mut ArchiveReading) {
+        reading.point = self.point;
+        reading.point_time = self.point_time.clone();
+        reading.short_seconds = self.short_seconds.map(|seconds| seconds.ceil() as i64);
+        reading.queues_behind = self.queues_behind.clone();
+        reading.queues_behind_count = self.queues_behind_count;
+    }
+}
+
+pub(super) fn step(
+    restore: &MessageQueueRestore,
+    reading: &ArchiveReading,
+    observed: &ObservedRestore,
+    late: bool,
+) -> RestoreStep {
+    let name = job_name(restore, "archive");
+    let job = observed.loaders.jobs.get(&name);
+    if let Some(job) = job.filter(|job| job.succeeded) {
+        let result = job.result.as_ref().and_then(|text| serde_json::from_str(text).ok());
+        return RestoreStep::CompleteFromArchive(result.unwrap_or_default());
+    }
+    let unusable = job.and_then(|job| job.damage.clone());
+    let unusable = unusable.map(|message| Blocker { reason: Reason::NotRestorable, message });
+    if let Some(why) = ended(restore, observed).or(unusable) {
+        return RestoreStep::GiveUp(why);
+    }
+    let state = match job.and_then(trouble) {
+        Some(trouble) => Blocker { reason: Reason::RestoreBlocked, message: format!("Job {name}: {trouble}") },
+        None => {
+            let message = format!("{} is being restored from {}", restore.spec, reading.store.url);
+            Blocker { reason: Reason::Restoring, message }
+        }
+    };
+    match job {
+        _ if late => RestoreStep::GiveUp(too_late(restore, &state)),
+        // The next pass creates it again.
+        Some(job) if job.failed => RestoreStep::Stop(vec![name]),
+        _ => RestoreStep::ReadArchive { name, create: job.is_none(), state },
+    }
+}
+
+fn trouble(job: &LoaderFacts) -> Option<String> {
+    let advice = "if the node's disk is too small, make a restore with from.scratchSize";
+    let evicted = job.evicted.as_ref().map(|why| format!("its pod was evicted: {}; {advice}", why.trim_end()));
+    evicted.or_else(|| job.trouble.clone())
+}
