@@ -50,6 +50,11 @@ pub trait Machine: Clone + Send + 'static {
         self.live_from(0)
     }
 
+    /// The first `count` indexes of [`Machine::live_from`].
+    fn first_live_from(&self, first: u64, count: usize) -> Vec<u64> {
+        self.live_from(first).into_iter().take(count).collect()
+    }
+
     /// The first index of [`Machine::live_indexes`].
     fn oldest_live(&self) -> Option<u64> {
         self.live_from(0).first().copied()
@@ -170,6 +175,13 @@ impl Machine for AnyMachine {
         match self {
             AnyMachine::Meta(machine) => machine.live_from(first),
             AnyMachine::Queue(machine) => machine.live_from(first),
+        }
+    }
+
+    fn first_live_from(&self, first: u64, count: usize) -> Vec<u64> {
+        match self {
+            AnyMachine::Meta(machine) => machine.first_live_from(first, count),
+            AnyMachine::Queue(machine) => machine.first_live_from(first, count),
         }
     }
 

@@ -287,6 +287,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             is_live
         }));
         for entry in &recovered.entries[..skip] {
+            log.set_at_prefix(entry.location);
             if live.binary_search(&entry.index).is_ok() {
                 log.push_body(entry.index, entry.location);
             }

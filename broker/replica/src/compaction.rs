@@ -11,6 +11,7 @@ use tracing::debug;
 use crate::context::Context;
 use crate::encoding::{Place, Purpose};
 use crate::group::Group;
+use crate::upkeep::PINNED_BEYOND_MEASURE;
 
 /// The size of an entry on disk without its payload. In memory it is smaller.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -91,7 +92,14 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     ///
     /// A replica that is being sent a snapshot counts as if it had the snapshot already. The entries after the snapshot
     /// are kept for it, up to the log's limit.
+    ///
+    /// Entries that an archive lacks are kept in any case, unless the log is damaged.
     pub fn maybe_compact(&mut self, cx: &mut Context<M::Effect>) {
+        self.compact_if_due(cx);
+        self.note_keeping(cx);
+    }
+
+    fn compact_if_due(&mut self, cx: &mut Context<M::Effect>) {
         let prefix = self.log().prefix().0;
         // A compaction drops all bodies between the old and the new prefix that it does not list. It would not list the
         // bodies of a snapshot that is being received, so it waits until that snapshot is installed.
@@ -105,6 +113,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let up_to = if too_large { self.checkpoint } else { self.checkpoint.min(floor) };
         // A small step is not worth a compaction, unless it reaches the checkpoint.
         let worthwhile = self.pinning > 0 || up_to == self.checkpoint || up_to >= prefix + cx.config.checkpoint_entries;
+        // The archived index rises only with a page, and may never catch up with the checkpoint. So each step counts.
+        let archived = if self.pinning >= PINNED_BEYOND_MEASURE { u64::MAX } else { self.archive_floor(cx) };
+        let (up_to, worthwhile) = (up_to.min(archived), worthwhile || archived < up_to);
         // A follower of group 0 may have applied more entries than raft-rs knows of. raft-rs still needs these entries,
         // so they stay.
         let up_to = up_to.min(self.raw.raft.raft_log.applied);
@@ -118,7 +129,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let dead_but_needed = self.add_needed_by_snapshots(&mut live, above + 1..=up_to);
         self.dead_but_needed.extend(dead_but_needed);
         let live = self.log_mut().compact(above, up_to, live);
-        self.pinning = 0;
+        (self.pinning, self.birth) = (0, None);
         debug_assert_eq!(self.forgotten_bodies(), [0; 0], "payloads of {} that nobody will give up", self.id);
         debug!(group = %self.id, up_to, live = live.len(), too_large, "compacted");
         self.push_applied_lazily(cx);
@@ -188,7 +199,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Writes the applied index as the commit index. Must be called before payloads below the applied index are given
     /// up. After a restart, the machine then applies the log up to this index before it needs any payload.
-    fn push_applied_lazily(&mut self, cx: &mut Context<M::Effect>) {
+    pub fn push_applied_lazily(&mut self, cx: &mut Context<M::Effect>) {
         if self.written_state.commit < self.applied {
             self.written_state.commit = self.applied;
             let HardState { term, vote, commit, .. } = self.written_state;

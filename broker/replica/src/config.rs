@@ -75,6 +75,8 @@ pub struct HostConfig {
     pub slow_links: Duration,
     /// A member leads a group for at least this long before it hands the group over for slow links.
     pub slow_links_again: Duration,
+    /// From the start, logs are kept for an archive until [`crate::Host::set_archived`] says how far it has them.
+    pub keeps_for_archive: bool,
     /// The disk space that was reserved or taken to copy groups. All replica hosts of the member share this count.
     pub claims: Claims,
 }
@@ -113,6 +115,7 @@ impl Default for HostConfig {
             slow_disk: Duration::from_secs(1),
             slow_links: Duration::from_secs(1),
             slow_links_again: Duration::from_secs(5),
+            keeps_for_archive: false,
             claims: Claims::default(),
         }
     }

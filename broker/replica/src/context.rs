@@ -7,6 +7,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId, ReplicaId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::HostOutput;
+use crate::archive_floor::Archived;
 use crate::config::HostConfig;
 use crate::envelope::{Body, Envelope, Generations};
 use crate::pace::Pace;
@@ -54,6 +55,7 @@ pub(crate) struct Context<E> {
     /// Until this time, nothing is checkpointed, compacted or reported as dead. A backup is about to hold the journal's
     /// files, which must still show every group as it was at the barrier.
     pub history_until: Option<Instant>,
+    pub archived: Archived,
     pub raft_warnings: RaftWarnings,
     pub room: Room,
     /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].

@@ -11,6 +11,8 @@ use raft::eraftpb::{ConfState, HardState, MessageType};
 use raft::{Config, ProgressState, RawNode, StateRole};
 
 use crate::api::{GroupStatus, HostOutput, PeerStatus, ProposalId, ProposeError, Role, is_machine_payload};
+use crate::archive_floor::Floor;
+use crate::archive_source::Pin;
 use crate::birth::BIRTH_INDEX;
 use crate::change_known::ChangeKnown;
 use crate::conf::StoredConf;
@@ -107,8 +109,16 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// Indexes of dead payloads below the prefix that were not reported to the journal yet. The report waits while a
     /// backup is about to begin, or if there are too many for one tick.
     pub deferred_dead: Vec<u64>,
-    /// Indexes of dead payloads that a snapshot still has to send.
+    /// Indexes of dead payloads that a snapshot still has to send, or a pinned state.
     pub dead_but_needed: BTreeSet<u64>,
+
+    pub archived: Floor,
+    /// The encoded machine at the group's birth, while the archive may need it.
+    pub birth: Option<Bytes>,
+    /// The states that are being shipped to the archive.
+    pub pins: Vec<Pin<M>>,
+    /// The commit index that the replica began with.
+    pub started_commit: u64,
 
     /// The next snapshot to send, while its state is being encoded.
     pub preparing: Option<Box<Preparing>>,
@@ -171,6 +181,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (term, vote) = start.vote;
         let written_state = HardState { term, vote, commit: start.commit, ..HardState::default() };
         let raw = RawNode::new(&config, start.log, &cx.raft_warnings.logger(GroupId(start.key.group)))?;
+        let birth = (cx.archived.is_on && start.applied == BIRTH_INDEX).then(|| start.machine.snapshot());
         let mut group = Self {
             key: start.key,
             id: GroupId(start.key.group),
@@ -208,6 +219,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             floor: 0,
             deferred_dead: Vec::new(),
             dead_but_needed: BTreeSet::new(),
+            archived: Floor::default(),
+            birth,
+            pins: Vec::new(),
+            started_commit: start.commit,
             preparing: None,
             prepared: None,
             outgoing: BTreeMap::new(),

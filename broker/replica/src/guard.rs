@@ -102,6 +102,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     pub(crate) fn forget(&mut self, id: GroupId) {
         self.cx.touch(id);
         self.cx.active.remove(&id);
+        self.cx.archived.keeping.remove(&id);
         self.start_repairs.remove(&id);
         self.resigned.remove(&id);
         self.cx.dirty.remove(&id);

@@ -12,6 +12,7 @@ use tracing::{info, trace};
 use crate::api::{
     GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, ProposalId, ProposeError, TransferError,
 };
+use crate::archive_floor::{Archived, Retired};
 use crate::config::HostConfig;
 use crate::context::{Cache, Context};
 use crate::envelope::{Body, Envelope};
@@ -35,6 +36,8 @@ pub struct Host<M: Machine, R: EntryReader> {
     pub(crate) start_repairs: BTreeSet<GroupId>,
     /// Notices about replicas that ran and then went out of service. This member repeats them to the peers.
     pub(crate) resigned: BTreeMap<GroupId, Resigned>,
+    /// Replicas of deleted groups that wait for the archive. They are not in `replicas`.
+    pub(crate) retired: BTreeMap<GroupId, Retired<M, R>>,
     last_tick: Instant,
     /// Quiesced groups for which [`Host::may_emit`] returned false, with the time of that call. The next poll wakes
     /// them.
@@ -50,6 +53,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             cache: Cache::new(config.cache_bytes),
             pace: Pace::new(config.copy_bytes_per_second, now),
             reads_left: config.max_tick_reads,
+            archived: Archived::new(config.keeps_for_archive),
             config,
             me,
             seed,
@@ -81,6 +85,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             parking,
             start_repairs: BTreeSet::new(),
             resigned: BTreeMap::new(),
+            retired: BTreeMap::new(),
             last_tick: now,
             wake_wanted: RefCell::default(),
         }

@@ -33,6 +33,7 @@
 //! | `outdated` | replicas that only a newer build can read |
 //! | `partial` | replicas that follow a group without its older messages |
 //! | `notes` | what replicas have reached, for the points of an archive |
+//! | `archive_floor`, `archive_source` | keeps what an archive lacks; gives it entries and states |
 //! | `salvage` | reads a stopped member's copy of a group for a forced recovery |
 //! | `succession` | turns a running member's copy into the first replica of the group's next incarnation |
 //! | `room` | limits the disk space that copies of groups may take |
@@ -56,6 +57,8 @@
 //!   since.
 
 mod api;
+mod archive_floor;
+mod archive_source;
 mod birth;
 mod bodies;
 mod bytes_reader;
@@ -105,6 +108,8 @@ pub use api::{
     CreateError, GroupBirth, GroupStatus, HostOutput, LogTotals, MembershipChange, PayloadError, PeerStatus,
     ProposalId, ProposeError, Role, TransferError, group_key, is_machine_payload,
 };
+pub use archive_floor::Kept;
+pub use archive_source::{Allowance, Content, Extent, MachineAt, PinId, Record, StatePiece};
 pub use config::HostConfig;
 pub use encoding::{Encoded, Encoding};
 pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};

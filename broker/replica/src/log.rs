@@ -44,6 +44,8 @@ pub(crate) struct GroupLog<R> {
     /// prefix. The reason: raft-rs needs the term at the prefix, but the journal keeps no term for its last compacted
     /// entry.
     compacted: u64,
+    /// The place of the entry at the prefix, while the journal's log starts before it.
+    at_prefix: Option<Location>,
     slots: VecDeque<Slot>,
     /// Runs of entries with the same term: the first index of each run, and its term.
     terms: VecDeque<(u64, u64)>,
@@ -81,6 +83,7 @@ impl<R: EntryReader> GroupLog<R> {
             initial: RaftState::new(hard_state, conf),
             prefix,
             compacted: prefix.0,
+            at_prefix: None,
             slots: VecDeque::new(),
             terms: VecDeque::new(),
             writing: VecDeque::new(),
@@ -139,6 +142,29 @@ impl<R: EntryReader> GroupLog<R> {
 
     pub fn set_compacted(&mut self, index: u64) {
         self.compacted = index;
+    }
+
+    /// Records the place of the entry at the prefix. The journal's log must start just before that entry.
+    pub fn set_at_prefix(&mut self, location: Location) {
+        self.at_prefix = Some(location);
+    }
+
+    /// The index after which [`GroupLog::entry_at`] finds the entries.
+    pub fn entries_after(&self) -> u64 {
+        if self.at_prefix.is_some() { self.compacted } else { self.prefix.0 }
+    }
+
+    /// Returns the term and the place of a durable entry.
+    pub fn entry_at(&self, index: u64) -> Option<(u64, Location)> {
+        let at_prefix = self.at_prefix.filter(|_| index == self.prefix.0 && index > self.compacted);
+        Some((self.term(index).ok()?, at_prefix.or_else(|| self.location_above(index))?))
+    }
+
+    /// Returns the places of the durable entries `after + 1..=to` that are above the prefix.
+    pub fn locations_between(&self, after: u64, to: u64) -> impl Iterator<Item = Location> + '_ {
+        let count = |index: u64| (index.clamp(self.prefix.0, self.last()) - self.prefix.0) as usize;
+        let slots = self.slots.range(count(after.min(to))..count(to));
+        slots.filter_map(|slot| slot.place.map(|(segment, offset)| Location { segment, offset, len: slot.bytes }))
     }
 
     pub fn last(&self) -> u64 {
@@ -398,6 +424,12 @@ impl<R: EntryReader> GroupLog<R> {
     pub fn drop_cached(&mut self) {
         debug_assert!(self.writing.is_empty());
         self.payloads = VecDeque::new();
+    }
+
+    /// Drops the payloads from memory, but for those that are not durable yet.
+    pub fn drop_durable(&mut self) {
+        let writing = self.writing.front().map_or(0, |(first, _)| (self.last() + 1 - first) as usize);
+        self.payloads = self.payloads.split_off(self.payloads.len().saturating_sub(writing));
     }
 
     /// Prepares the log for a new raft-rs node, which starts from this state.

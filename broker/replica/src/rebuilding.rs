@@ -124,6 +124,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             missing_up_to: stored.missing_up_to,
         };
         let group = Group::new(start, cx).map_err(|error| format!("raft refuses to go on: {error}"))?;
-        Ok(Group { checkpoint_size: checkpoint.machine.len() as u64, deferred_dead, ..group })
+        let (archived, birth) = (self.archived, self.birth);
+        Ok(Group { checkpoint_size: checkpoint.machine.len() as u64, deferred_dead, archived, birth, ..group })
     }
 }

@@ -268,6 +268,8 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             pinning: before.pinning,
             checkpoint_lost: before.checkpoint_lost,
             checkpoint_wanted: before.checkpoint_wanted,
+            archived: before.archived,
+            birth: before.birth,
             deferred_dead: before.deferred_dead,
             ..group
         })

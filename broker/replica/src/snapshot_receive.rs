@@ -336,6 +336,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.checkpoint_pending = None;
         self.deferred_dead.clear();
         self.dead_but_needed.clear();
+        (self.birth, self.pins) = Default::default();
         self.distrust_bodies = false;
         self.crowded = None;
         self.installing = true;

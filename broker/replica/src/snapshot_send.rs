@@ -74,8 +74,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.needs_of_snapshots().map(|(content, _)| content.offer.index).min()
     }
 
-    /// Adds to `live` the payloads in `range` that snapshots still have to send. `live` ascends. Returns the added
-    /// payloads.
+    /// Adds to `live` the payloads in `range` that snapshots still have to send, or pinned states. `live` ascends.
+    /// Returns the added payloads.
     pub fn add_needed_by_snapshots(&self, live: &mut Vec<u64>, range: RangeInclusive<u64>) -> Vec<u64> {
         let needed = |(content, from): (&Content, u64)| {
             let first = content.live.partition_point(|index| index < range.start().max(&from));
@@ -83,6 +83,11 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             content.live[first.min(end)..end].to_vec()
         };
         let mut added: Vec<u64> = self.needs_of_snapshots().flat_map(needed).collect();
+        for pin in &self.pins {
+            let first = pin.from.max(*range.start());
+            let count = usize::try_from((range.end() + 1).saturating_sub(first)).unwrap_or(usize::MAX);
+            added.extend(pin.state.machine.first_live_from(first, count).into_iter().filter(|it| range.contains(it)));
+        }
         if added.is_empty() {
             return added;
         }
@@ -103,6 +108,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// no snapshot has to send any more.
     pub fn sort_out_needed(&mut self, dead: &mut Vec<u64>) {
         let known = self.needs_of_snapshots().map(|(content, from)| (from, content.offer.index));
+        let known = known.chain(self.pins.iter().map(|pin| (pin.from, pin.state.index)));
         let needs: Vec<(u64, u64)> = known.chain(self.preparing.iter().map(|one| (0, one.index))).collect();
         if needs.is_empty() && self.dead_but_needed.is_empty() {
             return;

@@ -15,7 +15,7 @@ use crate::host::Host;
 use crate::replica::Replica;
 
 /// A value for `Group::pinning` above every limit. The log is then compacted even if followers still need it.
-const PINNED_BEYOND_MEASURE: u32 = 1 << 16;
+pub(crate) const PINNED_BEYOND_MEASURE: u32 = 1 << 16;
 
 impl<M: Machine, R: EntryReader> Host<M, R> {
     /// As [`Host::handle_upkeep`], without an answer to the journal.
@@ -45,6 +45,10 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
                     } else if succession.group.key == moved.key {
                         succession.group.body_moved(moved);
                     }
+                } else if let Some(retired) = self.retired.get_mut(&GroupId(moved.key.group))
+                    && retired.group.key == moved.key
+                {
+                    retired.group.body_moved(moved);
                 }
             }
         }

@@ -67,12 +67,16 @@ impl Hosts {
         self.workers[worker_of(group, self.workers.len())].host()
     }
 
-    fn host_mut(&mut self, group: GroupId) -> &mut Host<AnyMachine, AnyReader> {
+    pub(crate) fn host_mut(&mut self, group: GroupId) -> &mut Host<AnyMachine, AnyReader> {
         let at = worker_of(group, self.workers.len());
         self.workers[at].host_mut()
     }
 
-    fn all(&self) -> impl Iterator<Item = &Host<AnyMachine, AnyReader>> {
+    pub(crate) fn all_mut(&mut self) -> impl Iterator<Item = &mut Host<AnyMachine, AnyReader>> {
+        self.workers.iter_mut().map(|worker| worker.host_mut())
+    }
+
+    pub(crate) fn all(&self) -> impl Iterator<Item = &Host<AnyMachine, AnyReader>> {
         self.workers.iter().map(|worker| worker.host())
     }
 
@@ -344,6 +348,10 @@ impl Hosts {
 
     pub fn destroy_group(&mut self, key: GroupKey) {
         self.host_mut(GroupId(key.group)).destroy_group(key);
+    }
+
+    pub(crate) fn retire_group(&mut self, key: GroupKey, deleted_at: u64, now: Instant) {
+        self.host_mut(GroupId(key.group)).retire_group(key, deleted_at, now);
     }
 
     pub(crate) fn handle_encoded(&mut self, encoded: Encoded, now: Instant) {

@@ -57,7 +57,9 @@ impl Cluster {
     /// Creates the [`Hosts`], once the cluster and this member's id are known.
     pub(crate) fn start_host(&mut self, cx: &mut Cx) {
         let Some(own) = self.identity.membership.as_ref() else { return };
-        let config = HostConfig { cluster: cluster_hash(&own.cluster_id), ..cx.config.replication.clone() };
+        let keeps_for_archive = cx.config.archive.as_ref().is_some_and(|archive| archive.continuous);
+        let config =
+            HostConfig { cluster: cluster_hash(&own.cluster_id), keeps_for_archive, ..cx.config.replication.clone() };
         let seed = cx.rng.next_u64();
         let mut host = Hosts::new(cx.config.workers, config, own.member, seed, &self.reader, cx.now);
         // Tell the replica hosts which members are known already. Otherwise, the hosts would take another member's next

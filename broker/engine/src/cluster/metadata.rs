@@ -94,7 +94,7 @@ impl Cluster {
         for key in unknown {
             cx.event(Severity::Info, format!("{key} is not in the metadata any more: destroying its replica"));
             if let Some(host) = self.host.as_mut() {
-                host.destroy_group(key);
+                host.retire_group(key, self.meta_applied, cx.now);
             }
         }
     }

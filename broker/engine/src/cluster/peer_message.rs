@@ -20,6 +20,7 @@ use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports
 use crate::protocol::dead_letters::RoomWanted;
 use crate::protocol::points::PointMessage;
 use crate::protocol::report::{Question, ReportPart};
+use crate::protocol::shipping::ShipMessage;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -257,6 +258,7 @@ pub(crate) enum PeerMessage {
         is_last: bool,
         part: Box<ReportPart>,
     },
+    Ship(ShipMessage),
     /// Asks the receiver to close a client's connection.
     CloseClient {
         conn: u64,
@@ -462,6 +464,7 @@ impl Codec for PeerMessage {
                     }
                 });
             }
+            Self::Ship(message) => tagged(out, 105, |out| message.encode(out)),
             Self::AskRoom(wanted) => tagged(out, 60, |out| wanted.encode(out)),
             Self::Room { from, queue, room } => tagged(out, 61, |out| {
                 from.encode(out);
@@ -570,6 +573,7 @@ impl Codec for PeerMessage {
                 commit: Codec::decode(input)?,
                 fenced: Codec::decode(input)?,
             },
+            105 => Self::Ship(Codec::decode(input)?),
             60 => Self::AskRoom(Codec::decode(input)?),
             61 => Self::Room { from: Codec::decode(input)?, queue: Codec::decode(input)?, room: Codec::decode(input)? },
             62 => Self::OfferReply {

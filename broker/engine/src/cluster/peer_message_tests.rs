@@ -151,6 +151,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::AskReport { number: 3, question: Question::Counters },
         PeerMessage::CloseClient { conn: 9, reason: "why".into() },
     ];
+    samples.extend(crate::protocol::shipping::samples().into_iter().map(PeerMessage::Ship));
     samples.extend(crate::protocol::barrier::samples().into_iter().map(PeerMessage::Barrier));
     samples.extend(crate::protocol::points::samples().into_iter().map(PeerMessage::Point));
     samples

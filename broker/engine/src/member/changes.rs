@@ -6,6 +6,7 @@ use holdfast_queue::AnyEffect;
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::{Change, MetaEffect};
 use holdfast_queue::queue::QueueCommand;
+use holdfast_replica::group_key;
 
 use crate::member::Member;
 use crate::protocol::groups::{incarnation_of, transient_group_of};
@@ -79,7 +80,11 @@ impl Member {
                 // The replica here may still be of an earlier incarnation. It must be destroyed too.
                 let here = self.cluster.host.as_ref().and_then(|host| host.key(group)).map(incarnation_of);
                 let earlier = here.filter(|here| here.counter < incarnation.counter);
-                self.placement.destroy_replica(group, earlier.unwrap_or(incarnation), &mut self.cluster);
+                let incarnation = earlier.unwrap_or(incarnation);
+                if let Some(host) = self.cluster.host.as_mut() {
+                    host.retire_group(group_key(group, incarnation), self.cluster.meta_applied, self.cx.now);
+                }
+                self.placement.destroy_replica(group, incarnation, &mut self.cluster);
                 self.leaders.no_longer_leads(group, &mut self.cluster);
                 self.clients.forget_in_sync(group);
                 self.cluster.forget_incarnation(group);

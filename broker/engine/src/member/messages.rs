@@ -166,6 +166,9 @@ impl Member {
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);
             }
+            PeerMessage::Ship(message) => {
+                self.safekeeping.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)
+            }
             PeerMessage::LeftAlone { nonce, groups } => {
                 self.safekeeping.queue_recovery.left_alone(nonce, &groups, &mut self.cluster, &mut self.cx)
             }

@@ -1,11 +1,19 @@
 //! The orders of an archive's coordinator to the members, their reports, and the news of what is archived. They need
 //! [`holdfast_queue::MachineVersion::ARCHIVE`].
 
-#![allow(dead_code)]
-
 use holdfast_archive::{Error, Lack, Shipment, StoreError};
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ShipMessage {
+    Order(ShipOrder),
+    /// The sender still works on this order, or will.
+    Working {
+        id: u64,
+    },
+    Report(Box<ShipReport>),
+}
 
 /// Either all or none of `wanted` should be for a base: a member works on one order of each kind at a time. An order
 /// that arrives meanwhile waits, and replaces one that waited before.
@@ -44,11 +52,11 @@ pub(crate) struct ShipError {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ShipErrorKind {
-    Unreachable,
-    Refuses,
-    Keys,
+    Unreachable = 0,
+    Refuses = 1,
+    Keys = 2,
     /// The member has no archive in its configuration.
-    NotConfigured,
+    NotConfigured = 3,
 }
 
 impl From<&Error> for ShipError {
@@ -107,4 +115,96 @@ impl Codec for FloorNews {
             tag => return Err(DecodeError::UnknownTag { what: "news of an archive's floors", tag }),
         })
     }
+}
+
+impl Codec for ShipMessage {
+    fn encode(&self, out: &mut Writer) {
+        match self {
+            Self::Order(order) => {
+                out.u8(0);
+                out.fixed64(order.id);
+                order.next_page.encode(out);
+                order.wanted.encode(out);
+            }
+            Self::Working { id } => {
+                out.u8(1);
+                out.fixed64(*id);
+            }
+            Self::Report(report) => {
+                out.u8(2);
+                out.fixed64(report.id);
+                report.member.encode(out);
+                report.shipment.encode(out);
+                report.failed.encode(out);
+                report.error.encode(out);
+            }
+        }
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (tag, id) = (input.u8()?, input.fixed64()?);
+        Ok(match tag {
+            0 => Self::Order(ShipOrder { id, next_page: Codec::decode(input)?, wanted: Codec::decode(input)? }),
+            1 => Self::Working { id },
+            2 => Self::Report(Box::new(ShipReport {
+                id,
+                member: Codec::decode(input)?,
+                shipment: Codec::decode(input)?,
+                failed: Codec::decode(input)?,
+                error: Codec::decode(input)?,
+            })),
+            tag => return Err(DecodeError::UnknownTag { what: "message about a shipment", tag }),
+        })
+    }
+}
+
+impl Codec for Wanted {
+    fn encode(&self, out: &mut Writer) {
+        let Lack { group, incarnation, after, to } = self.lack;
+        ((group, incarnation), (after, to)).encode(out);
+        self.for_base.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let ((group, incarnation), (after, to)) = Codec::decode(input)?;
+        Ok(Self { lack: Lack { group, incarnation, after, to }, for_base: Codec::decode(input)? })
+    }
+}
+
+impl Codec for ShipError {
+    fn encode(&self, out: &mut Writer) {
+        out.u8(self.kind as u8);
+        self.text.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let kind = match input.u8()? {
+            0 => ShipErrorKind::Unreachable,
+            1 => ShipErrorKind::Refuses,
+            2 => ShipErrorKind::Keys,
+            3 => ShipErrorKind::NotConfigured,
+            tag => return Err(DecodeError::UnknownTag { what: "error of a shipment", tag }),
+        };
+        Ok(Self { kind, text: Codec::decode(input)? })
+    }
+}
+
+#[cfg(test)]
+pub(crate) fn samples() -> Vec<ShipMessage> {
+    let lack = Lack { group: GroupId(300), incarnation: Incarnation { counter: 2, nonce: 77 }, after: 5, to: 1 << 40 };
+    let report = |kind: Option<ShipErrorKind>| {
+        let shipment = kind.is_none().then(|| Shipment { page: 9, id: u64::MAX, ..Shipment::default() });
+        let error = kind.map(|kind| ShipError { kind, text: "why".into() });
+        ShipMessage::Report(Box::new(ShipReport {
+            id: 4,
+            member: MemberId(2),
+            shipment,
+            failed: vec![GroupId(7)],
+            error,
+        }))
+    };
+    let order = ShipOrder { id: u64::MAX, next_page: 3, wanted: vec![Wanted { lack, for_base: true }] };
+    let kinds = [ShipErrorKind::Unreachable, ShipErrorKind::Refuses, ShipErrorKind::Keys, ShipErrorKind::NotConfigured];
+    let others = [ShipMessage::Order(order), ShipMessage::Working { id: 8 }, report(None)];
+    kinds.map(Some).map(report).into_iter().chain(others).collect()
 }

@@ -1,17 +1,91 @@
 //! Reads entries and states from the journal, packs them into parts, and stores these.
+//!
+//! A shipment takes many jobs, each of a few MiB. Its [`Packing`] goes back and forth with them, so the driver keeps
+//! nothing between two jobs.
 
-use holdfast_archive::{Archive, Error, Salt};
-use holdfast_journal::EntryReader;
+use std::collections::VecDeque;
+use std::fmt;
+
+use bytes::Bytes;
+use holdfast_archive::{Archive, Error, Kind, Packer, Salt, Sealed, Shipment};
+use holdfast_journal::{EntryReader, GroupKey, Location, ReadError};
+use holdfast_queue::ids::GroupId;
+use holdfast_queue::{AnyMachine, Machine};
+use holdfast_replica::{Content, MachineAt, Record};
 
 use super::archive::ArchiveLane;
+use crate::protocol::groups::incarnation_of;
 
-#[derive(Debug)]
+/// The next records of a shipment.
 pub struct ShipJob {
     pub(crate) lane: ArchiveLane,
+    pub(crate) packing: Box<Packing>,
+    pub(crate) pieces: Vec<Piece>,
+    /// The shipment ends after these pieces.
+    pub(crate) is_last: bool,
 }
 
-#[derive(Debug)]
-pub struct ShipNews {}
+pub struct ShipNews {
+    pub(crate) lane: ArchiveLane,
+    pub(crate) packing: Box<Packing>,
+    /// For each piece that was begun, how far it got.
+    pub(crate) packed: Vec<Packed>,
+    /// The record of the last of these pieces that could not be read.
+    pub(crate) unread: Option<(u64, Location, ReadError)>,
+    /// Of the parts that this job has stored.
+    pub(crate) stored_bytes: u64,
+    /// After an error of the store, the shipment can go on. After any other, it cannot.
+    pub(crate) error: Option<Error>,
+}
+
+/// A shipment that is being made.
+pub(crate) struct Packing {
+    next_page: u64,
+    part_bytes: usize,
+    packer: Option<Packer>,
+    unstored: VecDeque<Sealed>,
+    finished: Option<Shipment>,
+}
+
+/// Records of one range.
+pub(crate) struct Piece {
+    pub(crate) key: GroupKey,
+    pub(crate) kind: Kind,
+    /// The index after which the range begins, if it does so with this piece.
+    pub(crate) begins: Option<u64>,
+    pub(crate) records: Vec<Record>,
+    /// Ends a state.
+    pub(crate) machine: Option<MachineAt<Snapshot>>,
+}
+
+pub(crate) enum Snapshot {
+    Encoded(Bytes),
+    Of(Box<AnyMachine>),
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Packed {
+    /// The index of the last record.
+    pub(crate) last: Option<u64>,
+    pub(crate) has_machine: bool,
+    pub(crate) bytes: u64,
+}
+
+impl Packing {
+    pub(crate) fn new(next_page: u64, part_bytes: usize) -> Box<Self> {
+        Box::new(Self { next_page, part_bytes, packer: None, unstored: VecDeque::new(), finished: None })
+    }
+
+    /// Whether the next job must store parts, or only has to wait for the store. It should then bring no records.
+    pub(crate) fn is_backed_up(&self) -> bool {
+        !self.unstored.is_empty()
+    }
+
+    /// Returns the shipment, once it has ended and all its parts are stored.
+    pub(crate) fn take_shipment(&mut self) -> Option<Shipment> {
+        self.finished.take_if(|_| self.unstored.is_empty())
+    }
+}
 
 impl ShipJob {
     pub(super) fn lane(&self) -> ArchiveLane {
@@ -20,10 +94,105 @@ impl ShipJob {
 
     pub(super) fn perform(
         self,
-        _archive: Result<&Archive, Error>,
-        _reader: &impl EntryReader,
-        _salts: &mut dyn FnMut() -> Salt,
+        archive: Result<&Archive, Error>,
+        reader: &impl EntryReader,
+        salts: &mut dyn FnMut() -> Salt,
     ) -> ShipNews {
-        ShipNews {}
+        let Self { lane, packing, pieces, is_last } = self;
+        let mut news = ShipNews { lane, packing, packed: Vec::new(), unread: None, stored_bytes: 0, error: None };
+        let outcome = archive.and_then(|archive| {
+            if news.packing.finished.is_none() {
+                let Packing { next_page, part_bytes, .. } = *news.packing;
+                let new = || Packer::new(archive.keys(), next_page, salts()).with_part_bytes(part_bytes);
+                let packer = news.packing.packer.take().unwrap_or_else(new);
+                news.pack(packer, pieces, is_last, reader)?;
+            }
+            while let Some(part) = news.packing.unstored.front() {
+                archive.put(part)?;
+                news.stored_bytes += part.bytes.len() as u64;
+                news.packing.unstored.pop_front();
+            }
+            Ok(())
+        });
+        ShipNews { error: outcome.err(), ..news }
+    }
+}
+
+impl ShipNews {
+    /// Packs the pieces up to the first record that cannot be read.
+    fn pack(
+        &mut self,
+        mut packer: Packer,
+        pieces: Vec<Piece>,
+        is_last: bool,
+        reader: &impl EntryReader,
+    ) -> Result<(), Error> {
+        for piece in pieces {
+            if self.unread.is_none() {
+                let packed = self.pack_piece(&mut packer, piece, reader)?;
+                self.packed.push(packed);
+            }
+        }
+        if is_last && self.unread.is_none() {
+            let (parts, shipment) = packer.finish()?;
+            self.packing.unstored.extend(parts);
+            self.packing.finished = Some(shipment);
+        } else {
+            self.packing.unstored.extend(std::iter::from_fn(|| packer.take_part()));
+            self.packing.packer = Some(packer);
+        }
+        Ok(())
+    }
+
+    fn pack_piece(&mut self, packer: &mut Packer, piece: Piece, reader: &impl EntryReader) -> Result<Packed, Error> {
+        if let Some(after) = piece.begins {
+            packer.begin(GroupId(piece.key.group), incarnation_of(piece.key), piece.kind, after);
+        }
+        let on_disk = |record: &Record| match record.content {
+            Content::OnDisk(location) => Some(location),
+            Content::InMemory(_) => None,
+        };
+        let locations: Vec<Location> = piece.records.iter().filter_map(on_disk).collect();
+        let (mut read, mut packed) = (reader.read_all(&locations), Packed::default());
+        for Record { index, term, content } in piece.records {
+            let payload = match content {
+                Content::InMemory(payload) => payload,
+                Content::OnDisk(location) => {
+                    match read.next().and_then(Result::ok).map_or_else(|| reader.read(location), Ok) {
+                        Ok(payload) => payload,
+                        Err(error) => {
+                            self.unread = Some((index, location, error));
+                            return Ok(packed);
+                        }
+                    }
+                }
+            };
+            match piece.kind {
+                Kind::Entries => packer.entry(index, term, &payload)?,
+                Kind::State | Kind::BaseState => packer.payload(index, &payload)?,
+            }
+            (packed.last, packed.bytes) = (Some(index), packed.bytes + payload.len() as u64);
+        }
+        if let Some(MachineAt { index, term, machine }) = piece.machine {
+            let snapshot = match machine {
+                Snapshot::Encoded(bytes) => bytes,
+                Snapshot::Of(machine) => machine.snapshot(),
+            };
+            packer.machine(index, term, &snapshot)?;
+            (packed.has_machine, packed.bytes) = (true, packed.bytes + snapshot.len() as u64);
+        }
+        Ok(packed)
+    }
+}
+
+impl fmt::Debug for ShipJob {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} pieces to ship in the lane {:?}", self.pieces.len(), self.lane)
+    }
+}
+
+impl fmt::Debug for ShipNews {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} pieces packed in the lane {:?}, with the error {:?}", self.packed.len(), self.lane, self.error)
     }
 }

@@ -88,8 +88,13 @@ impl LiveIndexes {
     }
 
     /// Indexes of entries from `first` on with live messages, ascending.
+    pub(super) fn each_from(&self, first: u64) -> impl Iterator<Item = u64> + '_ {
+        self.entries.from(first).map(|entry| entry.index)
+    }
+
+    /// As [`Self::each_from`].
     pub(super) fn from(&self, first: u64) -> Vec<u64> {
-        let indexes = self.entries.from(first).map(|entry| entry.index);
+        let indexes = self.each_from(first);
         if first > 0 {
             return indexes.collect();
         }

@@ -638,6 +638,10 @@ impl Machine for QueueMachine {
         self.live.from(first)
     }
 
+    fn first_live_from(&self, first: u64, count: usize) -> Vec<u64> {
+        self.live.each_from(first).take(count).collect()
+    }
+
     fn oldest_live(&self) -> Option<u64> {
         self.live.oldest()
     }

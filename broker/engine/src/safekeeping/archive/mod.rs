@@ -7,6 +7,7 @@
 
 #[allow(dead_code, reason = "nothing wants points yet")]
 pub(crate) mod points;
+#[allow(dead_code, unused_imports, reason = "nothing gives orders yet")]
 pub(crate) mod shipping;
 
 use holdfast_queue::time::Instant;
