@@ -56,8 +56,8 @@ pub struct Health {
     pub archive: Option<ArchiveStatus>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceProgress>,
-    /// After a restore from an archive or a promotion: queues led by the broker that have not had a majority of their
-    /// intended copies yet.
+    /// After a restore from an archive or a promotion: the cluster's queues that have not had a majority of their
+    /// intended copies yet. None if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lacking_copies: Option<NamedQueues>,
 }

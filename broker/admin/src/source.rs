@@ -12,6 +12,9 @@ pub struct SourceOrder {
     /// Accept a point with queues behind, or one more than 5 s before the time.
     #[serde(default)]
     pub allow_partial: bool,
+    /// Withdraws a promotion that has not claimed the archive yet. It is no part of the order that the member keeps.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub cancel_promotion: bool,
 }
 
 /// How far an archive is read.
@@ -31,6 +34,7 @@ pub enum Until {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplySourceRequest {
+    /// A user without a name keeps the archive's users, and a replication factor of 0 its defaults for queues.
     pub bootstrap: Bootstrap,
     /// Required for a standby, and refused for a restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
