@@ -86,6 +86,27 @@ fn a_new_objects_default_status_is_pending() {
     }
 }
 
+/// The rule belongs to a type that is flattened into a backup's spec, and relies on the defaults of `volumeSnapshot`.
+#[test]
+fn backups_and_schedules_refuse_options_of_snapshots_with_method_archive() {
+    let crds = custom_resource_definitions();
+    let spec = |kind: &str| {
+        let crd = crds.iter().find(|crd| crd.spec.names.kind == kind).expect("a known kind");
+        serde_json::json!(crd.spec.versions[0].schema)["openAPIV3Schema"]["properties"]["spec"].take()
+    };
+    for template in [spec("MessageQueueBackup"), spec("MessageQueueBackupSchedule")["properties"]["backup"].take()] {
+        let rules = template["x-kubernetes-validations"].to_string();
+        let options = &template["properties"]["volumeSnapshot"];
+        for name in options["properties"].as_object().expect("options").keys() {
+            let test = match options["default"][name].as_str() {
+                Some(default) => format!("self.volumeSnapshot.{name} != '{default}'"),
+                None => format!("has(self.volumeSnapshot.{name})"),
+            };
+            assert!(rules.contains(&test), "{test} in {rules}");
+        }
+    }
+}
+
 /// The API server estimates the cost of CEL rules from the maximum lengths, and refuses rules over values of unlimited
 /// length.
 #[test]

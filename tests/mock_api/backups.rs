@@ -11,6 +11,7 @@ use http::Method;
 
 use super::*;
 
+mod archive;
 mod classes;
 mod cut;
 mod orphans;

@@ -2,6 +2,7 @@
 //! happens after failures.
 
 mod approved_recovery;
+mod archiving;
 mod backups;
 mod calls;
 mod changes;

@@ -10,6 +10,7 @@ use http::Method;
 
 use super::*;
 
+mod archive;
 mod interrupted;
 
 const RESTORE: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuerestores/orders-monday";

@@ -11,6 +11,8 @@ use kube::runtime::{reflector, watcher};
 
 use super::*;
 
+mod archive;
+
 const SCHEDULE: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackupschedules/nightly";
 const BACKUPS: &str = "/apis/holdfast.dev/v1alpha1/namespaces/shop/messagequeuebackups/";
 const SNAPSHOTS: &str = "/apis/snapshot.storage.k8s.io/v1/namespaces/shop/volumesnapshots/";
