@@ -36,6 +36,14 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .spec.method
+      name: Method
+      priority: 1
+      type: string
+    - jsonPath: .status.archive.pointTime
+      name: Point-Time
+      priority: 1
+      type: string
     - jsonPath: .status.barrier.pauseMs
       name: Pause-Ms
       priority: 1
@@ -54,9 +62,9 @@ spec:
             properties:
               allowPartial:
                 default: false
-                description: >-
-                  Leave queues without a majority of their replicas out, and list them in the
-                  status, instead of failing.
+                description: |-
+                  Leave queues without a majority of their replicas out, and list them in the status, instead of failing. With
+                  `method: Archive`, the backup may have an earlier state of them.
                 type: boolean
               cluster:
                 description: The cluster to back up.
@@ -80,6 +88,7 @@ spec:
                 description: Where the copy is stored.
                 enum:
                 - VolumeSnapshot
+                - Archive
                 type: string
               retries:
                 default: 2
@@ -110,7 +119,8 @@ spec:
                   storageSize:
                     description: |-
                       Size of the volume. Default: twice the size of all snapshotted volumes, since the received files and the
-                      restored data are there at the same time.
+                      restored data are there at the same time. For `method: Archive`: the size of a member's volume plus twice the
+                      size of the backup.
                     maxLength: 20
                     minLength: 1
                     nullable: true
@@ -165,6 +175,12 @@ spec:
             required:
             - cluster
             type: object
+            x-kubernetes-validations:
+            - message: "volumeSnapshot has no effect with method Archive: remove it"
+              rule: >-
+                self.method != 'Archive' || !(has(self.volumeSnapshot.className) ||
+                has(self.volumeSnapshot.labels) || self.volumeSnapshot.members != 'Covering' ||
+                self.volumeSnapshot.holdUntil != 'Cut' || self.volumeSnapshot.owner != 'Backup')
           status:
             default:
               conditions:
@@ -176,6 +192,141 @@ spec:
             description: The state of the backup. Only the operator writes it.
             nullable: true
             properties:
+              archive:
+                description: "With `method: Archive`: where the backup is."
+                nullable: true
+                properties:
+                  bytes:
+                    description: The size of its base, before compression.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  encryption:
+                    description: The keys of an encrypted archive. Without them, nobody can read it.
+                    nullable: true
+                    properties:
+                      activeKey:
+                        description: >-
+                          The entry that new objects are written with. Required for writing if the Secret
+                          has several.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                          it for as long as the archive has objects that were written with it.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  name:
+                    description: The backup's name in the store. Recorded before the brokers are asked.
+                    type: string
+                  point:
+                    description: The number of its point. Absent until the store keeps the backup.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    description: The time of its point, RFC 3339. Everything confirmed before is in the backup.
+                    nullable: true
+                    type: string
+                  store:
+                    description: "Where an archive is kept: on S3 or a compatible store, or in a folder of a volume."
+                    properties:
+                      caSecretName:
+                        description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        description: |-
+                          `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                          of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                          `pod.spec.serviceAccountName`.
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        description: >-
+                          The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                          `us-east-1`.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                          taken up without a restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                          created if its parent exists.
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                            case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                            goes into endpoint
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; a url with
+                        s3:// has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: set region, or endpoint for a store that is not Amazon's
+                      rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                    - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                required:
+                - name
+                - store
+                type: object
               attempt:
                 default: 0
                 description: The present attempt, from 1.
@@ -343,6 +494,7 @@ spec:
                 - Barrier
                 - Cutting
                 - Finishing
+                - Archiving
                 type: string
               retryAt:
                 description: When the next attempt begins, RFC 3339.
@@ -391,13 +543,13 @@ spec:
                 nullable: true
                 type: string
               totals:
-                description: The contents of the backup.
+                description: "The contents of the backup. With `method: Archive`, they are known only after a verification."
                 nullable: true
                 properties:
                   bytes:
-                    default: 0
-                    description: Size of the message bodies.
+                    description: "Size of the message bodies. Absent with `method: Archive`."
                     format: int64
+                    nullable: true
                     type: integer
                   messages:
                     default: 0

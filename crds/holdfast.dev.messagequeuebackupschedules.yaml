@@ -73,9 +73,9 @@ spec:
                 properties:
                   allowPartial:
                     default: false
-                    description: >-
-                      Leave queues without a majority of their replicas out, and list them in the
-                      status, instead of failing.
+                    description: |-
+                      Leave queues without a majority of their replicas out, and list them in the status, instead of failing. With
+                      `method: Archive`, the backup may have an earlier state of them.
                     type: boolean
                   deadlineSeconds:
                     default: 3600
@@ -89,6 +89,7 @@ spec:
                     description: Where the copy is stored.
                     enum:
                     - VolumeSnapshot
+                    - Archive
                     type: string
                   retries:
                     default: 2
@@ -143,6 +144,12 @@ spec:
                         type: string
                     type: object
                 type: object
+                x-kubernetes-validations:
+                - message: "volumeSnapshot has no effect with method Archive: remove it"
+                  rule: >-
+                    self.method != 'Archive' || !(has(self.volumeSnapshot.className) ||
+                    has(self.volumeSnapshot.labels) || self.volumeSnapshot.members != 'Covering' ||
+                    self.volumeSnapshot.holdUntil != 'Cut' || self.volumeSnapshot.owner != 'Backup')
               cluster:
                 description: The cluster to back up.
                 properties:
@@ -178,6 +185,7 @@ spec:
                 description: |-
                   Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
                   cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
+                  A backup of method Archive is released in the store first, so it stays while its cluster cannot do that.
                 properties:
                   count:
                     description: Keep the newest N backups.
@@ -270,7 +278,8 @@ spec:
                   storageSize:
                     description: |-
                       Size of the volume. Default: twice the size of all snapshotted volumes, since the received files and the
-                      restored data are there at the same time.
+                      restored data are there at the same time. For `method: Archive`: the size of a member's volume plus twice the
+                      size of the backup.
                     maxLength: 20
                     minLength: 1
                     nullable: true
@@ -407,8 +416,8 @@ spec:
                 type: integer
               resumedAt:
                 description: >-
-                  When the last suspension of the schedule, or hibernation of the cluster, ended,
-                  RFC 3339.
+                  When the last suspension of the schedule, or the cluster's last hibernation or
+                  time as a standby, ended, RFC 3339.
                 nullable: true
                 type: string
             type: object

@@ -62,6 +62,165 @@ spec:
           spec:
             description: "A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own."
             properties:
+              archive:
+                description: |-
+                  An archive in an object store or on a shared volume: for backups, for a restore to any second, and for a
+                  standby. A change restarts the members one at a time. Removing it deletes nothing in the store.
+                nullable: true
+                properties:
+                  continuous:
+                    description: "If false, only backups are written: there is no restore to a time, and no standby can follow. Default: true."
+                    nullable: true
+                    type: boolean
+                  encryption:
+                    description: "Default: objects are compressed and have checksums, but are not encrypted."
+                    nullable: true
+                    properties:
+                      activeKey:
+                        description: >-
+                          The entry that new objects are written with. Required for writing if the Secret
+                          has several.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                          it for as long as the archive has objects that were written with it.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  handOver:
+                    description: |-
+                      Changing this to true begins a switchover: the cluster closes its clients, and stores a last point for a standby.
+                      Changing it back lets the cluster serve again, unless a standby has been promoted. It restarts no pod. It has no
+                      effect if it is true from the cluster's beginning.
+                    type: boolean
+                  intervalSeconds:
+                    description: "Seconds between two writes to the store. A failover loses about this much. Default: 5."
+                    format: int32
+                    maximum: 30.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  maxBacklog:
+                    description: |-
+                      How much each member keeps for a store that is slow or away: a part of its volume, or a quantity. Beyond that,
+                      the archive gets a gap. Default: `20%`.
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        maxBacklog must be a part of the volume from 1% to 99%, or a quantity such as
+                        2Gi
+                      rule: self.matches('^([1-9][0-9]?%|[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?)$')
+                  retentionDays:
+                    description: "For how many days back a restore stays possible. Backups are kept longer. Default: 7."
+                    format: int32
+                    maximum: 3650.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  store:
+                    description: "Where an archive is kept: on S3 or a compatible store, or in a folder of a volume."
+                    properties:
+                      caSecretName:
+                        description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        description: |-
+                          `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                          of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                          `pod.spec.serviceAccountName`.
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        description: >-
+                          The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                          `us-east-1`.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                          taken up without a restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                          created if its parent exists.
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                            case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                            goes into endpoint
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; a url with
+                        s3:// has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: set region, or endpoint for a store that is not Amazon's
+                      rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                    - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                required:
+                - store
+                type: object
+                x-kubernetes-validations:
+                - message: handOver needs a continuous archive, which a standby follows
+                  rule: "!has(self.handOver) || !self.handOver || !has(self.continuous) || self.continuous"
               bootstrap:
                 description: What a new cluster begins with.
                 nullable: true
@@ -73,6 +232,154 @@ spec:
                       begins empty.
                     nullable: true
                     properties:
+                      archive:
+                        description: >-
+                          An archive, as of a time, a point or a backup. It needs only the store and the
+                          keys.
+                        nullable: true
+                        properties:
+                          allowPartial:
+                            description: Accept a point with queues behind, or one more than 5 s before `time`.
+                            type: boolean
+                          backup:
+                            description: >-
+                              Begin with the backup that has this name in the store, as `holdfast-broker
+                              archive list` shows it.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          encryption:
+                            description: Required if the archive is encrypted.
+                            nullable: true
+                            properties:
+                              activeKey:
+                                description: >-
+                                  The entry that new objects are written with. Required for writing if the Secret
+                                  has several.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                pattern: ^[-A-Za-z0-9._]+$
+                                type: string
+                              secretName:
+                                description: |-
+                                  A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                                  it for as long as the archive has objects that were written with it.
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - secretName
+                            type: object
+                          point:
+                            description: Begin with the point that has this number.
+                            format: int64
+                            minimum: 0.0
+                            nullable: true
+                            type: integer
+                          store:
+                            description: "Where an archive is kept: on S3 or a compatible store, or in a folder of a volume."
+                            properties:
+                              caSecretName:
+                                description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              claimName:
+                                description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              credentials:
+                                description: |-
+                                  `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                                  of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                                  `pod.spec.serviceAccountName`.
+                                enum:
+                                - Keys
+                                - Ambient
+                                - null
+                                nullable: true
+                                type: string
+                              endpoint:
+                                description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                                maxLength: 300
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: >-
+                                    endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                                    credentials, bucket or path
+                                  rule: >-
+                                    self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                              region:
+                                description: >-
+                                  The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                                  `us-east-1`.
+                                maxLength: 63
+                                minLength: 1
+                                nullable: true
+                                pattern: ^[-A-Za-z0-9_]+$
+                                type: string
+                              secretName:
+                                description: |-
+                                  A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                                  taken up without a restart.
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              url:
+                                description: |-
+                                  `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                                  created if its parent exists.
+                                maxLength: 500
+                                minLength: 1
+                                type: string
+                                x-kubernetes-validations:
+                                - message: >-
+                                    url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                                    case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                                    goes into endpoint
+                                  rule: >-
+                                    self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                            required:
+                            - url
+                            type: object
+                            x-kubernetes-validations:
+                            - message: >-
+                                a url with file:/// needs claimName, the volume that has the folder; a url with
+                                s3:// has no claimName
+                              rule: has(self.claimName) == self.url.startsWith('file:')
+                            - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                              rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                            - message: set region, or endpoint for a store that is not Amazon's
+                              rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                            - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                              rule: >-
+                                has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                                self.credentials == 'Ambient')
+                            - message: caSecretName needs an endpoint with https
+                              rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                          time:
+                            description: >-
+                              Begin with the last exact point at or before this time, RFC 3339, such as
+                              `2026-12-24T09:41:07Z`.
+                            format: date-time
+                            maxLength: 40
+                            minLength: 1
+                            nullable: true
+                            type: string
+                        required:
+                        - store
+                        type: object
+                        x-kubernetes-validations:
+                        - message: name only one of time, point and backup
+                          rule: "(has(self.time) ? 1 : 0) + (has(self.point) ? 1 : 0) + (has(self.backup) ? 1 : 0) <= 1"
                       backup:
                         description: A completed MessageQueueBackup.
                         nullable: true
@@ -102,8 +409,8 @@ spec:
                         type: array
                     type: object
                     x-kubernetes-validations:
-                    - message: name either a backup or volumeSnapshots, not both
-                      rule: has(self.backup) != has(self.volumeSnapshots)
+                    - message: name either a backup or volumeSnapshots or an archive, not several
+                      rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
                 type: object
               controllerName:
                 description: >-
@@ -755,6 +1062,140 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
+              standby:
+                description: |-
+                  Makes a new cluster a standby: it follows the archive of another one, and serves no clients until it is promoted.
+                  Its own `archive` begins then. The field can stay in the spec afterwards.
+                nullable: true
+                properties:
+                  allowPartial:
+                    description: Accept a failover with queues behind.
+                    type: boolean
+                  encryption:
+                    description: Required if the archive is encrypted.
+                    nullable: true
+                    properties:
+                      activeKey:
+                        description: >-
+                          The entry that new objects are written with. Required for writing if the Secret
+                          has several.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                          it for as long as the archive has objects that were written with it.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  promote:
+                    default: Never
+                    description: |-
+                      Changing this on a standby that follows makes it the primary, for good. `Switchover` waits for the primary's
+                      `archive.handOver`, and loses nothing. `Failover` goes on from the last point in the store. `ForcedFailover` goes
+                      on without the store, so the former primary may still serve. It restarts no pod.
+                    enum:
+                    - Never
+                    - Switchover
+                    - Failover
+                    - ForcedFailover
+                    type: string
+                  store:
+                    description: The primary's `archive.store`.
+                    properties:
+                      caSecretName:
+                        description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        description: |-
+                          `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                          of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                          `pod.spec.serviceAccountName`.
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        description: >-
+                          The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                          `us-east-1`.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                          taken up without a restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                          created if its parent exists.
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                            case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                            goes into endpoint
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; a url with
+                        s3:// has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: set region, or endpoint for a store that is not Amazon's
+                      rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                    - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                required:
+                - store
+                type: object
               storage:
                 default:
                   deletionPolicy: Retain
@@ -808,6 +1249,8 @@ spec:
                 set either image (a full reference) or version (a tag of the operator's default
                 image), not both
               rule: "!(has(self.image) && has(self.version))"
+            - message: "set either standby or bootstrap.recovery, not both: a standby begins with its primary's archive"
+              rule: "!(has(self.standby) && has(self.bootstrap) && has(self.bootstrap.recovery))"
           status:
             default:
               conditions:
@@ -825,6 +1268,84 @@ spec:
                   changes are not in effect yet.
                 nullable: true
                 type: string
+              archive:
+                description: What the cluster's archive has.
+                nullable: true
+                properties:
+                  backlogBytes:
+                    default: 0
+                    description: The most that a member keeps only because the archive lacks it.
+                    format: int64
+                    type: integer
+                  backups:
+                    description: The backups that the store keeps, also those whose MessageQueueBackup is gone.
+                    items:
+                      description: A backup in the store.
+                      properties:
+                        name:
+                          type: string
+                        point:
+                          format: int64
+                          type: integer
+                        pointTime:
+                          description: RFC 3339.
+                          type: string
+                      required:
+                      - name
+                      - point
+                      - pointTime
+                      type: object
+                    type: array
+                  firstPoint:
+                    description: >-
+                      A restore is possible from this time to `lastPoint`, except in the gaps. RFC
+                      3339.
+                    nullable: true
+                    type: string
+                  gaps:
+                    description: "Times without an exact point: the newest 20, oldest first."
+                    items:
+                      description: A time without an exact point.
+                      properties:
+                        from:
+                          description: RFC 3339.
+                          type: string
+                        to:
+                          description: RFC 3339. Absent while the gap lasts.
+                          nullable: true
+                          type: string
+                      required:
+                      - from
+                      type: object
+                    type: array
+                  handOver:
+                    description: The last hand-over.
+                    nullable: true
+                    properties:
+                      id:
+                        description: Names the attempt.
+                        type: string
+                      stage:
+                        description: "`Closing`, `HandedOver`, `TakingBack`, `TakenBack` or `GivenUp`."
+                        type: string
+                    required:
+                    - id
+                    - stage
+                    type: object
+                  lastExactPoint:
+                    description: The last point with no queue behind, RFC 3339.
+                    nullable: true
+                    type: string
+                  lastPoint:
+                    description: RFC 3339.
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    description: The first 20 queues that are behind in the last point, as `vhost/name`.
+                    items:
+                      type: string
+                    type: array
+                type: object
               binding:
                 description: The connection Secret for clients (servicebinding.io).
                 nullable: true
@@ -1191,7 +1712,7 @@ spec:
                 nullable: true
                 properties:
                   barrier:
-                    description: The barrier of the backup.
+                    description: The barrier of a backup in snapshots.
                     type: string
                   bytesNeeded:
                     default: 0
@@ -1228,13 +1749,34 @@ spec:
                   manifestSha256:
                     description: SHA-256 of the backup's manifest, hexadecimal.
                     type: string
+                  messages:
+                    description: The number of messages in that point.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  point:
+                    description: The number of the archive's point that was restored.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    description: The time of that point, RFC 3339.
+                    nullable: true
+                    type: string
+                  queues:
+                    description: The number of queues in that point.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  queuesBehind:
+                    description: The first 20 queues that are behind in that point, as `vhost/name`.
+                    items:
+                      type: string
+                    type: array
                   startedAt:
                     description: RFC 3339.
                     nullable: true
                     type: string
-                required:
-                - barrier
-                - manifestSha256
                 type: object
               selector:
                 description: Label selector of the pods, for the scale subresource.
@@ -1252,6 +1794,46 @@ spec:
                 required:
                 - podUID
                 - since
+                type: object
+              standby:
+                description: What a standby has, and when it was promoted.
+                nullable: true
+                properties:
+                  lagSeconds:
+                    description: The age of that point. Absent after a promotion.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  point:
+                    description: "The number of its last point. After a promotion: of the point from which the cluster went on."
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    description: >-
+                      The time of that point, RFC 3339. A failover has lost what the former primary
+                      confirmed later.
+                    nullable: true
+                    type: string
+                  promotedAt:
+                    description: When it became the primary, RFC 3339.
+                    nullable: true
+                    type: string
+                  promotion:
+                    description: How it became the primary.
+                    enum:
+                    - Never
+                    - Switchover
+                    - Failover
+                    - ForcedFailover
+                    - null
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    description: The first 20 queues that are behind in that point, as `vhost/name`.
+                    items:
+                      type: string
+                    type: array
                 type: object
             type: object
         required:

@@ -37,6 +37,10 @@ spec:
       name: Backup
       priority: 1
       type: string
+    - jsonPath: .status.archive.pointTime
+      name: Point-Time
+      priority: 1
+      type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Reason
       priority: 1
@@ -44,12 +48,12 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "Restores one queue, or one virtual host with everything in it, from a backup into a running MessageQueueCluster. It runs once, so the object can stay. Its spec is immutable: create another restore instead."
+        description: "Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running MessageQueueCluster. It runs once, so the object can stay. Its spec is immutable: create another restore instead."
         properties:
           spec:
             description: |-
-              Restores one queue, or one virtual host with everything in it, from a backup into a running cluster. It runs once,
-              so the object can stay. Its spec is immutable: create another restore instead.
+              Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running cluster.
+              It runs once, so the object can stay. Its spec is immutable: create another restore instead.
             properties:
               cluster:
                 description: The cluster to restore into.
@@ -71,10 +75,165 @@ spec:
                 minimum: 10.0
                 type: integer
               from:
-                description: The backup, of this cluster or of another one.
+                description: The backup or archive, of this cluster or of another one.
                 properties:
+                  archive:
+                    description: >-
+                      An archive, as of a time, a point or a backup. `{}` is the latest point of the
+                      cluster's own.
+                    nullable: true
+                    properties:
+                      afterFailover:
+                        description: |-
+                          Restore only the messages that a failover has lost: those that the former primary confirmed after the point
+                          from which its successor went on. The restore waits until the former primary has archived them all.
+                        type: boolean
+                      allowPartial:
+                        description: |-
+                          Accept a point at which restored queues are behind, or one more than 5 s before `time`. With `afterFailover`:
+                          take what the former primary has archived so far.
+                        type: boolean
+                      backup:
+                        description: >-
+                          Restore the backup that has this name in the store, as `holdfast-broker archive
+                          list` shows it.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      encryption:
+                        description: "Required if the archive is encrypted. Default: the keys that the cluster's spec has for this store."
+                        nullable: true
+                        properties:
+                          activeKey:
+                            description: >-
+                              The entry that new objects are written with. Required for writing if the Secret
+                              has several.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[-A-Za-z0-9._]+$
+                            type: string
+                          secretName:
+                            description: |-
+                              A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                              it for as long as the archive has objects that were written with it.
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - secretName
+                        type: object
+                      point:
+                        description: Restore the point that has this number.
+                        format: int64
+                        maximum: 9007199254740991.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      store:
+                        description: "Default: the cluster's `archive.store`; with `afterFailover`, its `standby.store`."
+                        nullable: true
+                        properties:
+                          caSecretName:
+                            description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          claimName:
+                            description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          credentials:
+                            description: |-
+                              `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                              of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                              `pod.spec.serviceAccountName`.
+                            enum:
+                            - Keys
+                            - Ambient
+                            - null
+                            nullable: true
+                            type: string
+                          endpoint:
+                            description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                            maxLength: 300
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                                credentials, bucket or path
+                              rule: >-
+                                self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                          region:
+                            description: >-
+                              The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                              `us-east-1`.
+                            maxLength: 63
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[-A-Za-z0-9_]+$
+                            type: string
+                          secretName:
+                            description: |-
+                              A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                              taken up without a restart.
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          url:
+                            description: |-
+                              `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                              created if its parent exists.
+                            maxLength: 500
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                                case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                                goes into endpoint
+                              rule: >-
+                                self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                        required:
+                        - url
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            a url with file:/// needs claimName, the volume that has the folder; a url with
+                            s3:// has no claimName
+                          rule: has(self.claimName) == self.url.startsWith('file:')
+                        - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                          rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                        - message: set region, or endpoint for a store that is not Amazon's
+                          rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                        - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                          rule: >-
+                            has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                            self.credentials == 'Ambient')
+                        - message: caSecretName needs an endpoint with https
+                          rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                      time:
+                        description: >-
+                          Restore the last exact point at or before this time, RFC 3339, such as
+                          `2026-12-24T09:41:07Z`.
+                        format: date-time
+                        maxLength: 40
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: name only one of time, point, backup and afterFailover
+                      rule: "(has(self.time) ? 1 : 0) + (has(self.point) ? 1 : 0) + (has(self.backup) ? 1 : 0) + (has(self.afterFailover) && self.afterFailover ? 1 : 0) <= 1"
                   backup:
-                    description: A completed MessageQueueBackup.
+                    description: A completed MessageQueueBackup, of either method.
                     nullable: true
                     properties:
                       name:
@@ -84,8 +243,21 @@ spec:
                     required:
                     - name
                     type: object
+                  scratchSize:
+                    description: |-
+                      The size of a volume on which the restored queues are rebuilt from an archive, before they are sent. With only
+                      `storageClassName`, it has the size of a member's volume. With neither, the node's disk is used (an emptyDir).
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: scratchSize must be a quantity such as 10Gi or 500Mi
+                      rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
                   storageClassName:
-                    description: "The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`."
+                    description: |-
+                      The storage class for volumes made from the snapshots, or for the scratch volume. Default: the cluster's
+                      `storage.storageClassName`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -102,8 +274,8 @@ spec:
                     type: array
                 type: object
                 x-kubernetes-validations:
-                - message: name either a backup or volumeSnapshots, not both
-                  rule: has(self.backup) != has(self.volumeSnapshots)
+                - message: name either a backup or volumeSnapshots or an archive, not several
+                  rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
               queue:
                 description: The queue to restore.
                 nullable: true
@@ -174,6 +346,153 @@ spec:
             description: The state of the restore. Only the operator writes it.
             nullable: true
             properties:
+              archive:
+                description: The archive that is read, and the point that was restored.
+                nullable: true
+                properties:
+                  backup:
+                    description: The name in the store of the backup that is read, if one is.
+                    nullable: true
+                    type: string
+                  encryption:
+                    description: The keys of an encrypted archive. Without them, nobody can read it.
+                    nullable: true
+                    properties:
+                      activeKey:
+                        description: >-
+                          The entry that new objects are written with. Required for writing if the Secret
+                          has several.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret in which each entry is a key of 32 bytes, as `openssl rand -base64 32` prints one. Keep a former key in
+                          it for as long as the archive has objects that were written with it.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  point:
+                    description: The number of the point that was restored.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    description: The time of that point, RFC 3339.
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    description: >-
+                      The first 20 queues that were restored with an earlier state or not at all, as
+                      `vhost/name`.
+                    items:
+                      type: string
+                    type: array
+                  queuesBehindCount:
+                    description: The number of all such queues.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  shortSeconds:
+                    description: By how much that is earlier than the time asked for.
+                    format: int64
+                    nullable: true
+                    type: integer
+                  store:
+                    description: "Where an archive is kept: on S3 or a compatible store, or in a folder of a volume."
+                    properties:
+                      caSecretName:
+                        description: A Secret whose `ca.crt` is trusted instead of the public authorities.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        description: A PersistentVolumeClaim that all members can mount, instead of S3.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        description: |-
+                          `Keys`, the default: those of `secretName`. `Ambient`: the identity of the pods' service account (IRSA), or else
+                          of the node. Give the service account its role with `inheritedMetadata.annotations`, or name another account in
+                          `pod.spec.serviceAccountName`.
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        description: "`https://HOST[:PORT]` or `http://HOST[:PORT]` of a store that is not Amazon's."
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        description: >-
+                          The bucket's region. Required for Amazon S3. With an `endpoint` the default is
+                          `us-east-1`.
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and perhaps `AWS_SESSION_TOKEN`. New values are
+                          taken up without a restart.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        description: |-
+                          `s3://BUCKET/PREFIX`, or with `claimName` `file:///FOLDER`. Each cluster needs a URL of its own. A folder is
+                          created if its parent exists.
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX or file:///FOLDER, with the scheme in lower
+                            case, and names of letters, digits, '-', '.', '_' and '='; the address of a server
+                            goes into endpoint
+                          rule: >-
+                            self.matches('^(s3://[A-Za-z0-9][-A-Za-z0-9._]*|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; a url with
+                        s3:// has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for S3: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: set region, or endpoint for a store that is not Amazon's
+                      rule: has(self.claimName) || has(self.region) || has(self.endpoint)
+                    - message: "set either secretName, a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                required:
+                - store
+                type: object
               conditions:
                 items:
                   description: >-

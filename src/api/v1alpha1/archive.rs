@@ -123,7 +123,7 @@ pub struct ArchiveRecovery {
     pub time: Option<String>,
     /// Begin with the point that has this number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(range(min = 0))]
+    #[schemars(range(min = 1, max = 9_007_199_254_740_991_i64))]
     pub point: Option<i64>,
     /// Begin with the backup that has this name in the store, as `holdfast-broker archive list` shows it.
     #[serde(default, skip_serializing_if = "Option::is_none")]

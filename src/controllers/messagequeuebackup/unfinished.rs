@@ -20,7 +20,7 @@ use crate::api::v1alpha1::{MessageQueueBackup, MessageQueueCluster, Reason, UNFI
 /// How long the release is retried after the backup was deleted. While the object exists, there is no limit.
 const DELETION_PATIENCE: Duration = Duration::from_secs(120);
 /// Time between two attempts to release.
-const AGAIN: Duration = Duration::from_secs(10);
+const AGAIN: Duration = Duration::from_secs(30);
 
 /// Removes the finalizer of a backup that has ended or is being deleted. Returns None if the pass may go on.
 pub async fn let_go(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -> Result<Option<Action>, Error> {

@@ -7,12 +7,13 @@ use super::super::{
     Context, Doing, Error,
     archive_writer::{ArchiveWriter, Keeper, stands_aside},
     blocker::Blocker,
+    finalizer,
     snapshots::gone,
 };
 use crate::api::v1alpha1::{
     BackupPhase, ConditionType, LeftOut, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster,
     MessageQueueRestore, RecoverySource, Remains, RestoreSource, SCHEDULE_LABEL, SINCE_VERIFIED_ANNOTATION,
-    VerificationResult, VerificationStatus,
+    UNFINISHED_FINALIZER, VerificationResult, VerificationStatus,
 };
 use crate::broker_admin::Endpoint;
 
@@ -58,6 +59,8 @@ pub struct InArchive {
     pub name: String,
     /// Why the cluster cannot release the backup now.
     pub hindrance: Option<String>,
+    /// It was never complete, and its own controller has not released it yet.
+    pub is_unfinished: bool,
 }
 
 /// What a restore or a new cluster reads, by each name that it may have for a backup.
@@ -135,7 +138,8 @@ pub async fn observe(
                 Keeper::Leader(_) => None,
                 Keeper::Away(why) | Keeper::Gone(why) => Some(why.message),
             };
-            let in_archive = Some(InArchive { name: archived.name.clone(), hindrance });
+            let is_unfinished = archived.point.is_none() && finalizer::has(backup, UNFINISHED_FINALIZER);
+            let in_archive = Some(InArchive { name: archived.name.clone(), hindrance, is_unfinished });
             BackupFacts { in_archive, ..facts(backup, &needed, writer.remains(backup, now)) }
         }
         None => facts(backup, &needed, backup.remains(&gone)),

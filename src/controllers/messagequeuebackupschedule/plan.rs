@@ -58,6 +58,8 @@ pub enum DeletionCause {
     Failed,
     /// The backup is still being made, and the next one replaces it.
     Replaced,
+    /// The store no longer keeps the backup, and has a newer one. An earlier pass may have released it.
+    Released,
 }
 
 pub fn plan(
@@ -181,10 +183,11 @@ fn is_bad(schedule: &MessageQueueBackupSchedule, backup: &BackupFacts) -> bool {
     !is_kept && (backup.phase == BackupPhase::Failed || backup.is_damaged())
 }
 
-/// Is the backup being verified or restored, or about to be?
+/// Is the backup being verified, restored or released, or about to be?
 fn is_in_use(backup: &BackupFacts) -> bool {
     let is_open = backup.verification.as_ref().is_none_or(|v| v.result == VerificationResult::Running);
-    backup.is_needed || (backup.phase == BackupPhase::Completed && backup.is_verified && is_open)
+    let is_unreleased = backup.in_archive.as_ref().is_some_and(|it| it.is_unfinished);
+    backup.is_needed || is_unreleased || (backup.phase == BackupPhase::Completed && backup.is_verified && is_open)
 }
 
 fn surplus(
@@ -229,6 +232,11 @@ fn old_failures(
     let mut clusters: BTreeSet<&str> = good.iter().map(|backup| backup.cluster_id.as_str()).collect();
     let kept = schedule.spec.failed_history_limit.max(0) as usize;
     let mut old = Vec::new();
+    let is_released = |backup: &mut &BackupFacts| {
+        let was_kept = backup.in_archive.is_some() && backup.completed.is_some() && !backup.has_something;
+        was_kept && good.iter().any(|good| good.completed > backup.completed)
+    };
+    old.extend(newest_first.extract_if(.., is_released).map(|backup| (backup.name.clone(), DeletionCause::Released)));
     for (rank, backup) in newest_first.into_iter().enumerate() {
         let is_last_copy = backup.has_something && clusters.insert(&backup.cluster_id);
         if !is_last_copy && rank >= kept && !is_in_use(backup) {

@@ -133,6 +133,22 @@ async fn a_backup_that_a_person_has_released_displaces_no_other() {
 }
 
 #[tokio::test]
+async fn a_failed_backup_is_not_deleted_before_it_is_released() {
+    let world = writing(json!({ "failedHistoryLimit": 0 })).await;
+    world.seconds.fetch_add(DAY, Ordering::Relaxed);
+    pass(&world).await;
+    work(&world).await;
+    work(&world).await;
+    let first = format!("{BACKUPS}{}", names(&world)[0]);
+    world.api.change(&first, |backup| backup["status"]["phase"] = json!("Failed"));
+    pass(&world).await;
+    assert_eq!(world.api.get(&first).expect("the backup")["metadata"]["deletionTimestamp"], Value::Null);
+    work(&world).await;
+    pass(&world).await;
+    assert_eq!((names(&world).len(), in_store(&world).len()), (0, 0));
+}
+
+#[tokio::test]
 async fn a_replaced_backup_is_released_even_if_it_has_just_been_completed() {
     let world = writing(json!({ "concurrencyPolicy": "Replace" })).await;
     world.seconds.fetch_add(DAY, Ordering::Relaxed);
