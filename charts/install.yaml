@@ -323,7 +323,8 @@ spec:
                           point:
                             description: Begin with the point that has this number.
                             format: int64
-                            minimum: 0.0
+                            maximum: 9007199254740991.0
+                            minimum: 1.0
                             nullable: true
                             type: integer
                           store:
