@@ -179,18 +179,29 @@ impl Archive {
     }
 
     /// As [`Archive::follow`], but stops after a few pages, or after the page with which `bytes` of ranges are reached.
+    /// It makes no listing, and so takes a missing page for the end: see [`Archive::is_newest`].
     pub fn follow_some(&self, head: &mut Head, bytes: u64) -> Result<bool, Error> {
-        let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page), PAGES_AT_ONCE as usize)?;
-        let last = listed.iter().filter_map(|name| names::number(name)).max().unwrap_or(0);
         let (before, mut left) = (head.page, bytes.max(1));
-        while head.page < last && left > 0 {
-            let (page, mut next) = (self.page(head.next_page())?, head.clone());
+        while head.page - before < PAGES_AT_ONCE && left > 0 {
+            let Some(object) = self.store.get(&names::page(head.next_page()))? else { break };
+            let (page, mut next) = (self.open_page(head.next_page(), Some(object))?, head.clone());
             next.apply(&page, u64::MAX)?;
             *head = next;
             let ranges = page.shipments.iter().flat_map(|shipment| &shipment.ranges);
             left = ranges.fold(left, |left, range| left.saturating_sub(range.bytes));
         }
         Ok(head.page > before)
+    }
+
+    /// Whether the page of `head` is the newest. Fails if it is gone, or if the next one is missing among later ones.
+    pub fn is_newest(&self, head: &Head) -> Result<bool, Error> {
+        let listed = self.store.list(names::PAGES, &names::after(names::PAGES, head.page.saturating_sub(1)), 2)?;
+        let mut numbers = listed.iter().filter_map(|name| names::number(name));
+        match (numbers.next(), numbers.next()) {
+            (first, _) if first != Some(head.page) => Err(Error::Missing { name: names::page(head.page) }),
+            (_, Some(next)) if next != head.next_page() => Err(Error::Missing { name: names::page(head.next_page()) }),
+            (_, next) => Ok(next.is_none()),
+        }
     }
 
     pub fn page(&self, number: u64) -> Result<Page, Error> {

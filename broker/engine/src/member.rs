@@ -178,6 +178,7 @@ impl Member {
             Input::Read(read) => self.leaders.payloads_read(read, &mut self.cluster, &mut self.cx),
             Input::PasswordChecked { token, ok } => self.clients.password_checked(token, ok, &mut self.cx),
             Input::Admin { request, body } => self.admin(request, body),
+            Input::JoinsOnly(clusters) => self.cluster.join_only(clusters),
             Input::Shutdown => self.begin_shutdown(),
         }
     }

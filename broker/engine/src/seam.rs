@@ -111,6 +111,9 @@ pub enum Input {
     PasswordChecked { token: PasswordToken, ok: bool },
     /// The member answers with one [`Output::AdminReply`] with the same id.
     Admin { request: AdminRequestId, body: AdminRequest },
+    /// The only clusters, by id, whose invitation a blank member follows; `None` for any. A member that reads an archive
+    /// must not join the cluster that writes it.
+    JoinsOnly(Option<Vec<String>>),
     /// Stop in an orderly way: hand leaderships over, close clients, then [`Output::Exit`].
     Shutdown,
 }

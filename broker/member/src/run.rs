@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use axum::Router;
+use axum::{Extension, Router};
 use holdfast_engine::identity::{Identity, MemberUuid, Membership};
 use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
@@ -17,6 +17,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use crate::admin;
+use crate::archive::source::{Source, Surroundings};
 use crate::archive::threads::ArchiveThreads;
 use crate::backup::holds::HoldKeeper;
 use crate::backup::restored_journal;
@@ -276,7 +277,7 @@ impl Process<'_> {
         let (clock, metrics) = (Clock::start(), self.metrics.clone());
         metrics.disk_free_limit_bytes.store(disk_free_limit_bytes(self.config), Ordering::Relaxed);
         let (inbox, lanes) = Inbox::new();
-        let reader = journal.reader();
+        let (reader, is_blank) = (journal.reader(), !belongs_to_a_cluster(&recovered));
         let start = Start {
             boot: BootId(random("boot id")? as u64),
             new_uuid: MemberUuid(random("member id")?),
@@ -293,7 +294,7 @@ impl Process<'_> {
         })?;
         let threads = Threads::start(self.workers(), metrics.worker_rounds.clone())
             .map_err(|error| internal("cannot start the workers' threads", &error))?;
-        let member = member.with_crew(Box::new(threads));
+        let mut member = member.with_crew(Box::new(threads));
         let holds = HoldKeeper::start(journal.file_system().clone(), inbox.control.clone())
             .map_err(|error| internal("cannot start the thread of holds", &error))?;
         let (control, kept) = (inbox.control.clone(), holds.clone());
@@ -306,8 +307,17 @@ impl Process<'_> {
         self.runtimes.sockets.spawn(watermark.clone().watch());
         let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, most_queued(self.high_watermark_bytes()));
         let passwords = Passwords::new(random("secret")?);
+        let surroundings = Surroundings {
+            config: self.config.clone(),
+            inbox: inbox.clone(),
+            metrics: metrics.clone(),
+            brake: journal.brake(),
+            end_process,
+        };
+        let (source, joins_only) = Source::start(surroundings, is_blank)?;
+        member.handle(clock.now(), wall_ms(), Input::JoinsOnly(joins_only));
         let shared = (clock, budget, passwords.clone());
-        self.serve(listeners, &inbox, &peers, &metrics, shared, (journal.brake(), holds, watermark))?;
+        self.serve(listeners, &inbox, &peers, &metrics, shared, (journal.brake(), holds, watermark, source))?;
         let encoder = Encoder::start(inbox.control.clone())
             .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
         let readers = Readers::start(&reader, &inbox.control)
@@ -394,7 +404,7 @@ impl Process<'_> {
         peers: &Peers,
         metrics: &Arc<NodeMetrics>,
         (clock, budget, passwords): (Clock, Budget, Passwords),
-        (brake, holds, watermark): (JournalBrake, HoldKeeper<MeasuredFiles>, Watermark),
+        (brake, holds, watermark, source): (JournalBrake, HoldKeeper<MeasuredFiles>, Watermark, Source),
     ) -> Result<(), Failure> {
         let Runtimes { sockets, links, http } = self.runtimes;
         let _context = http.enter();
@@ -439,6 +449,7 @@ impl Process<'_> {
             let router = router.merge(admin::in_place::router(inbox.clone(), data_dir.clone()));
             let router = router.merge(admin::backup::router(inbox.clone(), data_dir.clone(), holds));
             let router = router.merge(admin::process::router(watermark));
+            let router = router.merge(admin::source::router(inbox.clone(), data_dir.clone())).layer(Extension(source));
             // The management API is served here too, so that users, permissions and limits can be managed if its own
             // port is off.
             let router = http_server::beside(router, management);

@@ -152,11 +152,25 @@ impl Cluster {
         }
     }
 
+    pub(crate) fn join_only(&mut self, clusters: Option<Vec<String>>) {
+        self.joins_only = clusters;
+    }
+
     pub(crate) fn invited(&mut self, link: LinkId, invite: Invite, cx: &mut Cx) {
         if let Some(own) = &self.identity.membership {
             if own.cluster_id != invite.cluster_id || own.member != invite.member {
                 let reason = format!("this member belongs to cluster {} as member {}", own.cluster_id, own.member);
                 cx.send_on(link, &PeerMessage::Refused { reason });
+            }
+            return;
+        }
+        if self.joins_only.as_ref().is_some_and(|clusters| !clusters.contains(&invite.cluster_id)) {
+            if self.declined.replace(invite.cluster_id.clone()).as_ref() != Some(&invite.cluster_id) {
+                let text = format!(
+                    "cluster {} invites this member, which reads an archive and stays out; DELETE /v1/source lets it join",
+                    invite.cluster_id
+                );
+                cx.event(Severity::Warning, text);
             }
             return;
         }

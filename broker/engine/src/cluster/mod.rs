@@ -108,6 +108,10 @@ pub(crate) struct Cluster {
     identity_writes: Vec<(BatchId, AfterIdentity)>,
     boot_asked: Option<BootId>,
     admitting: BTreeSet<u128>,
+    /// See [`crate::Input::JoinsOnly`].
+    joins_only: Option<Vec<String>>,
+    /// The cluster whose invitation was last declined.
+    declined: Option<String>,
     ending: BTreeSet<BootId>,
     /// On the leader of group 0: each member's registered boot, and when it was last heard.
     runs_heard: BTreeMap<MemberId, (BootId, Instant)>,
@@ -151,6 +155,8 @@ impl Cluster {
             identity_writes: Vec::new(),
             boot_asked: None,
             admitting: BTreeSet::new(),
+            joins_only: None,
+            declined: None,
             ending: BTreeSet::new(),
             runs_heard: BTreeMap::new(),
             next_care: now,

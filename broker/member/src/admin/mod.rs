@@ -11,3 +11,4 @@ pub mod recovery;
 mod replies;
 pub mod restore;
 pub mod routes;
+pub mod source;

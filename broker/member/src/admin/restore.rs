@@ -13,11 +13,13 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::{DefaultBodyLimit, Path, RawQuery, State};
 use axum::http::HeaderMap;
-use holdfast_admin::{Bootstrap, Call, ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState as Stage, calls};
+use axum::{Extension, Router};
+use holdfast_admin::{
+    Bootstrap, Call, Credentials, ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState as Stage, calls,
+};
 use holdfast_engine::admin::{AdminErrorKind, ExpectedMember as AdminMember, Health, ask};
 use holdfast_engine::backup::FileEntry;
 use holdfast_engine::identity::MemberUuid;
@@ -28,8 +30,10 @@ use tokio::sync::{Semaphore, mpsc};
 
 use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
 use super::routes::{Admin, credentials, expected, parse, token};
+use crate::archive::source::Source;
 use crate::backup::received::{Incoming, Received, Refused, Turn};
 use crate::backup::restored_journal::{self, RestoreRecord};
+use crate::backup::source_files::Orders;
 use crate::clock::{random_u64, random_u128};
 use crate::failure::{ExitKind, Failure};
 use crate::storage::journal_pause::PauseError;
@@ -46,9 +50,9 @@ const PIECES_WAITING: usize = 4;
 const SILENT_FOR: Duration = Duration::from_secs(60);
 /// How long the journal may pause while the new one is built. A large backup takes hours, and no client uses this
 /// member yet.
-const WORK_WITHIN: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const WORK_WITHIN: Duration = Duration::from_secs(24 * 3600);
 /// Time for the last answers to be sent before the process ends.
-const LAST_ANSWER: Duration = Duration::from_millis(1500);
+pub(crate) const LAST_ANSWER: Duration = Duration::from_millis(1500);
 /// Space that received files must leave free.
 const SPARE_BYTES: u64 = 64 << 20;
 
@@ -131,7 +135,7 @@ pub fn router(
         .with_state(restore))
 }
 
-fn conflict(error: impl Into<String>, hint: &str) -> Refusal {
+pub(super) fn conflict(error: impl Into<String>, hint: &str) -> Refusal {
     Refusal::new(AdminErrorKind::Conflict, error, hint)
 }
 
@@ -264,6 +268,9 @@ async fn begin(
     restore.blank(&headers).await?;
     let work = move |this: &Restore, state: &mut RestoreState| {
         state.refuse_work()?;
+        if Orders::are_any(this.admin.data_dir()) {
+            return Err(super::source::reads_an_archive());
+        }
         if let Some(other) = &state.received {
             if other.backup == backup && other.manifest_sha256.eq_ignore_ascii_case(&sha256) {
                 return answer(state);
@@ -404,6 +411,7 @@ async fn give_up(
 
 async fn apply(
     State(restore): Shared,
+    source: Option<Extension<Source>>,
     headers: HeaderMap,
     Path(backup): Path<String>,
     body: Bytes,
@@ -421,11 +429,9 @@ async fn apply(
         };
         return restore.with_state(work).await;
     }
-    if body.cluster_id.is_empty() || body.cluster_id.len() > 255 {
-        return Err(Refusal::new(AdminErrorKind::BadRequest, "the cluster id must have 1 to 255 bytes", ""));
-    }
-    let token = token(&headers)?.unwrap_or(0);
-    let new = new_cluster(&health, body, token).await?;
+    let mut new = new_cluster(&health, &body, token(&headers)?.unwrap_or(0))?;
+    new.user = Some(new_user(body.user).await?);
+    super::source::check_founding(source.as_deref(), &restore.admin, &headers).await?;
     let this = Arc::clone(&restore);
     restore.with_state(move |_, state| this.begin_to_build(state, &backup, new)).await
 }
@@ -465,20 +471,28 @@ fn failed(failure: Failure) -> Refusal {
     Refusal::new(AdminErrorKind::Unavailable, failure.problem, failure.remedy)
 }
 
-async fn new_cluster(health: &Health, body: Bootstrap, admin_token: u64) -> Result<NewCluster, Refusal> {
-    let members = expected(body.members, &[])?.into_iter();
+pub(super) async fn new_user(user: Credentials) -> Result<NewUser, Refusal> {
+    let user = credentials(user.name, user.password).await?;
+    Ok(NewUser { name: user.name, hash: user.password_hash, tags: vec!["administrator".into()] })
+}
+
+/// The cluster of `body`, without its user.
+pub(super) fn new_cluster(health: &Health, body: &Bootstrap, admin_token: u64) -> Result<NewCluster, Refusal> {
+    if body.cluster_id.is_empty() || body.cluster_id.len() > 255 {
+        return Err(Refusal::new(AdminErrorKind::BadRequest, "the cluster id must have 1 to 255 bytes", ""));
+    }
+    let members = expected(body.members.clone(), &[])?.into_iter();
     let expected: Vec<ExpectedMember> =
         members.map(|AdminMember { name, address, zone }| ExpectedMember { name, address, zone }).collect();
     let Some(own) = expected.iter().find(|member| member.name == health.name).cloned() else {
         let error = format!("this member, '{}', is not among those listed", health.name);
         return Err(Refusal::new(AdminErrorKind::BadRequest, error, "restore on a member of the list"));
     };
-    let user = credentials(body.user.name, body.user.password).await?;
     let drawn = |error: std::io::Error| {
         Refusal::new(AdminErrorKind::Unavailable, format!("no random numbers: {error}"), "try again")
     };
     Ok(NewCluster {
-        cluster_id: body.cluster_id,
+        cluster_id: body.cluster_id.clone(),
         name: own.name,
         zone: own.zone,
         address: own.address,
@@ -486,7 +500,7 @@ async fn new_cluster(health: &Health, body: Bootstrap, admin_token: u64) -> Resu
         admin_token,
         expected,
         defaults: Some((u32::from(body.default_replication_factor), u32::from(body.default_min_in_sync_replicas))),
-        user: Some(NewUser { name: user.name, hash: user.password_hash, tags: vec!["administrator".into()] }),
+        user: None,
         nonce: random_u64().map_err(drawn)?,
     })
 }

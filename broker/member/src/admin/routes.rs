@@ -8,8 +8,8 @@ use axum::extract::{Path, RawQuery, State};
 use axum::http::{HeaderMap, StatusCode};
 use axum::{Extension, Router};
 use holdfast_admin::{
-    Bootstrap, Drain, Drained, ErrorBody, ExpectedMembers, Groups, KnownMembers, Password, Replication, TOKEN_HEADER,
-    Transfer, User, Users, calls,
+    Bootstrap, Drain, Drained, ErrorBody, ExpectedMembers, Groups, Health, KnownMembers, Password, Replication,
+    TOKEN_HEADER, Transfer, User, Users, calls,
 };
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, Ask, ExpectedMember, MemberHealth, UserCredentials, UserReport, ask,
@@ -19,6 +19,7 @@ use serde::de::DeserializeOwned;
 
 use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
 use super::replies;
+use crate::archive::source::Source;
 use crate::backup::received::Received;
 use crate::config::host_and_port;
 use crate::storage::disk_figures::DiskFigures;
@@ -101,13 +102,20 @@ pub(super) fn parse<T: DeserializeOwned>(body: &Bytes) -> Result<T, Refusal> {
 async fn get_health(
     State(admin): Shared,
     Extension(disk): Extension<DiskFigures>,
+    source: Option<Extension<Source>>,
     headers: HeaderMap,
 ) -> Answer<calls::GetHealth> {
     let disk = disk.get().await;
-    reply(replies::health(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk))
+    let health = replies::health(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
+    reply(Health { source: source.and_then(|source| source.health()), ..health })
 }
 
-async fn bootstrap(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::FoundCluster> {
+async fn bootstrap(
+    State(admin): Shared,
+    source: Option<Extension<Source>>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Answer<calls::FoundCluster> {
     let body: Bootstrap = parse(&body)?;
     let data_dir = admin.data_dir().to_owned();
     let is_restoring = tokio::task::spawn_blocking(move || Received::is_any(&data_dir)).await;
@@ -116,6 +124,7 @@ async fn bootstrap(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Ans
             "POST /v1/restore/{backup}/apply founds the cluster out of it; DELETE /v1/restore/{backup} gives it up";
         return Err(Refusal::new(AdminErrorKind::Conflict, "a backup is being restored on this member", hint));
     }
+    super::source::check_founding(source.as_deref(), &admin, &headers).await?;
     let action = AdminAction::Bootstrap {
         cluster_id: body.cluster_id,
         members: expected(body.members, &[])?,

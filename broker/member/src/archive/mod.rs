@@ -3,7 +3,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `opener` | opens the store that the cluster writes to, and reads its keys |
+//! | `source` | the archive that a blank member reads: a restore, a standby, its promotion |
 //! | `threads` | the threads that do the engine's jobs |
 
 pub mod opener;
+pub mod source;
 pub mod threads;

@@ -26,7 +26,7 @@ const RECORD: &str = "restore.json";
 /// The directory in which the new journal is built.
 const BESIDE: &str = "journal-restored";
 /// The new name of the empty journal.
-const REPLACED: &str = "journal-replaced";
+pub(super) const REPLACED: &str = "journal-replaced";
 /// Space needed in addition to the files of the backup: for the open segment and the next one.
 const SPARE_BYTES: u64 = 2 * (64 << 20);
 /// The space that the group of an empty queue needs in the new journal: at most one block.
@@ -41,7 +41,7 @@ pub struct RestoreRecord {
     pub cluster_id: String,
 }
 
-fn trouble(path: &Path, what: &str, error: impl std::fmt::Display) -> Failure {
+pub(super) fn trouble(path: &Path, what: &str, error: impl std::fmt::Display) -> Failure {
     let problem = format!("{}: {what}: {error}", path.display());
     Failure::new(ExitKind::Io, problem, "check the volume; the directory is unchanged")
 }
@@ -85,6 +85,7 @@ pub(crate) fn tidy_at_start(data_dir: &Path, is_blank: bool) -> Result<(), Failu
     match is_blank {
         true => Ok(()),
         false => {
+            super::from_archive::discard(data_dir)?;
             Received::remove(data_dir).map_err(|error| trouble(data_dir, "what was received cannot be removed", error))
         }
     }

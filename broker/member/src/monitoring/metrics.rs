@@ -51,6 +51,8 @@ pub struct NodeMetrics {
     /// The same for the certificate that clients see; 0 if they see the member's own.
     pub client_certificate_expires_s: AtomicU64,
     pub ready: AtomicBool,
+    /// The time of the point that a standby has, in milliseconds since 1970; 0 on all other members.
+    pub standby_point_ms: AtomicU64,
     /// The engine's metrics, as last copied.
     pub engine: Mutex<Metrics>,
     pub member: OnceLock<String>,
@@ -80,6 +82,7 @@ impl NodeMetrics {
             certificate_expires_s: AtomicU64::new(0),
             client_certificate_expires_s: AtomicU64::new(0),
             ready: AtomicBool::new(false),
+            standby_point_ms: AtomicU64::new(0),
             engine: Mutex::default(),
             member: OnceLock::new(),
             cluster: OnceLock::new(),
@@ -157,6 +160,15 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         Unit::Bytes,
         m.disk.written_bytes.clone(),
     );
+    if let point_ms @ 1.. = m.standby_point_ms.load(Ordering::Relaxed) {
+        let lag = ConstGauge::new(crate::clock::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);
+        registry.register_with_unit(
+            "holdfast_standby_lag",
+            "Age of the point that this standby has",
+            Unit::Seconds,
+            lag,
+        );
+    }
     let journal_backlog_bytes = m.journal_backlog_bytes.load(Ordering::Relaxed);
     let ready = m.ready.load(Ordering::Relaxed);
     registry.register_collector(Box::new(Identity::of(m, endpoint)));

@@ -84,7 +84,9 @@ pub enum RestoreError {
 /// A text names at most this many queues or files. Of the others, it gives only the number.
 const NAMED: usize = 20;
 
-fn listed(all: &[String]) -> String {
+/// Joins the first names, and counts the others.
+#[must_use]
+pub fn listed(all: &[String]) -> String {
     let mut text = all.iter().take(NAMED).map(String::as_str).collect::<Vec<_>>().join(", ");
     if all.len() > NAMED {
         text.push_str(&format!(" and {} more", all.len() - NAMED));

@@ -53,6 +53,9 @@ pub enum SourceError {
     /// Its objects are intact, but their contents are not what a cluster writes; or the new cluster is not valid.
     #[error("{0}")]
     Invalid(String),
+    /// The point needs `allowPartial`. The text names the queues that are behind.
+    #[error("{0}")]
+    Partial(String),
     /// What the journal has is of no use. An empty one can begin again.
     #[error("what was read so far cannot be used: {0}")]
     Outdated(String),

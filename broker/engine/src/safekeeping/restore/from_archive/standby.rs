@@ -49,7 +49,29 @@ impl<F: FileSystem> Standby<F> {
         archive: &Archive,
         going: impl FnMut(u64) -> Result<(), SourceError>,
     ) -> Result<bool, SourceError> {
+        let has_news = self.glance(archive, going)?;
+        let outcome = match &self.head {
+            Some(head) if !has_news => archive.is_newest(head).map(|is_newest| !is_newest).map_err(Into::into),
+            _ => Ok(true),
+        };
+        self.explain(archive, outcome)
+    }
+
+    /// As [`Standby::follow`], but cheaper: it takes a page that is missing for one that is not written yet.
+    ///
+    /// # Errors
+    /// As [`Standby::follow`].
+    pub fn glance(
+        &mut self,
+        archive: &Archive,
+        going: impl FnMut(u64) -> Result<(), SourceError>,
+    ) -> Result<bool, SourceError> {
         let outcome = self.step(archive, going);
+        self.explain(archive, outcome)
+    }
+
+    /// Tells an object that retention has deleted from one that is lost.
+    fn explain(&self, archive: &Archive, outcome: Result<bool, SourceError>) -> Result<bool, SourceError> {
         if let Err(SourceError::Archive(Error::Missing { .. })) = &outcome {
             let head = archive.head()?;
             // What another cluster writes at this URL is no reason to give up a copy of the first.

@@ -1,0 +1,209 @@
+//! The archive that a blank member reads: to restore a cluster, or as a standby. One thread does all of it, so the member
+//! itself stays blank, and serves nobody, until that thread puts a founder's journal in place and ends the process.
+//!
+//! | file | holds |
+//! |---|---|
+//! | here | the handle of the admin API |
+//! | `worker` | the thread: takes orders, reads, and founds the cluster |
+//! | `promotion` | what a standby does: follows, and claims the archive |
+//! | `fencing` | the claim that a founder still owes after a forced failover |
+//! | `opener` | opens the source, with calls that the thread can stop waiting for |
+//! | `own_archive` | whether the archive that the new cluster would write can be used |
+
+mod fencing;
+mod opener;
+mod own_archive;
+mod promotion;
+mod worker;
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc};
+use std::time::Duration;
+
+use holdfast_admin::{SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
+use holdfast_engine::admin::{AdminError, AdminErrorKind};
+use tokio::sync::oneshot;
+
+use crate::backup::from_archive::begin_anew;
+use crate::backup::source_files::{Founding, Orders, Record};
+use crate::clock::wall_ms;
+use crate::config::Config;
+use crate::failure::{ExitKind, Failure};
+use crate::monitoring::metrics::NodeMetrics;
+use crate::storage::data_dir::JOURNAL;
+use crate::storage::journal_thread::JournalBrake;
+use crate::threads::inbox::Inbox;
+pub(crate) use own_archive::OwnArchive;
+use worker::Worker;
+
+/// How long a request waits for the thread, which may be busy with its disk.
+const ANSWER_WITHIN: Duration = Duration::from_secs(3);
+
+/// The parts of the running member that the thread works with.
+pub(crate) struct Surroundings {
+    pub config: Config,
+    pub inbox: Inbox,
+    pub metrics: Arc<NodeMetrics>,
+    pub brake: JournalBrake,
+    /// Ends this process with the failure's exit code.
+    pub end_process: fn(Failure),
+}
+
+pub(crate) enum Request {
+    Read(SourceOrder),
+    Apply(Founding),
+    Discard,
+}
+
+type Asked = (Request, oneshot::Sender<Result<(), AdminError>>);
+
+/// What the threads and the requests share.
+#[derive(Default)]
+struct Shared {
+    shown: Mutex<Shown>,
+    /// The number of requests that wait for the thread. It stops waiting for its store then.
+    waiting: AtomicUsize,
+}
+
+#[derive(Default)]
+struct Shown {
+    progress: SourceProgress,
+    founding: Option<Founding>,
+    /// What is wrong with the archive that a standby would write.
+    own_archive: Option<String>,
+}
+
+impl Shared {
+    fn shown(&self) -> MutexGuard<'_, Shown> {
+        self.shown.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_asked(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    fn is_standby(&self) -> bool {
+        let progress = &self.shown().progress;
+        progress.stage != SourceStage::Done && progress.order.as_ref().is_some_and(|it| it.until == Until::Promoted)
+    }
+
+    fn progress(&self) -> SourceProgress {
+        let (is_standby, shown) = (self.is_standby(), self.shown());
+        let mut progress = shown.progress.clone();
+        if is_standby {
+            progress.lag_ms = progress.point.map_or(0, |point| wall_ms().saturating_sub(point.time_ms));
+            if let (None, Some(why)) = (progress.trouble, &shown.own_archive) {
+                (progress.trouble, progress.message) = (Some(SourceTrouble::OwnArchiveUnusable), Some(why.clone()));
+            }
+        }
+        progress
+    }
+}
+
+#[derive(Clone)]
+pub struct Source {
+    shared: Arc<Shared>,
+    /// `None` if the member had a cluster at its start, or nothing to read.
+    requests: Option<mpsc::Sender<Asked>>,
+    is_configured: bool,
+    metrics: Arc<NodeMetrics>,
+    pub(crate) own_archive: Option<Arc<OwnArchive>>,
+    /// `clusterId` in the configuration.
+    pub(crate) cluster_id: Option<String>,
+    /// `advertise.peer` in the configuration.
+    pub(crate) address: String,
+}
+
+impl Source {
+    /// Goes on with what an earlier process has begun. Also returns the first [`holdfast_engine::Input::JoinsOnly`].
+    pub(crate) fn start(around: Surroundings, is_blank: bool) -> Result<(Source, Option<Vec<String>>), Failure> {
+        let (config, shared) = (&around.config, Arc::new(Shared::default()));
+        let mut source = Source {
+            shared: shared.clone(),
+            requests: None,
+            is_configured: config.source.is_some(),
+            metrics: around.metrics.clone(),
+            own_archive: config.archive.clone().map(OwnArchive::new),
+            cluster_id: config.cluster_id.clone(),
+            address: config.advertise.peer.clone(),
+        };
+        if !is_blank {
+            let journal = config.data_dir.join(JOURNAL);
+            if let Some(record) = Record::load(&journal)? {
+                shared.shown().progress = record.progress.clone();
+                if record.progress.unfenced {
+                    let opener = opener::Opener::new(config.source.clone(), shared.clone());
+                    spawn("source-claim", move || fencing::keep_claiming(record, &journal, opener, &shared))?;
+                }
+            }
+            return Ok((source, None));
+        }
+        let mut orders = Orders::load(&config.data_dir)?;
+        if orders.is_none() {
+            begin_anew(&config.data_dir)?;
+            orders = config.source.as_ref().filter(|it| it.standby).map(|_| Orders::new(Until::Promoted, false));
+            orders.iter().try_for_each(|orders| orders.store(&config.data_dir))?;
+        }
+        if orders.is_none() && config.source.is_none() {
+            return Ok((source, None));
+        }
+        if let Some(own) = source.own_archive.clone() {
+            let shared = shared.clone();
+            spawn("own-archive", move || own.watch(&shared))?;
+        }
+        let (requests, asked) = mpsc::channel();
+        source.requests = Some(requests);
+        let worker = Worker::new(around, orders, shared);
+        let joins_only = worker.joins_only();
+        spawn("source", move || worker.run(&asked))?;
+        Ok((source, joins_only))
+    }
+
+    pub(crate) fn progress(&self) -> SourceProgress {
+        self.shared.progress()
+    }
+
+    /// For the member's health. `None` if it has nothing to do with a source.
+    pub(crate) fn health(&self) -> Option<SourceProgress> {
+        let may_read = self.is_configured && self.metrics.cluster.get().is_none();
+        Some(self.progress()).filter(|progress| may_read || progress.stage != SourceStage::None)
+    }
+
+    /// Whether this very apply is under way.
+    pub(crate) fn is_founding(&self, founding: &Founding) -> bool {
+        self.shared.shown().founding.as_ref().is_some_and(|accepted| accepted.repeats(founding))
+    }
+
+    /// Passes a request to the thread, and waits until its effect is on the disk.
+    pub(crate) async fn ask(&self, request: Request) -> Result<(), AdminError> {
+        let requests = match (&self.requests, &request) {
+            (None, Request::Discard) => return Ok(()),
+            (Some(requests), Request::Discard | Request::Apply(_)) => requests,
+            (Some(requests), Request::Read(_)) if self.is_configured => requests,
+            _ => {
+                return Err(conflict(
+                    "this member's configuration has no `source`",
+                    "add it, and start the member again",
+                ));
+            }
+        };
+        let (reply, answer) = oneshot::channel();
+        self.shared.waiting.fetch_add(1, Ordering::Relaxed);
+        let _ = requests.send((request, reply));
+        let answer = tokio::time::timeout(ANSWER_WITHIN, answer).await.ok().and_then(Result::ok);
+        answer.unwrap_or_else(|| Err(unavailable("this member is busy with its disk", "repeat the request")))
+    }
+}
+
+fn conflict(error: impl Into<String>, hint: &str) -> AdminError {
+    AdminError { kind: AdminErrorKind::Conflict, error: error.into(), hint: hint.into() }
+}
+
+fn unavailable(error: impl Into<String>, hint: impl Into<String>) -> AdminError {
+    AdminError { kind: AdminErrorKind::Unavailable, error: error.into(), hint: hint.into() }
+}
+
+fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<(), Failure> {
+    let started = std::thread::Builder::new().name(name.into()).spawn(work).map(drop);
+    started.map_err(|error| Failure::new(ExitKind::Internal, format!("cannot start a thread: {error}"), "try again"))
+}
