@@ -92,6 +92,8 @@ pub struct ArchiveBackup {
     pub point: Option<ArchivePoint>,
     /// The size of its base, before compression.
     pub bytes: u64,
+    /// The number of its queues. This and `queues_behind` are known only to the coordinator that has made the backup.
+    pub queues: Option<u64>,
     pub queues_behind: NamedQueues,
     /// What an unfinished backup waits for.
     pub waits_for: Option<String>,

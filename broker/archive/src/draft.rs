@@ -3,7 +3,7 @@
 use holdfast_queue::ids::{GroupId, Incarnation};
 
 use crate::track::Debt;
-use crate::{Author, Backup, Cut, Error, Head, Mark, Page, Place, Point, Shipment, Turn};
+use crate::{Author, Backup, Cut, Error, Head, Mark, Page, Place, Point, Shipment, Turn, differences};
 
 /// At most this many pages are read to load a head.
 const FULL_EVERY: u64 = 60;
@@ -54,9 +54,10 @@ impl Head {
     /// What the archive lacks to list `cut`. For each, a replica ships entries, or a [`crate::Kind::State`] if its log
     /// does not have them. Where `after` is 0, a state comes first: the birth if the log still begins there.
     pub fn lacks<'a>(&'a self, cut: &'a Cut) -> impl Iterator<Item = Lack> + 'a {
-        cut.places.iter().filter_map(|(group, &Place { incarnation, index })| {
-            let after = self.archived(*group, incarnation).unwrap_or(0);
-            (after < index).then_some(Lack { group: *group, incarnation, after, to: index })
+        differences(&self.places, &cut.places).filter_map(|(group, place)| {
+            let Place { incarnation, index } = place?;
+            let after = self.archived(group, incarnation).unwrap_or(0);
+            (after < index).then_some(Lack { group, incarnation, after, to: index })
         })
     }
 
@@ -148,22 +149,22 @@ impl Head {
     fn point_of(&self, cut: &Cut) -> Option<Point> {
         let time_ms = cut.time_ms.max(self.newest.map_or(0, |newest| newest.time_ms));
         let mut point = Point { time_ms, behind: cut.behind.clone(), ..Point::default() };
-        for (group, wanted) in &cut.places {
-            let before = self.places.get(group);
-            if before == Some(wanted) {
+        for (group, wanted) in differences(&self.places, &cut.places) {
+            let Some(wanted) = wanted else {
+                point.deleted.extend(Some(group).filter(|group| !cut.behind.contains(group)));
                 continue;
-            }
+            };
+            let before = self.places.get(&group);
             let floor = before.filter(|it| it.incarnation == wanted.incarnation).map_or(0, |it| it.index);
-            let index = self.tracks.get(&(*group, wanted.incarnation)).map_or(0, |it| it.reachable(wanted.index));
+            let index = self.tracks.get(&(group, wanted.incarnation)).map_or(0, |it| it.reachable(wanted.index));
             if index > floor {
-                point.moved.push((*group, Place { index, ..*wanted }));
+                point.moved.push((group, Place { index, ..wanted }));
             }
             if index <= floor || index < wanted.index {
-                point.behind.insert(*group);
+                point.behind.insert(group);
             }
         }
         let exists = |group: &GroupId| cut.places.contains_key(group) || cut.behind.contains(group);
-        point.deleted = self.places.keys().filter(|group| !exists(group)).copied().collect();
         let is_moved = point.moved.first().is_some_and(|(group, _)| *group == GroupId::META);
         (exists(&GroupId::META) && (is_moved || self.places.contains_key(&GroupId::META))).then_some(point)
     }

@@ -70,6 +70,11 @@ impl Head {
         self.tracks.get(&(group, incarnation)).map(|track| track.tip)
     }
 
+    /// [`Head::archived`] of all groups.
+    pub fn all_archived(&self) -> impl Iterator<Item = (GroupId, Incarnation, u64)> + '_ {
+        self.tracks.iter().map(|((group, incarnation), track)| (*group, *incarnation, track.tip))
+    }
+
     /// Whether a base has begun that is not complete yet.
     pub fn is_making_base(&self) -> bool {
         self.begun.is_some()

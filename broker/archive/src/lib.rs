@@ -46,7 +46,7 @@ pub use memory::{Fault, MemoryStore};
 pub use packer::{PART_BYTES, Packer};
 pub use page::{Author, Backup, Base, Page};
 pub use plan::{Plan, Target};
-pub use point::{Cut, Gap, Mark, Place, Point, TOLERANCE_MS, time_text};
+pub use point::{Cut, Gap, Mark, Place, Point, TOLERANCE_MS, differences, time_text};
 pub use reader::{Bookmark, Item, Piece, Reader};
 pub use seal::{FORMAT, Salt, Sealed};
 pub use shipment::{Kind, Part, Range, Shipment};

@@ -62,6 +62,27 @@ codec_struct! {
     Gap { from_ms, to_ms }
 }
 
+/// The groups whose places differ, ascending, each with its place in `to`. Most groups are idle, so this walks through
+/// both maps once instead of looking each group up.
+pub fn differences<'a>(
+    from: &'a BTreeMap<GroupId, Place>,
+    to: &'a BTreeMap<GroupId, Place>,
+) -> impl Iterator<Item = (GroupId, Option<Place>)> + 'a {
+    let (mut from, mut to) = (from.iter().peekable(), to.iter().peekable());
+    std::iter::from_fn(move || {
+        loop {
+            let next = to.peek().map(|(group, _)| **group);
+            if let Some((gone, _)) = from.next_if(|(group, _)| next.is_none_or(|next| **group < next)) {
+                return Some((*gone, None));
+            }
+            let (group, place) = to.next()?;
+            if from.next_if(|(before, _)| *before == group).is_none_or(|(_, before)| before != place) {
+                return Some((*group, Some(*place)));
+            }
+        }
+    })
+}
+
 /// Milliseconds since 1970 as in RFC 3339.
 pub fn time_text(time_ms: u64) -> String {
     let time = i64::try_from(time_ms).ok().and_then(|time_ms| jiff::Timestamp::from_millisecond(time_ms).ok());

@@ -7,6 +7,7 @@ mod leading;
 pub(crate) mod lease_facts;
 mod messages;
 mod replicas;
+mod service;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::ids::{BootId, GroupId};
@@ -255,6 +256,7 @@ impl Member {
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
             self.take_to_self();
+            self.tick_service();
             self.clients.tick_sequences(&mut self.cluster, &mut self.cx);
             self.clients.drop_leftovers(&self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
@@ -375,6 +377,7 @@ impl Member {
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = self.cluster.queues_lacking_replicas();
         self.cluster.count_clocks(&mut metrics, &self.cx);
+        self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         metrics

@@ -81,6 +81,8 @@ pub(crate) enum Waiter {
     BootStarted(BootId),
     /// A process without a cluster that is being added as a member.
     Admit(LinkId),
+    /// The coordinator of the archive, which writes a page with this token next.
+    ArchiveToken(u64),
 }
 
 /// A declare. It is repeated if it finds a queue that is being deleted.

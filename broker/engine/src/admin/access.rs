@@ -169,9 +169,9 @@ impl Member {
             ManagementAction::Route { vhost, exchange, routing_key, headers } => {
                 return now(ManagementReply::Route(self.cluster.route(&vhost, &exchange, &routing_key, &headers)?));
             }
-            ManagementAction::Purge { vhost, name } => return self.purge(request, &vhost, &name).map(|()| None),
-            ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
-                return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
+            ManagementAction::ArchiveStatus => {
+                let status = self.safekeeping.archive.status(&self.cluster, &self.cx);
+                return now(ManagementReply::Archive(status.map(Box::new)));
             }
             ManagementAction::Messages { vhost, name, user, skip, count } => {
                 let question = |queue| Question::Messages { queue, skip, count };
@@ -194,7 +194,12 @@ impl Member {
             }
             _ => {}
         }
+        self.cluster.need_service(&self.cx)?;
         let command = match action {
+            ManagementAction::Purge { vhost, name } => return self.purge(request, &vhost, &name).map(|()| None),
+            ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
+                return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
+            }
             ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
             action => self.cluster.access_command(action)?,
         };

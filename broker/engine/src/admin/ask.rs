@@ -80,6 +80,9 @@ asks! {
     Policies { kind: PolicyKind } -> Vec<admin::PolicyReport>: AdminReply::Policies(policies) => policies;
     Queues { limit: usize } -> Vec<admin::QueueReport>: AdminReply::Queues(queues) => queues;
     Rebalance -> admin::RebalanceReport: AdminReply::Rebalance(report) => *report;
+    ArchiveStatus -> admin::ArchiveStatus: AdminReply::Archive(status) => *status;
+    ArchiveBackup { name: String, allow_partial: bool } -> admin::ArchiveBackup:
+        AdminReply::ArchiveBackup(backup) => *backup;
     Barrier { request: BarrierRequest } = (AdminAction::Barrier(request)) -> BarrierReport:
         AdminReply::Barrier(report) => *report;
     PlanQueueRecovery { scope: QueueScope } = (AdminAction::RecoverQueues { scope, plan_hash: None }) -> QueuePlan:
@@ -144,6 +147,7 @@ pub mod manage {
             ManagementReply::Route(queues) => queues;
         Clients -> admin::ClientsReport: ManagementReply::Clients(report) => report;
         Consumers { vhost: String, name: String } -> admin::ClientsReport: ManagementReply::Clients(report) => report;
+        ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Counters -> Vec<(String, admin::MemberCounters)>: ManagementReply::Counters(counters) => counters;
         Paths { end: PathEnd } = (ManagementAction::Paths(end)) -> Vec<(String, admin::MessagePaths)>:
             ManagementReply::Paths(reports) => reports;

@@ -30,10 +30,11 @@ pub use crate::api::{
     RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which, ZoneFault,
 };
 pub use crate::figures::{
-    CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
-    ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures,
-    MessagePaths, PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
-    SocketDetails, TlsDetails, WaitingMessage, ZoneRisk,
+    ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
+    ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,
+    ConsumerReport, ExchangeFigures, Growth, HandOver, HandOverStage, MemberCounters, MemberFigures, MessagePaths,
+    NamedQueues, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage, Rate, RepairReport, SHOWN_BYTES, Sample,
+    SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
 pub use ask::Ask;
 pub use effort::Effort;

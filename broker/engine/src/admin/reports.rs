@@ -230,6 +230,7 @@ impl Member {
             zone_fault_tolerant: blocker.is_none(),
             zone_fault_blocker: blocker,
             zone_faults,
+            archive: self.safekeeping.archive.status(&self.cluster, &self.cx),
         }
     }
 }

@@ -18,6 +18,8 @@ use crate::cluster::Cluster;
 use crate::cluster::join::AfterIdentity;
 use crate::cx::Cx;
 use crate::member::Member;
+use crate::safekeeping::archive::coordinator::Coordinator;
+use crate::safekeeping::archive::coordinator::requests::no_archive;
 use crate::seam::AdminRequestId;
 use crate::waiting::Waiter;
 
@@ -276,6 +278,13 @@ impl Member {
     /// Carries out a request. Returns the answer, or `None` if it is sent later.
     fn admin_action(&mut self, request: AdminRequestId, body: AdminRequest) -> Result<Option<AdminReply>, AdminError> {
         self.cluster.check_token(body.token, &mut self.cx)?;
+        if let AdminAction::PutPolicy { .. }
+        | AdminAction::DeletePolicy { .. }
+        | AdminAction::DeleteQueue { .. }
+        | AdminAction::RestoreStep(_) = body.action
+        {
+            self.cluster.need_service(&self.cx)?;
+        }
         match body.action {
             AdminAction::Health => Ok(Some(AdminReply::Health(Box::new(self.health())))),
             AdminAction::Members => {
@@ -378,6 +387,19 @@ impl Member {
                 self.cluster.delete_queue_by_admin(request, &vhost, &name, &self.cx).map(|()| None)
             }
             AdminAction::RestoreStep(step) => self.in_place().restore_step(request, *step),
+            AdminAction::ArchiveStatus => match self.safekeeping.archive.status(&self.cluster, &self.cx) {
+                Some(status) => Ok(Some(AdminReply::Archive(Box::new(status)))),
+                None => Err(no_archive(AdminErrorKind::NotFound)),
+            },
+            AdminAction::ArchiveBackup { name, allow_partial } => {
+                let coordinator = &mut self.safekeeping.archive.coordinator;
+                let backup = coordinator.back_up((name, allow_partial), &self.cluster, &self.cx)?;
+                Ok(Some(AdminReply::ArchiveBackup(Box::new(backup))))
+            }
+            AdminAction::ReleaseArchiveBackup { name } => {
+                self.safekeeping.archive.coordinator.release(request, name, &self.cluster, &self.cx)
+            }
+            AdminAction::HandOver { id } => Coordinator::hand_over(request, id, &mut self.cluster, &self.cx),
             AdminAction::Manage(action) => self.manage(request, action),
             AdminAction::Rebalance => match self.placement.rebalance_report(&self.cluster, &self.cx) {
                 Some(report) => Ok(Some(AdminReply::Rebalance(Box::new(report)))),

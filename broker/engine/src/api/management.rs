@@ -9,8 +9,8 @@ use holdfast_queue::meta::{
 
 use crate::api::QueueReport;
 use crate::figures::{
-    ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage,
-    RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ArchiveStatus, ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures,
+    QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -183,6 +183,8 @@ pub enum ManagementAction {
     /// Returns how many messages pass through an exchange, a queue or a connection: which channels publish them, which
     /// exchanges and queues they reach, and which channels get them. All members are asked for their clients' figures.
     Paths(PathEnd),
+    /// Returns the status of the cluster's archive, if it has one.
+    ArchiveStatus,
     /// Closes one client's connection to the member of this name.
     CloseClient {
         member: String,
@@ -248,6 +250,7 @@ pub enum Declared {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ManagementReply {
     Caller(Caller),
+    Archive(Option<Box<ArchiveStatus>>),
     Access(AccessReport),
     May(bool),
     Exchanges(Vec<ExchangeDetail>),

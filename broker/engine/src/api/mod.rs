@@ -21,6 +21,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::in_place::RestoreStep;
 use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 
+use crate::figures::{ArchiveBackup, ArchiveStatus};
 use crate::protocol::uuid::MemberUuid;
 use alarms::Alarms;
 use barrier::{BarrierReport, BarrierRequest};
@@ -129,6 +130,16 @@ pub enum AdminAction {
     DeleteQueue { vhost: String, name: String },
     /// `POST /v1/restore-in-place`: one step of a restore into this running cluster.
     RestoreStep(Box<RestoreStep>),
+    /// `GET /v1/archive`.
+    ArchiveStatus,
+    /// `PUT /v1/archive/backups/{name}`: begins a backup, or says how far it is. Only the leader of group 0 can answer
+    /// this and the next request.
+    ArchiveBackup { name: String, allow_partial: bool },
+    /// `DELETE /v1/archive/backups/{name}`. Answered once the store no longer keeps the backup.
+    ReleaseArchiveBackup { name: String },
+    /// `PUT /v1/archive/hand-over`: begins the hand-over with this id; without an id, takes the present one back.
+    /// Answered once the metadata have the request.
+    HandOver { id: Option<String> },
     /// A request of the management API.
     Manage(ManagementAction),
 }
@@ -158,6 +169,8 @@ pub enum AdminReply {
         messages: u64,
         complete: bool,
     },
+    Archive(Box<ArchiveStatus>),
+    ArchiveBackup(Box<ArchiveBackup>),
     Management(Box<ManagementReply>),
 }
 
@@ -338,6 +351,8 @@ pub struct Health {
     /// cluster is not started.
     pub zone_fault_blocker: Option<String>,
     pub zone_faults: Vec<ZoneFault>,
+    /// `None` without an archive.
+    pub archive: Option<ArchiveStatus>,
 }
 
 /// Groups led here that would stop if one of these zones failed.

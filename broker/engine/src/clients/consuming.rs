@@ -300,12 +300,13 @@ impl Clients {
 
     /// Tells whether the client has closed the channel or the connection. The session must then get no more deliveries.
     /// It would count those to `no_ack` consumers as delivered, although the client ignores them. Deliveries that the
-    /// session does not get return to their queue when the channel ends.
+    /// session does not get return to their queue when the channel ends. The same holds while all
+    /// clients are dismissed.
     fn is_closing(&self, id: &ConsumerId) -> bool {
         let (conn, channel) = place_of(id);
         let Some(client) = self.connected.get(&conn) else { return true };
         let is_open = |open: &Channel| !open.closing && client.session.takes_deliveries(channel);
-        client.closing || !client.channels.get(&channel).is_some_and(is_open)
+        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(is_open)
     }
 
     /// Tells whether this delivery may go to the session now. If the shared prefetch is used up, the session holds the

@@ -164,12 +164,7 @@ impl Clients {
             let groups: BTreeSet<GroupId> =
                 channels.into_iter().flat_map(|channel| self.forget_channel(conn, channel, cx)).collect();
             for group in groups {
-                self.tell_of_end(
-                    group,
-                    QueueCommand::SessionClosed { session },
-                    Tracked::End { conn, opened },
-                    cluster,
-                );
+                self.tell_of_closed_session(group, session, Tracked::End { conn, opened }, cluster);
             }
         } else {
             for channel in channels {

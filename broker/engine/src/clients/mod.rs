@@ -16,6 +16,7 @@
 //! | `use_limits` | how many connections and channels a user or a virtual host may have |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `endings`, `deletions` | ends of channels and connections; deletes of queues, which wait for dead letters |
+//! | `dismissal` | closes all clients of a cluster that is handed over or superseded |
 //! | `requests`, `sequences`, `leftovers` | commands that this member, as a gateway, sends to groups; their answers |
 //! | `flow` | byte budgets that all connections share |
 //! | `pacing` | the budget under which the copies of a message leave |
@@ -28,6 +29,7 @@ pub(crate) mod consuming;
 mod copies;
 mod deletions;
 pub(crate) mod direct_replies;
+mod dismissal;
 mod endings;
 mod firehose;
 pub(crate) mod flow;
@@ -99,6 +101,8 @@ pub(crate) struct Clients {
     pub(crate) exchanges: Exchanges,
     /// The bytes of copies for message tracing that are under way.
     traces_bytes: usize,
+    /// Present while the cluster serves no clients.
+    dismissal: Option<dismissal::Dismissal>,
 }
 
 /// The address of the management API's own connections. Lists of clients do not show them.

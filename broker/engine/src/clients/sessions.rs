@@ -413,6 +413,10 @@ impl Clients {
 
     fn open_vhost(&mut self, conn: ConnId, vhost: &str, cluster: &Cluster, cx: &Cx) {
         let now = cx.now.0;
+        if let (Some(why), Some(client)) = (cluster.why_closed(), self.connected.get_mut(&conn)) {
+            client.session.reply_vhost(Err(Refusal::new(ReplyCode::ConnectionForced, why)), now);
+            return self.touch(conn);
+        }
         let user = self.connected.get(&conn).map(|client| client.user.clone()).unwrap_or_default();
         let most = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their room.

@@ -169,6 +169,13 @@ impl Clocks {
         found.map(|after| after.0 - agreed.0)
     }
 
+    /// Whether the clocks of all members that answer are right, and they are more than half of all.
+    pub(super) fn are_all_right(&self, own: Clock, now: Instant) -> bool {
+        let offsets = self.offsets_ms(own, now).map(|(_, offset_ms)| offset_ms);
+        let mut offsets = offsets.chain([self.own_offset_ms(own, now)]);
+        self.median.is_some() && self.far.is_none() && offsets.all(|it| it.unsigned_abs() <= CLOCK_TOLERANCE_MS)
+    }
+
     /// How far this member's clock is ahead, in milliseconds. Negative if it is behind.
     pub(super) fn own_offset_ms(&self, own: Clock, now: Instant) -> i64 {
         self.offset_ms(Range::exactly(own), own, now)

@@ -367,7 +367,7 @@ impl Cluster {
     /// Sets the member ready once it is registered and its replicas have applied the commit index that they had at the
     /// start.
     pub(crate) fn check_ready(&mut self, cx: &mut Cx) {
-        if self.was_ready || !self.lease_fresh(cx) {
+        if self.was_ready || !self.lease_fresh(cx) || self.is_asking_store(cx) {
             return;
         }
         let Some(host) = self.host.as_ref() else { return };

@@ -13,6 +13,7 @@
 //! | `clocks`, `timekeeping` | the time that the members agree on; asks for their clocks, and reports those that are off |
 //! | `alarms` | memory and disk alarms of this and other members |
 //! | `gate` | holds back the effects of the groups led here during a backup's barrier, or for a point of the archive |
+//! | `service` | whether clients are served: not once the archive is handed over or claimed |
 //! | `versions` | excludes members whose builds do not support the cluster's machine version |
 //! | `admin_requests`, `names` | the admin requests that wait for an answer; the names of members and queues |
 
@@ -36,6 +37,7 @@ pub(crate) mod peer_message;
 pub(crate) mod peers;
 mod questions;
 pub(crate) mod sequence;
+mod service;
 mod timekeeping;
 pub(crate) mod to_self;
 mod versions;
@@ -59,6 +61,7 @@ use join::AfterIdentity;
 use leases::{Granter, Holder};
 use peers::Peers;
 use sequence::GatewaySequence;
+use service::Service;
 use timekeeping::Timekeeping;
 use to_self::ToSelf;
 use workers::{Crew, InTurn, Made};
@@ -99,6 +102,7 @@ pub(crate) struct Cluster {
     /// metadata has not changed since. Messages from leaders of the earlier incarnation are ignored. Usually empty.
     begun: BTreeSet<GroupId>,
     pub(crate) gate: Gate,
+    pub(crate) service: Service,
 
     meta_sequence: GatewaySequence<MetaCommand, Tracked, Waiter>,
     meta_dirty: bool,
@@ -148,6 +152,7 @@ impl Cluster {
             was_ready: false,
             begun: BTreeSet::new(),
             gate: Gate::default(),
+            service: Service::default(),
             meta_sequence: GatewaySequence::default(),
             meta_dirty: false,
             early_meta_effects: Vec::new(),

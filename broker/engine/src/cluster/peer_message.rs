@@ -15,6 +15,7 @@ use crate::api::alarms::Alarms;
 use crate::cluster::hello::{Hello, incarnation, put_incarnation};
 use crate::cluster::peers::Lane;
 use crate::cluster::timekeeping::ClockQuestion;
+use crate::protocol::archive::{Bulletin, Receipt};
 use crate::protocol::barrier::BarrierMessage;
 use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
 use crate::protocol::dead_letters::RoomWanted;
@@ -259,6 +260,8 @@ pub(crate) enum PeerMessage {
         part: Box<ReportPart>,
     },
     Ship(ShipMessage),
+    ArchiveBulletin(Box<Bulletin>),
+    ArchiveReceipt(Receipt),
     /// Asks the receiver to close a client's connection.
     CloseClient {
         conn: u64,
@@ -464,6 +467,8 @@ impl Codec for PeerMessage {
                     }
                 });
             }
+            Self::ArchiveBulletin(bulletin) => tagged(out, 110, |out| bulletin.encode(out)),
+            Self::ArchiveReceipt(receipt) => tagged(out, 111, |out| receipt.encode(out)),
             Self::Ship(message) => tagged(out, 105, |out| message.encode(out)),
             Self::AskRoom(wanted) => tagged(out, 60, |out| wanted.encode(out)),
             Self::Room { from, queue, room } => tagged(out, 61, |out| {
@@ -574,6 +579,8 @@ impl Codec for PeerMessage {
                 fenced: Codec::decode(input)?,
             },
             105 => Self::Ship(Codec::decode(input)?),
+            110 => Self::ArchiveBulletin(Codec::decode(input)?),
+            111 => Self::ArchiveReceipt(Codec::decode(input)?),
             60 => Self::AskRoom(Codec::decode(input)?),
             61 => Self::Room { from: Codec::decode(input)?, queue: Codec::decode(input)?, room: Codec::decode(input)? },
             62 => Self::OfferReply {

@@ -8,6 +8,7 @@ use crate::figures::{
     ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures, QueueUsage, Rate,
     RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
 };
+use crate::protocol::archive::CutChange;
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -68,6 +69,20 @@ fn samples() -> Vec<PeerMessage> {
             address: ReplyAddress::parse("amq.rabbitmq.reply-to.1-2-3-4-5").expect("an address"),
             message: Message::default(),
         },
+        PeerMessage::ArchiveBulletin(Box::new(Bulletin {
+            number: 4,
+            backups: Some(vec![Default::default()]),
+            cuts: vec![CutChange { moved: [(GroupId(3), None)].into(), ..CutChange::default() }],
+            ..Bulletin::default()
+        })),
+        PeerMessage::ArchiveReceipt(Receipt {
+            term: 2,
+            number: 4,
+            boot: BootId(5),
+            is_in_step: true,
+            url: Some("s3://dr".into()),
+            drained: 1,
+        }),
         PeerMessage::ReplyTaken { number: 7, is_refused: true },
         PeerMessage::Hello(Hello {
             protocol: 1,

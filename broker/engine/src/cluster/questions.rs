@@ -27,6 +27,11 @@ impl Cluster {
         self.meta_sequence.leader()
     }
 
+    /// Whether the metadata have not applied all of this member's requests yet.
+    pub(crate) fn has_questions(&self) -> bool {
+        !self.meta_sequence.is_confirmed()
+    }
+
     pub(crate) fn detach_from_metadata(&mut self) {
         self.meta_sequence.detach();
     }

@@ -215,6 +215,11 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
         self.first > 1
     }
 
+    /// Whether the group has all commands.
+    pub(crate) fn is_confirmed(&self) -> bool {
+        self.retained.is_empty()
+    }
+
     pub(crate) fn attachment(&self) -> Attachment {
         self.attachment
     }

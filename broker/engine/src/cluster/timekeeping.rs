@@ -58,6 +58,11 @@ impl Cluster {
         self.clocks.agreed_ms(cx.now).or(self.clocks.earliest_ms(cx.now)).unwrap_or_default()
     }
 
+    /// The agreed time, unless any member's clock contradicts it.
+    pub(crate) fn undisputed_time_ms(&self, cx: &Cx) -> Option<u64> {
+        self.clocks.agreed_ms(cx.now).filter(|_| self.clocks.are_all_right(cx.own_clock(), cx.now))
+    }
+
     /// Tells whether both builds know the question. It is also asked before the cluster has the version, since a member
     /// needs the time from its start on, and its metadata may be old then.
     fn can_ask(&self, member: MemberId, cx: &Cx) -> bool {

@@ -112,6 +112,13 @@ pub struct Metrics {
     pub clock_offset_ms: i64,
     /// Whether this member knows the time that the members agree on.
     pub has_agreed_time: bool,
+    /// The age of the archive's newest stored point. `None` if there is none, or if no newer one is expected: the
+    /// archive is not continuous, or the cluster is handed over or superseded.
+    pub archive_point_age_ms: Option<u64>,
+    /// The queues that are behind in that point.
+    pub archive_queues_behind: u64,
+    /// The gaps in the archive that this member has found as its coordinator.
+    pub archive_gaps: u64,
 }
 
 /// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.

@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `queues`, `clients`, `members`, `paths` | the figures of each of these |
 //! | `details` | the figures that members of machine version 8 do not know |
+//! | `archive` | the status of the archive |
 //! | `rate` | a count, and how fast it grows |
 
+mod archive;
 mod clients;
 mod details;
 mod members;
@@ -13,6 +15,10 @@ mod paths;
 mod queues;
 mod rate;
 
+pub use archive::{
+    ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
+    Promotion, Superseded,
+};
 pub(crate) use clients::Uses;
 pub use clients::{ChannelDeliveries, ChannelPublishes, ChannelReport, ClientReport, ConsumerReport};
 pub use details::{

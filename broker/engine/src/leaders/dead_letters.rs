@@ -445,8 +445,11 @@ impl Publisher<'_> {
         {
             return any;
         }
+        // A successor sends the letters of replicated queues. It does not get those of transient ones.
+        let is_at_rest = self.cluster.is_at_rest(self.cx);
         for group in std::mem::take(&mut self.leaders.dead_letters.due) {
-            if self.cluster.lease_fresh_for(group, self.cx) {
+            if self.cluster.lease_fresh_for(group, self.cx) && (!is_at_rest || group == self.cluster.transient_group())
+            {
                 any |= self.send_dead_letters_of(group);
             } else {
                 self.leaders.dead_letters.due.insert(group);

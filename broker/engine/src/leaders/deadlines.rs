@@ -39,6 +39,9 @@ impl Leaders {
     /// Proposes an entry for each group whose deadline has come, unless the group accepts no commands of gateways yet:
     /// a new leader first restarts the time after which unused queues are deleted.
     pub(crate) fn tick_deadlines(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if cluster.is_at_rest(cx) {
+            return;
+        }
         // Without an agreed time, each group has a time of its own.
         let latest_ms = cluster.clocks.agreed_ms(cx.now).unwrap_or(u64::MAX);
         let may_have_come = self.deadlines.0.iter().filter(|(_, at_ms)| **at_ms <= latest_ms);

@@ -26,6 +26,7 @@ impl Member {
             Waiter::Closing(conn) => self.clients.answer_close(conn),
             Waiter::Bootstrap => self.admin.bootstrap_answered(reply, &mut self.cluster, &mut self.cx),
             Waiter::BootStarted(boot) => self.cluster.boot_registered(boot, reply),
+            Waiter::ArchiveToken(token) => self.safekeeping.archive.coordinator.token_committed(token, &self.cluster),
             Waiter::Admit(link) => self.cluster.admitted(link, reply, &mut self.cx),
         }
     }

@@ -166,6 +166,10 @@ impl Member {
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);
             }
+            PeerMessage::ArchiveBulletin(bulletin) => {
+                self.safekeeping.archive.bulletin(from, *bulletin, &mut self.cluster, &mut self.cx)
+            }
+            PeerMessage::ArchiveReceipt(receipt) => self.safekeeping.archive.coordinator.receipt(from, receipt),
             PeerMessage::Ship(message) => {
                 self.safekeeping.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)
             }

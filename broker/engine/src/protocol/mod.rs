@@ -8,8 +8,10 @@
 //! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
 //! | `report` | the questions and reports for the management API |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
+//! | `archive` | what the coordinator of an archive tells all members, and their answers |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
 
+pub(crate) mod archive;
 pub(crate) mod barrier;
 pub(crate) mod copy_report;
 pub(crate) mod dead_letters;

@@ -1,15 +1,49 @@
 //! What the coordinator of an archive asks of the store.
 
-use holdfast_archive::{Archive, Error, Salt};
+use std::sync::Arc;
+
+use holdfast_archive::{Archive, Commit, Error, Head, Page, Salt};
 
 #[derive(Debug)]
-pub enum PageJob {}
+pub struct PageJob {
+    pub(crate) id: u64,
+    pub(crate) task: PageTask,
+}
 
 #[derive(Debug)]
-pub enum PageNews {}
+pub(crate) enum PageTask {
+    Load,
+    /// Reads the pages after this head.
+    Follow(Arc<Head>),
+    Probe,
+    Commit(Arc<Page>),
+    Prune(Arc<Head>),
+}
+
+#[derive(Debug)]
+pub struct PageNews {
+    pub(crate) id: u64,
+    pub(crate) outcome: Result<PageOutcome, Error>,
+}
+
+#[derive(Debug)]
+pub(crate) enum PageOutcome {
+    Read(Arc<Head>),
+    Probed,
+    Committed(Commit),
+    /// The number of deleted objects.
+    Pruned(usize),
+}
 
 impl PageJob {
-    pub(super) fn perform(self, _archive: Result<&Archive, Error>, _salts: &mut dyn FnMut() -> Salt) -> PageNews {
-        match self {}
+    pub(super) fn perform(self, archive: Result<&Archive, Error>, salts: &mut dyn FnMut() -> Salt) -> PageNews {
+        let outcome = archive.and_then(|archive| match self.task {
+            PageTask::Load => archive.head().map(|head| PageOutcome::Read(Arc::new(head))),
+            PageTask::Follow(mut head) => archive.follow(Arc::make_mut(&mut head)).map(|_| PageOutcome::Read(head)),
+            PageTask::Probe => archive.probe().map(|()| PageOutcome::Probed),
+            PageTask::Commit(page) => archive.commit(&page, salts()).map(PageOutcome::Committed),
+            PageTask::Prune(head) => archive.prune(&head).map(PageOutcome::Pruned),
+        });
+        PageNews { id: self.id, outcome }
     }
 }

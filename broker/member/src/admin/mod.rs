@@ -1,6 +1,7 @@
 //! The admin API: the operator's only endpoint on a running broker. JSON over HTTP, with mutual TLS. Its calls
 //! and their JSON are in [`holdfast_admin`], and their handlers here.
 
+mod archive;
 pub mod backup;
 mod dispatch;
 pub mod in_place;

@@ -41,7 +41,7 @@ pub(super) fn health(health: engine::Health, version: &str, disk: Disk) -> Healt
         zone_fault_tolerant: health.zone_fault_tolerant,
         zone_fault_blocker: health.zone_fault_blocker,
         zone_faults: health.zone_faults.into_iter().map(zone_fault).collect(),
-        archive: None,
+        archive: health.archive.map(super::archive::status),
         source: None,
         lacking_copies: None,
     }

@@ -54,6 +54,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskFigures) -> Router {
         .serve(remove_member)
         .serve(put_replication)
         .serve(get_rebalance)
+        .merge(super::archive::router())
         .merge(super::policies::router())
         .merge(super::queue_recovery::router())
         .fallback(|| async { Refusal::new(AdminErrorKind::NotFound, "there is no such path", "paths start with /v1/") })

@@ -1,5 +1,6 @@
 //! The commands of the metadata machine.
 
+use super::archiving::ArchiveCommand;
 use super::next_incarnation::NextIncarnation;
 use super::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
@@ -334,6 +335,8 @@ pub enum MetaCommand {
     ClearGlobalParameter { name: String },
     /// Starts or stops the tracing of a virtual host's messages.
     SetTracing { vhost: String, is_on: bool },
+    /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
+    Archive { command: ArchiveCommand },
 }
 
 // Tag 43 belonged to a command that was removed before the first release. Never reuse it.
@@ -386,6 +389,7 @@ codec_enum!(MetaCommand, "metadata command" {
     96 => SetGlobalParameter { name, value },
     97 => ClearGlobalParameter { name },
     98 => SetTracing { vhost, is_on },
+    110 => Archive { command },
 });
 
 /// A member that the operator wants in the cluster.

@@ -1,5 +1,6 @@
 //! The metadata machine: its state, the execution of commands, and snapshots.
 
+use super::archiving::ArchiveRecord;
 use super::command::MetaCommand;
 use super::effect::{Change, MetaEffect, MetaReply, Refusal};
 use super::in_place::Restoring;
@@ -30,6 +31,8 @@ const SNAPSHOT_WITH_TENANTS: u8 = 4;
 const SNAPSHOT_WITH_GLOBAL_PARAMETERS: u8 = 5;
 /// The snapshot format that adds the traced virtual hosts. It is only written if there are any.
 const SNAPSHOT_WITH_TRACING: u8 = 6;
+/// The snapshot format that adds the [`ArchiveRecord`]. It is only written if the cluster has had an archive.
+const SNAPSHOT_WITH_ARCHIVE: u8 = 7;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -60,6 +63,7 @@ pub struct MetaMachine {
     pub(super) global_parameters: BTreeMap<String, String>,
     /// The virtual hosts whose messages are traced.
     pub(super) traced: BTreeSet<String>,
+    pub(super) archive: ArchiveRecord,
     time_ms: u64,
     /// Not in snapshots: the queues that held the delayed messages of exchanges which the present command has deleted.
     /// These queues are deleted next.
@@ -232,6 +236,7 @@ impl MetaMachine {
             MetaCommand::SetGlobalParameter { name, value } => self.set_global_parameter(name, value),
             MetaCommand::ClearGlobalParameter { name } => self.clear_global_parameter(&name),
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
+            MetaCommand::Archive { command } => self.run_archive(command),
             restore => self.run_restore(meta, restore, changes),
         }
     }
@@ -289,6 +294,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if self.archive != ArchiveRecord::default() => SNAPSHOT_WITH_ARCHIVE,
             true if !self.traced.is_empty() => SNAPSHOT_WITH_TRACING,
             true if !self.global_parameters.is_empty() => SNAPSHOT_WITH_GLOBAL_PARAMETERS,
             true => SNAPSHOT_WITH_TENANTS,
@@ -308,11 +314,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_TRACING {
                 self.traced.encode(out);
             }
+            if format >= SNAPSHOT_WITH_ARCHIVE {
+                self.archive.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_TRACING, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ARCHIVE, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { version, outgrown, ..MetaMachine::decode_state(input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -324,6 +333,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_TRACING {
                 machine.traced = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_ARCHIVE {
+                machine.archive = Codec::decode(input)?;
             }
             Ok(machine)
         })

@@ -2,6 +2,7 @@
 //! policies.
 
 mod access;
+mod archiving;
 mod balance;
 mod cluster;
 mod command;
@@ -33,6 +34,7 @@ mod transients;
 mod versions;
 
 pub use access::Permission;
+pub use archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded};
 pub use balance::Relocation;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};

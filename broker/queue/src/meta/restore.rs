@@ -75,6 +75,8 @@ impl MetaMachine {
             super::replication::check_min_in_sync(min_in_sync)?;
             (cluster.replication_factor, cluster.default_min_in_sync_replicas) = (factor, min_in_sync);
         }
+        // The new cluster is neither handed over nor superseded, and has written no page.
+        self.archive = Default::default();
         let (dropped, abandoned) = self.end_all_runs(&wanted.groups);
         let founder = self.begin_with(&wanted.founder);
         let incarnations: Vec<(GroupId, Reborn)> = wanted

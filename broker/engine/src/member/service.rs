@@ -1,0 +1,21 @@
+//! What the parts do when the cluster stops serving clients, or serves them again ([`crate::cluster::service`]).
+
+use crate::member::Member;
+
+impl Member {
+    pub(super) fn tick_service(&mut self) {
+        self.cluster.tick_service(&mut self.cx);
+        if self.cluster.metadata().is_none() || self.cluster.is_replaying() {
+            return;
+        }
+        let closing = self.cluster.closing();
+        if closing.is_none() && self.clients.is_dismissing() {
+            // Nobody could use the queues, so the time after which unused ones are deleted begins again.
+            self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
+        }
+        self.clients.tick_dismissal(&mut self.cluster, &self.cx);
+        if let Some(closing) = closing.filter(|_| self.clients.is_drained() && !self.cluster.has_questions()) {
+            self.cluster.service.drained = closing;
+        }
+    }
+}

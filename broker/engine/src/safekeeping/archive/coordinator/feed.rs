@@ -1,0 +1,397 @@
+//! One term of a coordinator. It works in rounds: orders what the waiting cuts lack, waits for the shipments, and lists
+//! both in a page.
+
+use std::collections::BTreeSet;
+
+use holdfast_archive::{Author, Draft, Head, Kind, Mark, Page, Turn};
+use holdfast_queue::Machine;
+use holdfast_queue::ids::{BootId, MemberId};
+use holdfast_queue::meta::{ArchiveCommand, HandOverStage};
+use holdfast_queue::time::{Duration, Instant};
+
+use super::backups::Backups;
+use super::bulletins::{Bulletins, Facts, Kept};
+use super::cuts::Cuts;
+use super::orders::Orders;
+use super::pages::{Pages, Progress, Uses};
+use super::status::Shown;
+use super::succession::{Course, Position, course};
+use super::trouble::Trouble;
+use super::writer::Writer;
+use super::{Parts, Recorder};
+use crate::cx::config::ArchiveSettings;
+use crate::figures::ArchiveStatus;
+use crate::protocol::shipping::ShipReport;
+use crate::seam::archive_pages::PageNews;
+
+/// A cut is listed after this time, with the groups behind whose ranges are missing.
+const OVERDUE_AFTER: Duration = Duration::from_secs(30);
+/// What could not be ordered is tried again after this time.
+const ORDER_AGAIN: Duration = Duration::from_millis(500);
+/// After the store was away, a page lists this many cuts more than usual. The archive so catches up in the order of time.
+const CATCHES_UP_BY: usize = 55;
+/// How often an archive is read that this cluster cannot write.
+const LOOKS_EVERY: Duration = Duration::from_secs(10);
+const SECOND: Duration = Duration::from_secs(1);
+const NEVER: Instant = Instant(u64::MAX);
+
+/// The newest points that this coordinator has listed, each with the number of its cut.
+#[derive(Default)]
+pub(super) struct Listed {
+    pub(super) newest: Option<(Mark, u64)>,
+    pub(super) exact: Option<(Mark, u64)>,
+}
+
+#[derive(Default)]
+struct Round {
+    since: Instant,
+    /// The number of the last cut for which it orders.
+    target: u64,
+    /// Whether later cuts were waiting already.
+    is_short: bool,
+    is_open: bool,
+    /// Whether the next round begins at once.
+    is_hurried: bool,
+}
+
+pub(super) struct Feed {
+    /// The term as the leader of group 0, and the boot.
+    pub(super) tenure: (u64, BootId),
+    pub(super) settings: ArchiveSettings,
+    pub(super) pages: Pages,
+    pub(super) writer: Writer,
+    pub(super) cuts: Cuts,
+    pub(super) orders: Orders,
+    pub(super) backups: Backups,
+    pub(super) bulletins: Bulletins,
+    pub(super) shown: Shown,
+    /// `None` until the head is loaded.
+    pub(super) course: Option<Course>,
+    /// Why no page is written although the store may work.
+    pub(super) objection: Option<String>,
+    /// Since when points are made, if they are.
+    pub(super) running: Option<Instant>,
+    /// Whether the archive must first get states of the groups, so that earlier cuts are of no use.
+    is_starting: bool,
+    listed: Listed,
+    round: Round,
+    cut_came: Instant,
+    order_entries_at: Instant,
+    order_states_at: Instant,
+    /// Cuts become overdue only after this time: when one was last listed with all its ranges, or could not be.
+    progress: Instant,
+    /// A closing, and the number of the first cut that was begun after all members were drained for it.
+    drained: Option<(u64, u64)>,
+    /// The closing in which a page has taken the hand-over back.
+    won: Option<u64>,
+    recorder: Recorder,
+}
+
+impl Feed {
+    /// `cuts`, `status` and `bulletin` are what this member last heard from a coordinator.
+    pub(super) fn new(
+        tenure: (u64, BootId),
+        settings: ArchiveSettings,
+        (cuts, status, bulletin): (Cuts, ArchiveStatus, u64),
+        now: Instant,
+    ) -> Self {
+        Self {
+            tenure,
+            is_starting: !settings.continuous,
+            settings,
+            pages: Pages::default(),
+            writer: Writer::default(),
+            cuts,
+            orders: Orders::default(),
+            backups: Backups::default(),
+            bulletins: Bulletins::after(bulletin),
+            shown: Shown::after(status),
+            course: None,
+            objection: None,
+            running: None,
+            listed: Listed::default(),
+            round: Round { since: now, is_hurried: true, ..Round::default() },
+            cut_came: Instant(0),
+            order_entries_at: now,
+            order_states_at: now,
+            progress: now,
+            drained: None,
+            won: None,
+            recorder: Recorder::default(),
+        }
+    }
+
+    pub(super) fn interval(&self) -> Duration {
+        Duration::from_millis(self.settings.interval_ms)
+    }
+
+    /// The number of the first cut that is begun after this moment. One may be under way.
+    pub(super) fn next_cut(&self) -> u64 {
+        self.cuts.last() + 2
+    }
+
+    pub(super) fn take_cuts(&mut self, parts: &mut Parts<'_>) {
+        for taken in parts.points.take_cuts() {
+            self.cuts.push(&taken.cut, parts.cx.now);
+            self.orders.note_holders(taken.holders);
+            self.cut_came = parts.cx.now;
+        }
+    }
+
+    pub(super) fn tick(&mut self, parts: &mut Parts<'_>) {
+        let now = parts.cx.now;
+        let members = self.bulletins.writers(&self.settings.url, parts.cluster);
+        for report in parts.shipping.take_reports() {
+            self.reported(report, parts);
+        }
+        if self.orders.expire(&members, parts) {
+            (self.order_entries_at, self.order_states_at) = (now, now);
+        }
+        self.backups.answer_late(now, parts.cluster, parts.cx);
+        // A member that only believes to lead may lack the newest tokens, or the end of a hand-over.
+        if parts.cluster.lease_fresh(parts.cx) {
+            self.find_course(parts);
+            self.follow_course(&members, parts);
+        }
+        self.tell_members(parts);
+    }
+
+    fn reported(&mut self, report: ShipReport, parts: &mut Parts<'_>) {
+        if !self.bulletins.has_written_to(&self.settings.url, report.member) {
+            return;
+        }
+        let mut ranges = report.shipment.iter().flat_map(|shipment| &shipment.ranges);
+        if self.is_starting && ranges.any(|range| range.kind == Kind::State && range.to > 1) {
+            // The group would be behind in the cuts from before its state.
+            self.cuts.finish(self.cuts.last());
+            parts.points.hurry();
+        }
+        self.orders.reported(report, parts);
+        (self.order_entries_at, self.order_states_at) = (parts.cx.now, parts.cx.now);
+    }
+
+    fn author(&self, parts: &Parts<'_>) -> Option<Author> {
+        let meta = parts.cluster.metadata()?;
+        let (cluster, machine_version) = (meta.cluster()?, meta.version().0);
+        Some(Author { cluster_id: cluster.cluster_id.clone(), epoch: cluster.epoch, token: 0, machine_version })
+    }
+
+    fn find_course(&mut self, parts: &mut Parts<'_>) {
+        let (now, closing) = (parts.cx.now, parts.cluster.closing());
+        self.objection = self.bulletins.objection(&self.settings.url, parts.cluster);
+        self.drained.take_if(|(of, _)| Some(*of) != closing);
+        if let (Some(closing), None) = (closing, self.drained)
+            && self.bulletins.undrained(closing, parts.cluster).is_empty()
+        {
+            self.drained = Some((closing, self.next_cut()));
+        }
+        let (Some(author), Some(record)) = (self.author(parts), parts.cluster.archive_record()) else { return };
+        self.course = self.pages.head().map(|head| {
+            let is_last =
+                |((mark, cut), (_, from)): ((Mark, u64), (u64, u64))| head.newest == Some(mark) && cut >= from;
+            let has_last_point = self.listed.exact.zip(self.drained).is_some_and(is_last);
+            let has_won = closing.is_some() && self.won == closing;
+            course(head, record, &Position { url: &self.settings.url, author: &author, has_last_point, has_won })
+        });
+        if !matches!(self.course, None | Some(Course::Record(ArchiveCommand::Supersede { .. }) | Course::Turn(_))) {
+            parts.cluster.store_was_asked();
+        }
+        if closing.is_some() || matches!(self.course, Some(Course::Keep(_))) {
+            self.backups.give_up(parts.cluster, parts.cx);
+        }
+        let runs = match &self.course {
+            None | Some(Course::Feed(_)) => self.settings.continuous || self.backups.is_making() || closing.is_some(),
+            Some(Course::Turn(_) | Course::Record(_)) => self.running.is_some(),
+            Some(Course::Watch | Course::Keep(_) | Course::End) => false,
+        };
+        if !runs {
+            self.cuts.finish(self.cuts.last());
+            self.is_starting |= !self.settings.continuous;
+        }
+        self.running = (runs && self.objection.is_none()).then(|| self.running.unwrap_or(now));
+        parts.points.want(self.running.is_some());
+        if self.drained.is_some_and(|(_, from)| self.cuts.last() < from) {
+            parts.points.hurry();
+        }
+        let waits_for_states = self.is_starting && self.orders.awaits_first_states();
+        if self.running.is_none() || self.course.is_none() || self.pages.trouble(now).is_some() || waits_for_states {
+            self.progress = now;
+        }
+    }
+
+    fn follow_course(&mut self, members: &BTreeSet<MemberId>, parts: &mut Parts<'_>) {
+        let stage = parts.cluster.archive_record().and_then(|record| record.handing_over()).map(|it| it.stage);
+        let head = self.pages.settle(stage == Some(HandOverStage::Offered), parts.cx);
+        let Some((head, course)) = head.zip(self.course.clone()) else { return };
+        match course {
+            Course::End => {}
+            Course::Record(command) => self.recorder.ask(command, parts.cluster, parts.cx),
+            Course::Keep(_) => self.pages.load_again(LOOKS_EVERY, parts.cx),
+            Course::Watch => self.pages.watch(self.interval().min(SECOND), parts.cx),
+            Course::Feed(_) if self.objection.is_some() => self.pages.watch(self.interval(), parts.cx),
+            Course::Feed(_) | Course::Turn(_) if !self.pages.is_probed() => self.pages.probe(parts.cx),
+            Course::Turn(turn) => self.write(&head, turn, false, parts),
+            Course::Feed(turn) => {
+                self.feed(&head, turn, members, parts);
+                self.pages.prune(parts.cx);
+            }
+        }
+    }
+
+    fn feed(&mut self, head: &Head, turn: Turn, members: &BTreeSet<MemberId>, parts: &mut Parts<'_>) {
+        let now = parts.cx.now;
+        let is_running = self.running.is_some();
+        let begins_epoch = head.page == 0 || self.author(parts).is_some_and(|own| own.epoch != head.author.epoch);
+        self.is_starting |= begins_epoch || head.places.is_empty();
+        if (is_running && begins_epoch) || self.backups.wants_base(head) || self.backups.wants_page(head, &self.listed)
+        {
+            return self.write(head, turn, false, parts);
+        }
+        if !is_running {
+            return self.pages.watch(self.interval(), parts.cx);
+        }
+        if !self.round.is_open && self.is_round_due(parts) {
+            let target = self.horizon();
+            self.round =
+                Round { since: now, target, is_short: target < self.cuts.last(), is_open: true, is_hurried: false };
+            (self.order_entries_at, self.order_states_at) = (now, now);
+        }
+        if self.round.is_open && now >= self.order_entries_at {
+            let needs = self.cuts.needs(head, self.round.target);
+            let is_all = self.orders.order_entries(needs, !self.settings.continuous, (head, members), parts);
+            self.order_entries_at = if is_all { NEVER } else { now + ORDER_AGAIN };
+        }
+        // Without a continuous archive, the orders of entries bring the states of all groups that have changed.
+        let is_base_next = self.settings.continuous || !self.is_starting;
+        if head.is_making_base() && is_base_next && now >= self.order_states_at {
+            let is_all = self.orders.order_states(self.cuts.newest(), (head, members), parts);
+            self.order_states_at = if is_all { NEVER } else { now + ORDER_AGAIN };
+        }
+        if self.round.is_open && (!self.orders.awaits_entries() || now.since(self.round.since) >= self.interval()) {
+            self.write(head, turn, true, parts);
+        }
+    }
+
+    /// A round begins with a fresh cut if it can, so that the newest point in the store is as young as possible.
+    fn is_round_due(&self, parts: &Parts<'_>) -> bool {
+        let (interval, due) = (self.interval(), self.round.since + self.interval());
+        let is_awaited = self.is_starting || self.backups.is_making() || parts.cluster.closing().is_some();
+        let is_in_time = is_awaited || self.cut_came + interval.min(2 * SECOND) / 4 >= due;
+        self.round.is_hurried
+            || (self.cuts.last() > self.round.target && self.cut_came > self.round.since && is_in_time)
+            || parts.cx.now >= due + interval.min(SECOND)
+    }
+
+    fn horizon(&self) -> u64 {
+        self.cuts.horizon(self.interval().as_secs() as usize + CATCHES_UP_BY)
+    }
+
+    /// Begins to store the next page. Only the page that ends a round has shipments and points.
+    fn write(&mut self, head: &Head, turn: Turn, ends_round: bool, parts: &mut Parts<'_>) {
+        let now = parts.cx.now;
+        let shipments = if ends_round { &self.orders.shipments[..] } else { &[] };
+        let token = self.writer.token((&self.settings.url, head), shipments, parts.cluster, parts.cx);
+        let (Some((token, count)), Some(author)) = (token, self.author(parts)) else { return };
+        let (cuts, mut numbers) = if ends_round { self.cuts.whole(self.horizon()) } else { Default::default() };
+        let overdue_ms = match now.since(self.progress) >= OVERDUE_AFTER {
+            true => self.cuts.time_of_those_before(now.before(OVERDUE_AFTER)),
+            false => 0,
+        };
+        // The window ends at the last exact point, so a long gap does not push the good points out of it.
+        let end_ms = parts.cluster.undisputed_time_ms(parts.cx).zip(head.exact).map(|(now, it)| now.min(it.time_ms));
+        let is_base_due = ends_round && turn == Turn::Stay && self.settings.continuous && head.is_base_due();
+        let draft = Draft {
+            author: Author { token, ..author },
+            begins_base: is_base_due || self.backups.wants_base(head),
+            shipments: &shipments[..count],
+            cuts: &cuts,
+            overdue_ms,
+            keep_from_ms: end_ms.map(|end_ms| end_ms.saturating_sub(self.settings.retention_ms)),
+            turn,
+            ..self.backups.draft(head, &self.listed)
+        };
+        let next = match head.next(draft) {
+            Ok(next) => next,
+            Err(error) => return self.pages.failed(Trouble::from(&error), now),
+        };
+        numbers.truncate(next.cuts_used);
+        if next.page.points.last().is_some_and(|point| point.behind.is_empty())
+            || cuts[..next.cuts_used].last().is_some_and(|cut| cut.time_ms > overdue_ms)
+        {
+            self.progress = now;
+        }
+        if ends_round {
+            self.round.is_open = false;
+            self.round.is_hurried = self.round.is_short && next.cuts_used > 0;
+        }
+        let is_back = |stage| matches!(stage, HandOverStage::TakingBack | HandOverStage::GivingUp);
+        let record = parts.cluster.archive_record().filter(|it| it.handing_over().is_some_and(|it| is_back(it.stage)));
+        let uses = Uses { shipments: count, cuts: numbers, takes_back: record.map(|record| record.closings) };
+        self.pages.commit(next, uses, parts.cx);
+    }
+
+    pub(super) fn news(&mut self, news: PageNews, parts: &mut Parts<'_>) {
+        let (before, was_away) = (self.pages.head().cloned(), self.pages.trouble(parts.cx.now).is_some());
+        let progress = self.pages.news(news, parts.cx.now);
+        let (Some(progress), Some(head)) = (progress, self.pages.head().cloned()) else { return };
+        match progress {
+            Progress::Read => {
+                self.cuts.keep_later_than(&head);
+                self.shown.read(&head);
+                self.listed = Listed::default();
+                self.round.is_hurried = true;
+            }
+            Progress::Stored(page, uses) => {
+                self.stored(&page, &head, uses);
+                self.backups.stored(&page, before.as_deref().unwrap_or(&head), parts.cluster, parts.cx);
+                self.round.is_hurried |= was_away;
+            }
+        }
+        self.backups.compare(&head);
+        self.order_states_at = parts.cx.now;
+    }
+
+    fn stored(&mut self, page: &Page, head: &Head, uses: Uses) {
+        self.orders.shipments.drain(..uses.shipments);
+        self.won = uses.takes_back.or(self.won);
+        self.bulletins.stored(page);
+        if let Some(last) = uses.cuts.last() {
+            self.cuts.finish(*last);
+            self.orders.forget_deleted(&self.cuts);
+        }
+        let Some(newest) = head.newest.filter(|_| !page.points.is_empty()) else { return };
+        let with_cut = |mark: Mark| {
+            let later = (newest.point - mark.point) as usize;
+            Some((mark, *uses.cuts.iter().nth_back(later).filter(|_| mark.page == page.number)?))
+        };
+        self.listed = Listed { newest: with_cut(newest), exact: head.exact.and_then(with_cut).or(self.listed.exact) };
+        self.is_starting = false;
+    }
+
+    fn kept(&self, parts: &Parts<'_>) -> Kept {
+        let is_own_epoch =
+            |head: &Head| head.page == 0 || self.author(parts).is_some_and(|it| it.epoch == head.author.epoch);
+        match (&self.course, self.pages.head()) {
+            (Some(Course::Keep(_) | Course::End), _) => Kept::Nothing,
+            _ if !self.settings.continuous && self.running.is_none() => Kept::Nothing,
+            (Some(_), Some(head)) if is_own_epoch(head) => Kept::After(head.page),
+            _ => Kept::Unknown,
+        }
+    }
+
+    fn tell_members(&mut self, parts: &mut Parts<'_>) {
+        // A head that has just been read may be another cluster's.
+        if !parts.cluster.lease_fresh(parts.cx) {
+            return;
+        }
+        let kept = self.kept(parts);
+        let awaits_drain = parts.cluster.closing().is_some() && self.drained.is_none();
+        if !self.bulletins.is_due(kept, &self.cuts, awaits_drain, parts.cluster, parts.cx.now) {
+            return;
+        }
+        self.update_status(parts);
+        let (status, backups) = self.shown.parts();
+        let facts = Facts { kept, head: self.pages.head().map(|head| &**head), cuts: &self.cuts, status, backups };
+        self.bulletins.send(self.tenure.0, facts, parts.cluster, parts.cx);
+    }
+}

@@ -1,0 +1,193 @@
+//! The coordinator's requests to the store, one at a time, and the head that it knows from their answers.
+
+use std::sync::Arc;
+
+use holdfast_archive::{Commit, Head, Next, Page, Turn};
+use holdfast_queue::time::{Duration, Instant};
+
+use super::trouble::Trouble;
+use crate::cx::Cx;
+use crate::figures::ArchiveState;
+use crate::seam::Output;
+use crate::seam::archive::ArchiveJob;
+use crate::seam::archive_pages::{PageJob, PageNews, PageOutcome, PageTask};
+
+/// A store that has not answered for this long counts as unreachable. The request still runs.
+const HANGS_AFTER: Duration = Duration::from_secs(15);
+const PRUNE_AGAIN: Duration = Duration::from_secs(60);
+
+/// What a page does to the coordinator's own state once it is stored.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Uses {
+    /// This many of the first shipments.
+    pub(super) shipments: usize,
+    /// The numbers of the cuts that it is done with. The last of them are its points.
+    pub(super) cuts: Vec<u64>,
+    /// The closing whose hand-over it takes back.
+    pub(super) takes_back: Option<u64>,
+}
+
+/// A page that may be stored or not. It is repeated unchanged until that is known.
+struct Unsure {
+    page: Arc<Page>,
+    head: Arc<Head>,
+    uses: Uses,
+}
+
+pub(super) enum Progress {
+    /// The head has pages that this coordinator did not write.
+    Read,
+    Stored(Arc<Page>, Uses),
+}
+
+struct Job {
+    id: u64,
+    since: Instant,
+    is_pruning: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Pages {
+    head: Option<Arc<Head>>,
+    /// False if the store may have pages after `head`, as far as this coordinator knows.
+    is_current: bool,
+    /// When the store last showed that `head` is its newest.
+    seen: Instant,
+    is_probed: bool,
+    job: Option<Job>,
+    unsure: Option<Unsure>,
+    trouble: Option<Trouble>,
+    retry_at: Instant,
+    /// When to delete what is given up. `None` if there is nothing.
+    prune_at: Option<Instant>,
+    has_stored: bool,
+    prune_trouble: Option<Trouble>,
+}
+
+impl Pages {
+    pub(super) fn head(&self) -> Option<&Arc<Head>> {
+        self.head.as_ref()
+    }
+
+    /// The last failure, unless a request has succeeded since.
+    pub(super) fn trouble(&self, now: Instant) -> Option<Trouble> {
+        let hangs = self.job.as_ref().is_some_and(|job| now.since(job.since) >= HANGS_AFTER);
+        let text = || format!("the store has not answered for more than {} s", HANGS_AFTER.as_secs());
+        self.trouble.clone().or_else(|| hangs.then(|| Trouble::new(ArchiveState::StoreUnreachable, text())))
+    }
+
+    pub(super) fn prune_trouble(&self) -> Option<Trouble> {
+        self.prune_trouble.clone()
+    }
+
+    pub(super) fn is_probed(&self) -> bool {
+        self.is_probed
+    }
+
+    /// Whether the page that may be stored keeps a backup of this name.
+    pub(super) fn may_keep(&self, name: &str) -> bool {
+        self.unsure.as_ref().is_some_and(|unsure| unsure.head.backup(name).is_some())
+    }
+
+    /// Repeats what has failed, and loads the head. Returns it once a new request can be made.
+    pub(super) fn settle(&mut self, is_offered: bool, cx: &mut Cx) -> Option<Arc<Head>> {
+        if self.job.is_some() || cx.now < self.retry_at {
+            return None;
+        }
+        // The page that takes its place finds out whether it was stored.
+        self.unsure.take_if(|unsure| unsure.page.turn == Turn::HandOver && !is_offered);
+        match &self.unsure {
+            Some(unsure) => self.begin(PageTask::Commit(unsure.page.clone()), cx),
+            None if !self.is_current => self.begin(PageTask::Load, cx),
+            None => return self.head.clone(),
+        }
+        None
+    }
+
+    fn begin(&mut self, task: PageTask, cx: &mut Cx) {
+        let id = cx.rng.next_u64();
+        self.job = Some(Job { id, since: cx.now, is_pruning: matches!(task, PageTask::Prune(_)) });
+        cx.outputs.push_back(Output::Archive(ArchiveJob::Page(PageJob { id, task })));
+    }
+
+    pub(super) fn probe(&mut self, cx: &mut Cx) {
+        self.begin(PageTask::Probe, cx);
+    }
+
+    pub(super) fn commit(&mut self, next: Next, uses: Uses, cx: &mut Cx) {
+        let page = Arc::new(next.page);
+        self.unsure = Some(Unsure { page: page.clone(), head: Arc::new(next.head), uses });
+        self.begin(PageTask::Commit(page), cx);
+    }
+
+    /// Looks for newer pages, if the store has shown none for this long.
+    pub(super) fn watch(&mut self, every: Duration, cx: &mut Cx) {
+        if let Some(head) = self.head.clone().filter(|_| self.job.is_none() && cx.now.since(self.seen) >= every) {
+            self.begin(PageTask::Follow(head), cx);
+        }
+    }
+
+    /// As [`Pages::watch`], and also notices an archive that was emptied.
+    pub(super) fn load_again(&mut self, every: Duration, cx: &mut Cx) {
+        if self.job.is_none() && cx.now.since(self.seen) >= every {
+            self.begin(PageTask::Load, cx);
+        }
+    }
+
+    pub(super) fn prune(&mut self, cx: &mut Cx) {
+        let is_due = self.job.is_none() && self.prune_at.is_some_and(|at| cx.now >= at);
+        if let Some(head) = self.head.clone().filter(|_| is_due) {
+            self.begin(PageTask::Prune(head), cx);
+        }
+    }
+
+    /// Notes that a page could not be made or stored.
+    pub(super) fn failed(&mut self, trouble: Trouble, now: Instant) {
+        self.retry_at = now + trouble.retry_after();
+        self.trouble = Some(trouble);
+        self.is_current &= self.unsure.is_some();
+    }
+
+    pub(super) fn news(&mut self, news: PageNews, now: Instant) -> Option<Progress> {
+        let job = self.job.take_if(|job| job.id == news.id)?;
+        let outcome = match news.outcome {
+            Ok(outcome) => outcome,
+            Err(error) if job.is_pruning => {
+                let Trouble { state, text } = Trouble::from(&error);
+                let text = format!("what retention has given up cannot be deleted: {text}");
+                (self.prune_trouble, self.prune_at) = (Some(Trouble { state, text }), Some(now + PRUNE_AGAIN));
+                return None;
+            }
+            Err(error) => {
+                self.failed(Trouble::from(&error), now);
+                return None;
+            }
+        };
+        match outcome {
+            PageOutcome::Pruned(count) => (self.prune_trouble, self.prune_at) = (None, (count > 0).then_some(now)),
+            PageOutcome::Probed => (self.is_probed, self.trouble) = (true, None),
+            PageOutcome::Read(head) => return self.read(head, now),
+            PageOutcome::Committed(Commit::Lost) => (self.unsure, self.is_current, self.trouble) = (None, false, None),
+            PageOutcome::Committed(Commit::Stored) => {
+                let Unsure { page, head, uses } = self.unsure.take()?;
+                if !std::mem::replace(&mut self.has_stored, true) || page.keep_from > 0 || !page.released.is_empty() {
+                    self.prune_at = Some(now);
+                }
+                (self.head, self.seen, self.trouble) = (Some(head), now, None);
+                return Some(Progress::Stored(page, uses));
+            }
+        }
+        None
+    }
+
+    fn read(&mut self, head: Arc<Head>, now: Instant) -> Option<Progress> {
+        let is_new = self.head.as_ref().is_none_or(|known| known.page != head.page || known.author != head.author);
+        // A store that can be read may still refuse the probe.
+        self.trouble.take_if(|trouble| self.is_probed || is_new || trouble.state != ArchiveState::StoreRefuses);
+        (self.head, self.is_current, self.seen) = (Some(head), true, now);
+        if is_new {
+            (self.prune_at, self.prune_trouble, self.has_stored) = (None, None, false);
+        }
+        is_new.then_some(Progress::Read)
+    }
+}

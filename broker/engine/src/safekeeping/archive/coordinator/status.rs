@@ -1,0 +1,166 @@
+//! The status of the archive as the coordinator sees it, and the log events about it.
+
+use holdfast_archive::{Gap, Head, Mark, TOLERANCE_MS, time_text};
+use holdfast_queue::ids::GroupId;
+use holdfast_queue::time::Duration;
+
+use super::Parts;
+use super::feed::Feed;
+use super::succession::Course;
+use super::trouble::Trouble;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::figures::{ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, NamedQueues};
+use crate::seam::Severity;
+
+const MOST_NAMES: usize = 20;
+const MOST_GAPS: usize = 20;
+/// The archive lags if its newest point is older than two intervals and this.
+const LAGS_AFTER: Duration = Duration::from_secs(10);
+
+pub(super) fn point_of(mark: Mark) -> ArchivePoint {
+    ArchivePoint { point: mark.point, time_ms: mark.time_ms }
+}
+
+pub(super) fn named_queues(groups: impl Iterator<Item = GroupId>, cluster: &Cluster) -> NamedQueues {
+    let mut queues = NamedQueues::default();
+    for group in groups {
+        queues.count += 1;
+        if queues.names.len() < MOST_NAMES {
+            let other = || if group == GroupId::META { "(the metadata)" } else { "(a deleted queue)" }.to_owned();
+            queues.names.push(cluster.queue_names(group).into_iter().next().unwrap_or_else(other));
+        }
+    }
+    queues
+}
+
+impl NamedQueues {
+    pub(super) fn in_words(&self) -> String {
+        let shown = &self.names[..self.names.len().min(5)];
+        match self.count - shown.len() as u64 {
+            0 => shown.join(", "),
+            more => format!("{} and {more} more", shown.join(", ")),
+        }
+    }
+}
+
+/// What the last bulletin has shown.
+pub(super) struct Shown {
+    /// Without its backups.
+    status: ArchiveStatus,
+    backups: Vec<ArchiveBackup>,
+    /// The newest gap that is in the log, or that an earlier coordinator has found.
+    gap: Option<Gap>,
+    /// The state in the last log event.
+    logged: ArchiveState,
+}
+
+impl Shown {
+    /// Goes on from an earlier coordinator's status, so that the points are known even while the store is away.
+    pub(super) fn after(mut status: ArchiveStatus) -> Self {
+        Self { backups: std::mem::take(&mut status.backups), status, gap: None, logged: ArchiveState::Starting }
+    }
+
+    pub(super) fn parts(&self) -> (&ArchiveStatus, &[ArchiveBackup]) {
+        (&self.status, &self.backups)
+    }
+
+    pub(super) fn read(&mut self, head: &Head) {
+        self.gap = head.catalogue().gaps.last().copied();
+    }
+
+    fn log_gaps(&mut self, gaps: &[Gap], cx: &mut Cx) {
+        let known = self.gap;
+        for gap in gaps.iter().filter(|gap| known.is_none_or(|known| gap.from_ms >= known.from_ms && **gap != known)) {
+            let is_new = known.is_none_or(|known| gap.from_ms > known.from_ms);
+            cx.metrics.archive_gaps += u64::from(is_new);
+            let from = time_text(gap.from_ms);
+            let text = match gap.to_ms.map(time_text) {
+                None => format!("archive: a gap has begun: there is no exact point after {from}"),
+                Some(to) => format!("archive: there is a gap without an exact point from {from} to {to}"),
+            };
+            cx.event(if is_new { Severity::Warning } else { Severity::Info }, text);
+            self.gap = Some(*gap);
+        }
+    }
+
+    fn log_state(&mut self, cx: &mut Cx) {
+        let ArchiveStatus { state, url, message, .. } = &self.status;
+        if *state == ArchiveState::Starting || std::mem::replace(&mut self.logged, *state) == *state {
+            return;
+        }
+        match message {
+            None => cx.event(Severity::Info, format!("archive: {url} is healthy")),
+            Some(message) => cx.event(Severity::Warning, format!("archive: {message}")),
+        }
+    }
+}
+
+impl Feed {
+    /// Why the archive is not healthy.
+    pub(super) fn trouble(&self, cluster: &Cluster, cx: &Cx) -> Option<Trouble> {
+        if let Some(Course::Keep(trouble)) = &self.course {
+            return Some(trouble.clone());
+        }
+        let objection = self.objection.as_ref().map(|text| Trouble::new(ArchiveState::WaitingForMembers, text));
+        if let Some(trouble) = objection.or_else(|| self.pages.trouble(cx.now)) {
+            return Some(trouble);
+        }
+        let is_writing = matches!(self.course, Some(Course::Feed(_)));
+        let Some(head) = self.pages.head().filter(|_| self.pages.is_probed() || !is_writing) else {
+            return Some(Trouble::new(ArchiveState::Starting, "the store has not answered yet"));
+        };
+        // A member that cannot ship is only named if the others do not make up for it.
+        let delay = self.delay(head, cluster, cx).map(|delay| self.orders.trouble().unwrap_or(delay));
+        delay.or_else(|| self.pages.prune_trouble())
+    }
+
+    fn delay(&self, head: &Head, cluster: &Cluster, cx: &Cx) -> Option<Trouble> {
+        let running_for = cx.now.since(self.running?);
+        if !self.settings.continuous && cluster.closing().is_none() {
+            return self.orders.trouble();
+        }
+        let Some(newest) = head.newest.filter(|_| !head.places.is_empty()) else {
+            return Some(Trouble::new(ArchiveState::Starting, "the first base is not complete yet"));
+        };
+        let exact_ms = head.exact.map_or(0, |exact| exact.time_ms);
+        if !head.behind.is_empty() && newest.time_ms - exact_ms > TOLERANCE_MS {
+            let names = named_queues(head.behind.iter().copied(), cluster).in_words();
+            let text = format!(
+                "the newest points are not exact, since these queues have no leader or are not stored yet: {names}"
+            );
+            return Some(Trouble::new(ArchiveState::QueuesBehind, text));
+        }
+        let limit = 2 * self.interval() + LAGS_AFTER;
+        let age = Duration::from_millis(cluster.best_time_ms(cx).saturating_sub(newest.time_ms));
+        let text = || format!("the newest stored point is of {}", time_text(newest.time_ms));
+        let state = if running_for > limit { ArchiveState::Lagging } else { ArchiveState::Starting };
+        (age > limit).then(|| Trouble::new(state, text()))
+    }
+
+    pub(super) fn update_status(&mut self, parts: &mut Parts<'_>) {
+        let (state, message) = match self.trouble(parts.cluster, parts.cx) {
+            Some(Trouble { state, text }) => (state, Some(text)),
+            None => (ArchiveState::Healthy, None),
+        };
+        let (url, continuous) = (self.settings.url.clone(), self.settings.continuous);
+        let mut status = ArchiveStatus { url, continuous, state, message, ..std::mem::take(&mut self.shown.status) };
+        if let Some(head) = self.pages.head() {
+            // The points of another cluster are not shown as this one's.
+            let catalogue = if state == ArchiveState::ArchiveTaken { Default::default() } else { head.catalogue() };
+            // Between the backups of an archive that is not continuous, no points are expected.
+            let gaps = if continuous { &catalogue.gaps[..] } else { &[] };
+            let gap = |gap: &Gap| ArchiveGap { from_ms: gap.from_ms, to_ms: gap.to_ms };
+            status.gaps = gaps[gaps.len().saturating_sub(MOST_GAPS)..].iter().map(gap).collect();
+            status.first_point = catalogue.first.map(point_of);
+            status.last_point = catalogue.last.map(point_of);
+            status.last_exact_point = catalogue.last_exact.map(point_of);
+            let behind = head.behind.iter().copied().filter(|_| self.running.is_some());
+            status.queues_behind = named_queues(behind, parts.cluster);
+            self.shown.backups = catalogue.backups.iter().map(|backup| self.backups.report(backup)).collect();
+            self.shown.log_gaps(gaps, parts.cx);
+        }
+        self.shown.status = status;
+        self.shown.log_state(parts.cx);
+    }
+}

@@ -1,0 +1,121 @@
+//! The archive that the cluster writes: its status, its backups, and its hand-over to a standby.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use holdfast_admin::{ArchiveBackupRequest, ArchiveStatus, HandOverRequest, calls};
+use holdfast_engine::admin::{self as engine, AdminAction, ask};
+use serde_json::json;
+
+use super::dispatch::{Answer, Serve, done, reply_in_full};
+use super::routes::{Admin, Shared, parse};
+
+pub(super) fn router() -> Router<Arc<Admin>> {
+    Router::new().serve(get_status).serve(put_backup).serve(release_backup).serve(put_hand_over)
+}
+
+/// Both types have the same JSON.
+pub(super) fn status(status: engine::ArchiveStatus) -> ArchiveStatus {
+    serde_json::from_value(json!(status)).unwrap_or_default()
+}
+
+async fn get_status(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetArchive> {
+    reply_in_full(admin.ask(&headers, ask::ArchiveStatus {}).await?)
+}
+
+async fn put_backup(
+    State(admin): Shared,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Answer<calls::PutArchiveBackup> {
+    let ArchiveBackupRequest { allow_partial } = if body.is_empty() { Default::default() } else { parse(&body)? };
+    reply_in_full(admin.ask(&headers, ask::ArchiveBackup { name, allow_partial }).await?)
+}
+
+async fn release_backup(
+    State(admin): Shared,
+    Path(name): Path<String>,
+    headers: HeaderMap,
+) -> Answer<calls::ReleaseArchiveBackup> {
+    admin.ask(&headers, AdminAction::ReleaseArchiveBackup { name }).await?;
+    done()
+}
+
+async fn put_hand_over(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<calls::PutHandOver> {
+    let HandOverRequest { id } = parse(&body)?;
+    admin.ask(&headers, AdminAction::HandOver { id }).await?;
+    done()
+}
+
+#[cfg(test)]
+mod tests {
+    use holdfast_engine::admin::{
+        AdminReply, ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, HandOver, HandOverStage, NamedQueues,
+        Promotion, Superseded,
+    };
+
+    use super::super::routes::tests::call;
+    use super::*;
+
+    #[test]
+    fn the_status_of_the_engine_has_the_json_of_the_admin_api() {
+        use ArchiveState::*;
+        use HandOverStage::*;
+        let point = ArchivePoint { point: 3, time_ms: 4 };
+        let queues = NamedQueues { count: 1, names: vec!["//orders".into()] };
+        let states = [
+            Starting,
+            Healthy,
+            WaitingForMembers,
+            StoreUnreachable,
+            StoreRefuses,
+            ArchiveTaken,
+            WrongKey,
+            ArchiveDamaged,
+            Lagging,
+            QueuesBehind,
+        ];
+        let stages = [Closing, HandedOver, TakingBack, TakenBack, GivenUp].into_iter().cycle();
+        let promotions = [Promotion::Switchover, Promotion::Failover, Promotion::ForcedFailover].into_iter().cycle();
+        for ((state, stage), promotion) in states.into_iter().zip(stages).zip(promotions) {
+            let own = engine::ArchiveStatus {
+                url: "s3://dr/orders".into(),
+                state,
+                last_point: Some(point),
+                gaps: vec![ArchiveGap { from_ms: 1, to_ms: Some(2) }],
+                backups: vec![ArchiveBackup { name: "b".into(), queues_behind: queues.clone(), ..Default::default() }],
+                hand_over: Some(HandOver { id: "1".into(), stage, message: None }),
+                superseded: Some(Superseded { by: "eu2".into(), promotion, point, tail_archived: true }),
+                ..Default::default()
+            };
+            assert_eq!(json!(status(own.clone())), json!(own));
+        }
+    }
+
+    #[tokio::test]
+    async fn backups_and_hand_overs_reach_the_engine() {
+        let backup = ArchiveBackup { name: "a b".into(), waits_for: Some("a base".into()), ..Default::default() };
+        let answer = Ok(AdminReply::ArchiveBackup(Box::new(backup)));
+        for (body, allow_partial) in [("", false), (r#"{"allowPartial":true}"#, true)] {
+            let (code, body, asked) = call("PUT", "/v1/archive/backups/a%20b", None, body, answer.clone()).await;
+            assert_eq!((code, &body["waitsFor"]), (200, &json!("a base")));
+            assert_eq!(asked.unwrap().action, AdminAction::ArchiveBackup { name: "a b".into(), allow_partial });
+        }
+        let table = [
+            ("DELETE", "backups/b", "", Some(AdminAction::ReleaseArchiveBackup { name: "b".into() })),
+            ("PUT", "hand-over", r#"{"id":"7"}"#, Some(AdminAction::HandOver { id: Some("7".into()) })),
+            ("PUT", "hand-over", "{}", Some(AdminAction::HandOver { id: None })),
+            ("PUT", "hand-over", r#"{"ID":"7"}"#, None),
+            ("PUT", "hand-over", "", None),
+        ];
+        for (method, path, body, action) in table {
+            let (code, _, asked) = call(method, &format!("/v1/archive/{path}"), None, body, Ok(AdminReply::Done)).await;
+            assert_eq!(code, if action.is_some() { 200 } else { 400 }, "{path} {body}");
+            assert_eq!(asked.map(|asked| asked.action), action);
+        }
+    }
+}
