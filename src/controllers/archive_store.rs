@@ -75,9 +75,22 @@ impl MountedArchive {
 
     /// Adds the volumes to a pod's spec, and mounts them in each of its containers.
     pub fn add_to(&self, pod: &mut Value) {
+        self.mount(pod, false);
+    }
+
+    /// As [`Self::add_to`], but the pod starts without the Secrets too. A member must serve whatever happens to its
+    /// archive.
+    pub fn add_to_member(&self, pod: &mut Value) {
+        self.mount(pod, true);
+    }
+
+    fn mount(&self, pod: &mut Value, is_optional: bool) {
         let mut mounts = Vec::new();
         for NeededSecret { name, part, .. } in self.secrets() {
             let mut secret = json!({ "secretName": name, "defaultMode": 0o440 });
+            if is_optional {
+                secret["optional"] = json!(true);
+            }
             if part == AUTHORITY {
                 // The Secret may also hold the authority's key, which stays out of the pod.
                 secret["items"] = json!([{ "key": "ca.crt", "path": "ca.crt" }]);
@@ -162,11 +175,17 @@ fn push(list: &mut Value, item: Value) {
     }
 }
 
-/// Do both name the same archive? The region is no part of an archive's name.
+/// The name of an archive, for people too. The region is no part of it.
+pub fn place(store: &ArchiveStore) -> String {
+    let url = store.url.trim_end_matches('/');
+    match (&store.claim_name, &store.endpoint) {
+        (Some(claim), _) => format!("{url} of claim {claim}"),
+        (None, Some(endpoint)) => format!("{url} at {}", endpoint.trim_end_matches('/').to_ascii_lowercase()),
+        (None, None) => url.to_owned(),
+    }
+}
+
+/// Do both name the same archive?
 pub fn is_same(one: &ArchiveStore, other: &ArchiveStore) -> bool {
-    let place = |it: &ArchiveStore| {
-        let server = it.endpoint.as_ref().map(|endpoint| endpoint.trim_end_matches('/').to_ascii_lowercase());
-        (it.url.trim_end_matches('/').to_owned(), server, it.claim_name.clone())
-    };
     place(one) == place(other)
 }

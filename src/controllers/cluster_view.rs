@@ -4,6 +4,7 @@
 //! These are the first two steps of a cluster's pass. Backups and recoveries reach the brokers through
 //! [`observe::brokers_of`], and restores build their Jobs from a [`validate::ValidatedCluster`].
 
+pub mod archives;
 mod broker_settings;
 mod certificate_login;
 pub mod drained_zones;

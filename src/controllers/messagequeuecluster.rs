@@ -6,7 +6,7 @@ use kube::runtime::controller::Action;
 
 use super::{
     Context, Error,
-    cluster_view::{drained_zones, observe, placement, sizes, validate},
+    cluster_view::{archives, drained_zones, observe, placement, sizes, validate},
 };
 use crate::api::v1alpha1::MessageQueueCluster;
 
@@ -19,6 +19,7 @@ pub mod plan;
 mod recover;
 mod remove;
 pub mod status;
+mod tell_archives;
 mod unwanted;
 mod watch;
 

@@ -167,6 +167,9 @@ pub enum Promote {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterArchiveStatus {
+    /// The store in which the archive has begun.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub store: Option<String>,
     /// A restore is possible from this time to `lastPoint`, except in the gaps. RFC 3339.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub first_point: Option<String>,
@@ -191,6 +194,9 @@ pub struct ClusterArchiveStatus {
     /// The last hand-over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hand_over: Option<HandOverStatus>,
+    /// The id of the next hand-over. Without it, `archive.handOver` has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub armed: Option<String>,
 }
 
 /// A time without an exact point.
@@ -244,4 +250,11 @@ pub struct StandbyStatus {
     /// How it became the primary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promotion: Option<Promote>,
+    /// After a forced failover: the former primary's store does not know of it yet.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub unfenced: bool,
+    /// Names the object, the store and the disk that were seen following with `promote: Never`. Without it,
+    /// `standby.promote` has no effect.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub armed: Option<String>,
 }

@@ -56,6 +56,9 @@ pub struct RestoreStatus {
     /// SHA-256 of the backup's manifest, hexadecimal.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub manifest_sha256: String,
+    /// The store of the archive that is restored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive: Option<String>,
     /// The number of the archive's point that was restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<i64>,

@@ -54,6 +54,12 @@ use super::{
         json_path = ".status.conditions[?(@.type==\"BackupHealthy\")].status",
         priority = 1
     ),
+    printcolumn(
+        name = "Archive-Healthy",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"ArchiveHealthy\")].status",
+        priority = 1
+    ),
     printcolumn(name = "Image", type_ = "string", json_path = ".status.image", priority = 1),
     printcolumn(name = "Cluster-ID", type_ = "string", json_path = ".status.clusterID", priority = 1),
     validation = Rule::new("size(self.metadata.name) <= 40")

@@ -24,6 +24,11 @@ pub const MEMBER_LABEL: &str = "holdfast.dev/member";
 pub const INPUTS_ANNOTATION: &str = "holdfast.dev/inputs";
 /// On a member's StatefulSet and pod: where the pod may run. A change of this value restarts no pod.
 pub const PLACEMENT_ANNOTATION: &str = "holdfast.dev/placement";
+/// On the StatefulSet and pod of a member that reads an archive: the hash of its store and keys. The end of this
+/// annotation restarts no pod.
+pub const SOURCE_ANNOTATION: &str = "holdfast.dev/source";
+/// On a volume claim: its cluster is a standby, or was one.
+pub const STANDBY_ANNOTATION: &str = "holdfast.dev/standby";
 /// On a member's StatefulSet: the zones in which its pod has found no node, separated by commas.
 pub const TRIED_ZONES_ANNOTATION: &str = "holdfast.dev/tried-zones";
 /// On a volume claim whose disk has joined: the cluster whose addresses are on the disk, `namespace/name`.

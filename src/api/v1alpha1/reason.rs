@@ -223,6 +223,8 @@ pub enum Reason {
     NotInArchive,
     /// The point has queues behind, or is too far before the time that was asked for.
     NeedsAllowPartial,
+    /// The archive that a new cluster or a standby is to write has pages, or its store or keys are unusable.
+    OwnArchiveUnusable,
     /// A standby is on the way to its first point.
     ReadingArchive,
     Following,
@@ -242,8 +244,6 @@ pub enum Reason {
     Unfenced,
     HandingOver,
     HandedOver,
-    /// The cluster serves again after a hand-over.
-    TakenBack,
     /// `archive.handOver` has no effect, or the cluster could not store an exact point in time.
     HandOverFailed,
     Superseded,

@@ -75,9 +75,15 @@ impl FakeState {
 
     pub(super) fn read_source(&mut self, member: &str, order: &SourceOrder) -> Result<(), Refusal> {
         let source = self.source(member)?;
-        if source.order.as_ref() != Some(order) {
-            *source = SourceProgress { stage: SourceStage::Reading, order: Some(order.clone()), ..Default::default() };
+        match &source.order {
+            Some(known) if known.until != order.until => return Err((409, "this member has another order")),
+            Some(_) if order.cancel_promotion && source.stage == SourceStage::Founding => {
+                (source.stage, source.promotion, source.trouble) = (SourceStage::Following, None, None);
+            }
+            Some(_) => {}
+            None => source.stage = SourceStage::Reading,
         }
+        source.order = Some(SourceOrder { cancel_promotion: false, ..order.clone() });
         Ok(())
     }
 
@@ -95,6 +101,10 @@ impl FakeState {
         source.promotion = request.promotion;
         if request.promotion == Some(Promotion::Switchover) && !source.handed_over {
             (source.stage, source.trouble) = (SourceStage::Founding, Some(SourceTrouble::WaitsForHandOver));
+            return Ok(());
+        }
+        if source.trouble == Some(SourceTrouble::StoreUnreachable) && request.promotion == Some(Promotion::Failover) {
+            source.stage = SourceStage::Founding;
             return Ok(());
         }
         (source.stage, source.trouble) = (SourceStage::Done, None);

@@ -32,12 +32,14 @@ use crate::{
     api::v1alpha1::{
         BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, FOUNDER_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION,
         MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus,
-        Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
+        Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, SOURCE_ANNOTATION, STANDBY_ANNOTATION,
+        TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
     },
     broker_admin::{AdminError, Credentials, Endpoint, Health},
     certificates::KeyedCertificate,
 };
 
+mod archives;
 pub mod backups;
 mod brokers;
 mod client_tls;
@@ -72,6 +74,8 @@ pub struct ObservedCluster {
     pub zones_out_of_service: BTreeSet<String>,
     /// Which Secrets and ConfigMaps that the pods need are missing; None if all are there.
     pub missing_reference: Option<String>,
+    /// What is wrong with the Secrets and claims of archives.
+    pub archive_problems: Vec<Blocker>,
     /// Objects of a deleted cluster with this name, and objects that are being deleted, as `PersistentVolumeClaim
     /// data-demo-0-0`.
     pub leftovers: Vec<String>,
@@ -128,6 +132,8 @@ pub struct StatefulSetFacts {
     pub uid: String,
     pub created: Option<Timestamp>,
     pub inputs: Option<String>,
+    /// The hash of the archive that the member reads, from an annotation.
+    pub source: Option<String>,
     /// The [`Placement`](super::placement::Placement) of the member's pods, from an annotation.
     pub placement: Option<String>,
     /// The zone that the pod template requires.
@@ -149,6 +155,8 @@ pub struct PodFacts {
     pub uid: String,
     pub ip: Option<IpAddr>,
     pub inputs: Option<String>,
+    /// The hash of the archive that the member reads, from an annotation.
+    pub source: Option<String>,
     /// The pod's placement, from an annotation.
     pub placement: Option<String>,
     pub node: Option<String>,
@@ -234,6 +242,8 @@ pub struct VolumeFacts {
     pub waits_since: Option<Timestamp>,
     /// Does the cluster own the claim? Then the claim is deleted with the cluster.
     pub owned: bool,
+    /// Is its cluster a standby, or was it one? From an annotation.
+    pub of_standby: bool,
 }
 
 /// The cluster's Secrets. They are read whole, so that they can be written again with the same contents.
@@ -332,6 +342,14 @@ impl ObservedCluster {
         status.cluster_id.is_none() && self.secrets.identity.is_none() && !self.members.values().any(is_known)
     }
 
+    /// Was the cluster ever founded? The brokers may be silent, so the status and the volumes count too.
+    pub fn is_founded(&self, status: &MessageQueueClusterStatus) -> bool {
+        let has_joined = |m: &MemberFacts| m.volume.as_ref().is_some_and(|volume| volume.member_uuid.is_some());
+        status.was_founded()
+            || self.members.values().any(has_joined)
+            || self.health().any(|(_, health)| health.cluster_id.is_some())
+    }
+
     /// Why the operator cannot sign certificates that running brokers trust; None if it can. The authority must not be
     /// replaced while there is any pod: brokers would get the new files at different times, and refuse each other until
     /// all have them.
@@ -411,6 +429,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.lost = lost::observe(ctx, mqc, &observed, now).await;
     observed.definitions = definitions::read(ctx, mqc).await?;
     observed.missing_reference = references::missing(ctx, mqc).await?;
+    observed.archive_problems = archives::problems(ctx, mqc, &observed).await?;
     obstacles::note(ctx, mqc, &mut observed, now).await;
     Ok(observed)
 }
@@ -542,6 +561,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
         uid: set.uid().unwrap_or_default(),
         created: set.creation_timestamp().map(|at| at.0),
         inputs: set.annotations().get(INPUTS_ANNOTATION).cloned(),
+        source: set.annotations().get(SOURCE_ANNOTATION).cloned(),
         placement: set.annotations().get(PLACEMENT_ANNOTATION).cloned(),
         zone: pinned_zone(set, topology_key),
         tried_zones: tried.into_iter().flat_map(|zones| zones.split(',')).map(str::to_owned).collect(),
@@ -589,6 +609,7 @@ fn volume_facts(volume: &PersistentVolumeClaim) -> VolumeFacts {
         name: volume.spec.as_ref().and_then(|spec| spec.volume_name.clone()),
         waits_since: waits_since(volume),
         owned: controller_of(&volume.metadata).is_some(),
+        of_standby: volume.annotations().contains_key(STANDBY_ANNOTATION),
     }
 }
 
@@ -619,6 +640,7 @@ fn pod_facts(pod: &Pod, nodes: &BTreeMap<String, Node>, topology_key: &str) -> P
         uid: pod.uid().unwrap_or_default(),
         ip: status.and_then(|s| s.pod_ip.as_deref()).and_then(|ip| ip.parse().ok()),
         inputs: pod.annotations().get(INPUTS_ANNOTATION).cloned(),
+        source: pod.annotations().get(SOURCE_ANNOTATION).cloned(),
         placement: pod.annotations().get(PLACEMENT_ANNOTATION).cloned(),
         zone: node.and_then(|n| n.labels().get(topology_key).cloned()),
         node_known: node.is_some(),

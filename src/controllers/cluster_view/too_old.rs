@@ -1,14 +1,23 @@
 //! Fields of the spec that older brokers ignore. They reach the pods as environment variables, so such brokers start.
 
-use super::{super::blocker::Blocker, observe::ObservedCluster, validate::Template};
+use super::{
+    super::blocker::Blocker,
+    archives::{self, Beginning},
+    observe::ObservedCluster,
+    validate::ValidatedCluster,
+};
 use crate::api::v1alpha1::Reason;
 
 /// Reports each field that a broker would ignore, unless that broker is about to get another image.
-pub fn ignored(template: &Template, observed: &ObservedCluster) -> Vec<Blocker> {
+pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Blocker> {
+    let (template, beginning) = (&cluster.template, &cluster.archives.beginning);
     // Whether the field is set, its name, and the feature that a broker lists in its health if it knows the field.
     let fields = [
         (template.certificate_login.is_some(), "listeners.certificateLogin", "certificateLogin"),
         (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
+        (template.archive.is_some(), "archive", archives::FEATURE),
+        (matches!(beginning, Beginning::Standby { .. }), "standby", archives::FEATURE),
+        (matches!(beginning, Beginning::Restore { .. }), "bootstrap.recovery", archives::FEATURE),
     ];
     let image = &template.image;
     let staying =

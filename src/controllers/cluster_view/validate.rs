@@ -16,6 +16,7 @@ use serde_json::Value;
 
 use super::{
     super::{Settings, blocker::Blocker, counted::counted, digest::hex_digest},
+    archives::{Archives, OwnArchive},
     broker_settings::{self, BrokerSettings},
     certificate_login::CertificateLogin,
     drained_zones,
@@ -86,6 +87,7 @@ pub struct ValidatedCluster {
     /// Does the cluster exist to verify a backup? Every snapshot is then read completely.
     pub proves_backup: bool,
     pub places: Places,
+    pub archives: Archives,
 }
 
 /// The inputs of a member's pod template. A change of these changes their hash, and so restarts the member.
@@ -112,6 +114,8 @@ pub struct Template {
     pub certificate_login: Option<CertificateLogin>,
     #[serde(skip_serializing_if = "BrokerSettings::is_empty")]
     pub settings: BrokerSettings,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<OwnArchive>,
     /// The labels and annotations of all objects of the cluster.
     #[serde(skip_serializing_if = "Metadata::is_empty")]
     pub inherited: Metadata,
@@ -233,6 +237,8 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     let inherited = Metadata::inherited(&mqc.spec, &mut of_template);
     frozen |= !of_template.is_empty() && !mqc.spec.hibernate;
     blockers.extend(of_template);
+    let (archives, are_unusable) = Archives::of(mqc, &members, observed, &mut blockers);
+    frozen |= are_unusable;
     let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
@@ -248,6 +254,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             owner: mqc.owner(),
             unknown_drained_zone: drained_zones::unknown(mqc, &places, observed),
             places,
+            archives,
             replication_factor: recorded_factor(mqc).unwrap_or(wanted_factor).min(greatest_factor(members.len())),
             members,
             going,
@@ -281,7 +288,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         }
     };
     blockers.extend(cluster.iter().flat_map(|cluster| zones_without_nodes(cluster, observed)));
-    blockers.extend(cluster.iter().flat_map(|cluster| too_old::ignored(&cluster.template, observed)));
+    blockers.extend(cluster.iter().flat_map(|cluster| too_old::ignored(cluster, observed)));
     blockers.extend(drained_zones::check(&mqc.spec.placement, observed));
     if let Some(problem) = &observed.storage_class_problem {
         blockers.push(Blocker { reason: Reason::StorageClassMissing, message: problem.clone() });
@@ -435,6 +442,7 @@ fn template(
         client_tls: spec.listeners.client_tls.as_ref().map(|tls| tls.secret_name.clone()),
         certificate_login: CertificateLogin::of(&spec.listeners, observed),
         settings: BrokerSettings::of(spec),
+        archive: OwnArchive::of(mqc),
         inherited,
         overrides: spec.pod.clone(),
     }
@@ -450,7 +458,8 @@ fn image(mqc: &MessageQueueCluster, settings: &Settings) -> String {
         (None, None) => {
             let status = mqc.status_or_default();
             // Earlier versions of the operator did not record `ready_image`.
-            let kept = status.ready_image.or(status.image).filter(|_| status.cluster_id.is_some());
+            let has_begun = status.cluster_id.is_some() || status.standby.is_some();
+            let kept = status.ready_image.or(status.image).filter(|_| has_begun);
             kept.unwrap_or_else(|| settings.broker_image.clone())
         }
     }

@@ -27,7 +27,7 @@ use super::{
     plan::{BootstrapGuard, ClusterPlan, restore::Restore},
     recover, remove,
     sizes::Resize,
-    unwanted,
+    tell_archives, unwanted,
     validate::Validation,
 };
 use crate::{
@@ -56,6 +56,8 @@ pub struct ApplyOutcome {
     pub told_factor: Option<i32>,
     /// The definitions that the brokers were given, and those that they refused.
     pub imported: Option<DefinitionsStatus>,
+    /// Why the founder has refused to read an archive, or to found the cluster.
+    pub founding_refused: Option<Blocker>,
     /// Were all objects written that members and the cluster's identity need?
     pub applied: bool,
 }
@@ -105,6 +107,9 @@ pub async fn apply(
         change_serving(ctx, &children.namespace, plan, &mut outcome).await?;
         if let Some(recovery) = &plan.recovery {
             recover::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
+        }
+        if let Some(cluster) = &validation.cluster {
+            tell_archives::tell(ctx, cluster, observed, plan, &children, &mut outcome).await;
         }
         tell_brokers(ctx, mqc, observed, plan, &children, &written, &mut outcome).await?;
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
@@ -291,18 +296,21 @@ async fn tell_brokers(
         && let Some(endpoint) = endpoint(member)
     {
         match &plan.restore {
+            None if plan.archives.holds_founding => {}
             None => {
-                ctx.brokers.bootstrap(endpoint, request).await?;
-                outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas.into());
-                outcome.did(Reason::Bootstrapped, format!("{} founded cluster {cluster_id}", endpoint.member));
+                if tell_archives::accepted(mqc, ctx.brokers.bootstrap(endpoint, request).await, outcome)? {
+                    outcome.told_min_in_sync = Some(request.default_min_in_sync_replicas.into());
+                    outcome.did(Reason::Bootstrapped, format!("{} founded cluster {cluster_id}", endpoint.member));
+                }
             }
             Some(Restore { discard, apply, source, idle, .. }) => {
                 // These Jobs would send discarded data again, or wait for ever for a volume.
                 delete_jobs(ctx, &children.namespace, idle).await?;
                 match (discard, source) {
                     (Some(other), _) => ctx.brokers.restore_discard(endpoint, other).await?,
-                    (None, Some(source)) if *apply => {
-                        ctx.brokers.restore_apply(endpoint, &source.barrier, request).await?
+                    (None, Some(source)) if *apply && !plan.archives.holds_founding => {
+                        let answer = ctx.brokers.restore_apply(endpoint, &source.barrier, request).await;
+                        tell_archives::accepted(mqc, answer, outcome)?;
                     }
                     _ => {}
                 }

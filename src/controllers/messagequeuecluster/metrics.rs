@@ -13,13 +13,16 @@ use prometheus_client::{
 use crate::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason};
 
 /// The conditions that have a series. Those of backups have series of their schedules.
-const EXPORTED: [ConditionType; 6] = [
+const EXPORTED: [ConditionType; 9] = [
     ConditionType::Ready,
     ConditionType::Available,
     ConditionType::Progressing,
     ConditionType::Degraded,
     ConditionType::Stalled,
     ConditionType::ZoneFaultTolerant,
+    ConditionType::ArchiveHealthy,
+    ConditionType::Following,
+    ConditionType::Superseded,
 ];
 
 /// The clusters that the operator watches, as metrics.
@@ -73,14 +76,18 @@ fn truth(cluster: &MessageQueueCluster, type_: ConditionType) -> Option<(bool, &
 }
 
 /// Has the cluster a majority, by its condition `Available`? None if it is not known, or if the cluster is not founded
-/// yet or hibernated.
+/// yet, hibernated, a standby or superseded.
 fn quorum(cluster: &MessageQueueCluster) -> Option<bool> {
     let status = cluster.status.as_ref()?;
     let available = status.condition(ConditionType::Available)?;
     let is = |reason: Reason| available.reason == reason.to_string();
     match available.status.as_str() {
         "True" => Some(true),
-        "False" if is(Reason::Bootstrapping) || is(Reason::Hibernated) => None,
+        "False"
+            if [Reason::Bootstrapping, Reason::Hibernated, Reason::Standby, Reason::Superseded].into_iter().any(is) =>
+        {
+            None
+        }
         // The reason may also be, for example, a full disk.
         "False" => Some(!is(Reason::QuorumLost)),
         _ => None,
@@ -103,6 +110,9 @@ mod tests {
             ("halved", "False", "QuorumLost", Some(0)),
             ("new", "False", "Bootstrapping", None),
             ("asleep", "False", "Hibernated", None),
+            ("standby", "False", "Standby", None),
+            ("former", "False", "Superseded", None),
+            ("handed", "False", "HandedOver", Some(1)),
             ("unreachable", "Unknown", "NoAnswer", None),
         ];
         let (clusters, mut writer) = reflector::store();

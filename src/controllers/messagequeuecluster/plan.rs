@@ -20,20 +20,28 @@ use crate::{
     controllers::elapsed,
 };
 
+mod archive_restore;
+mod archives;
 mod bootstrap_guard;
+mod hand_over;
 mod leaving;
 pub mod recovery;
 mod replacement;
 pub mod restore;
 mod roll;
+mod source;
+mod standby;
 mod surplus;
 
+pub use archives::ArchivePlan;
 pub use bootstrap_guard::BootstrapGuard;
+pub use hand_over::HandOverStep;
 pub use leaving::{Leave, LeaveStep};
 use recovery::Recovery;
 use restore::Restore;
 use roll::Roll;
 pub use roll::{PodRemoval, others_unfit};
+pub use source::{Reader, SourceStep};
 
 /// Time between passes while something is in progress.
 const SOON: Duration = Duration::from_secs(1);
@@ -88,6 +96,7 @@ pub struct ClusterPlan {
     pub recovery: Option<Recovery>,
     /// The restore that a new cluster begins with.
     pub restore: Option<Restore>,
+    pub archives: ArchivePlan,
     /// What is held back, and why.
     pub held: Vec<Blocker>,
     pub next: Duration,
@@ -122,15 +131,26 @@ pub fn plan(
     };
     let status = mqc.status_or_default();
     let interval = cluster.health.interval();
-    let guard = bootstrap_guard::decide(cluster, &status, observed, fresh_id);
+    let of_snapshots = status.restore.as_ref().filter(|restore| restore.archive.is_none());
+    let restore = restore::restore(cluster, of_snapshots, observed);
+    let (mut archives, guard) = archives::plan(mqc, cluster, observed, restore.is_some(), fresh_id);
     if cluster.paused {
-        return hands_off(guard, interval);
+        return ClusterPlan { archives, ..hands_off(guard, interval) };
     }
     if bootstrap_guard::leftovers(&status, observed).is_some() {
         return hands_off(guard, SOON);
     }
     let leaf = leaf(cluster, observed, now);
-    let roll = if cluster.frozen { Roll::default() } else { roll::roll(cluster, observed, leaf.id(), now) };
+    let roll = if cluster.frozen {
+        Roll::default()
+    } else {
+        roll::roll(cluster, observed, leaf.id(), archives.holds_roll, now)
+    };
+    if let BootstrapGuard::Found { member, .. } = &guard {
+        let is_outdated = roll.outdated.contains(member);
+        archives.holds_founding =
+            archives.restore.is_some() || !archives::may_found(cluster, observed, *member, is_outdated);
+    }
     let mut held = Vec::new();
     let (leave, leaving) = leaving::leave(cluster, &status, observed, &roll, now);
     held.extend(leaving);
@@ -140,7 +160,6 @@ pub fn plan(
     let (recovery, why_not) = recovery::recovery(cluster, observed, now);
     held.extend(why_not);
     let removal = roll.removal.or_else(|| leaving::pod_without_replicas(cluster, &status, observed));
-    let restore = restore::restore(cluster, status.restore.as_ref(), observed);
     held.extend(restore.iter().map(|restore| &restore.state).filter(|b| b.reason != Reason::Restoring).cloned());
     let founded = matches!(guard, BootstrapGuard::Founded { .. }) && observed.quorum_member().is_some();
     let set_factor = Some(cluster.wanted_factor).filter(|wanted| {
@@ -177,6 +196,7 @@ pub fn plan(
         former_users,
         recovery,
         restore,
+        archives,
         set_factor,
         set_min_in_sync: Some(cluster.min_in_sync_replicas)
             .filter(|wanted| founded && status.replication.and_then(|r| r.min_in_sync_replicas) != Some(*wanted)),
@@ -213,6 +233,7 @@ fn hands_off(guard: BootstrapGuard, next: Duration) -> ClusterPlan {
         definitions: None,
         recovery: None,
         restore: None,
+        archives: ArchivePlan::default(),
         held: Vec::new(),
         next,
     }
@@ -235,8 +256,16 @@ fn is_settled(
     if cluster.hibernate {
         return observed.members.values().all(|m| m.pod.is_none());
     }
-    // Brokers that have refused to remove a member are asked less often.
     let stalled = status.condition(ConditionType::Stalled);
+    if plan.guard == BootstrapGuard::Standby {
+        let is_promoted = plan.archives.standby.as_ref().is_some_and(|standby| standby.promotion.is_some());
+        return stalled.is_some() || (status.is(ConditionType::Ready) && !is_promoted);
+    }
+    // Each attempt to found the cluster asks the store.
+    if stalled.is_some_and(|stalled| stalled.reason == Reason::ArchiveTaken.to_string()) && plan.outdated.is_empty() {
+        return true;
+    }
+    // Brokers that have refused to remove a member are asked less often.
     let have_refused = stalled.is_some_and(|stalled| stalled.reason == Reason::MembersNotRemovable.to_string());
     let waits = |leave: &Leave| have_refused && matches!(leave.step, LeaveStep::Ask { .. });
     matches!(plan.guard, BootstrapGuard::Founded { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_))
@@ -245,6 +274,7 @@ fn is_settled(
         && plan.former_users.remove.is_empty()
         && plan.set_min_in_sync.is_none()
         && plan.definitions.is_none()
+        && plan.archives.hand_over.state.as_ref().is_none_or(|state| state.reason != Reason::HandingOver)
         && plan.leave.as_ref().is_none_or(waits)
         && cluster.members.iter().all(|n| observed.members.get(n).is_some_and(|m| m.is_ready()))
 }

@@ -28,17 +28,20 @@ use crate::api::v1alpha1::{
     SmallQueueWait,
 };
 
+mod archives;
 pub mod conditions;
 mod definitions;
 mod planned;
 mod progress;
 
-use conditions::Picture;
+use conditions::{ArchiveFindings, Picture};
 
 /// Minimum time between two writes of a status. [Urgent](is_urgent) changes need not wait.
 const WRITE_INTERVAL: Duration = Duration::from_secs(10);
 /// The same while replicas leave a member, so that people see their number fall.
 const LEAVING_WRITE_INTERVAL: Duration = Duration::from_secs(2);
+/// The same if only the times and sizes of an archive or a standby have changed, as they do all the time.
+const MOVING_WRITE_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_DECISIONS: usize = 20;
 /// Shorter failures are not reported for a cluster that serves.
 const HICCUP: Duration = Duration::from_secs(30);
@@ -78,7 +81,11 @@ pub async fn report(
         return Ok(None);
     }
     let replicas = |status: &MessageQueueClusterStatus| status.leaving.as_ref().map(|leaving| leaving.replicas);
-    let interval = if replicas(&before) == replicas(&after) { WRITE_INTERVAL } else { LEAVING_WRITE_INTERVAL };
+    let interval = match replicas(&before) == replicas(&after) {
+        true if archives::has_only_moved(&before, &after) => MOVING_WRITE_INTERVAL,
+        true => WRITE_INTERVAL,
+        false => LEAVING_WRITE_INTERVAL,
+    };
     let waited = written.map(|at| now.duration_since(at).unsigned_abs());
     if let Some(waited) = waited.filter(|waited| *waited < interval && !is_urgent(&before, &after)) {
         return Ok(Some(interval - waited));
@@ -108,6 +115,7 @@ fn is_urgent(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStat
         || before.restore.as_ref().map(|r| (&r.barrier, &r.completed_at, &r.damaged))
             != after.restore.as_ref().map(|r| (&r.barrier, &r.completed_at, &r.damaged))
         || before.observed_generation != after.observed_generation
+        || archives::is_urgent(before, after)
         || differs(ConditionType::Ready)
         || differs(ConditionType::Available)
         || differs(ConditionType::Stalled)
@@ -170,10 +178,19 @@ pub fn next(
         status.members = cluster.members.iter().map(member).collect();
         status.drained_zones = drained_zones::emptied(&mqc.status_or_default(), &cluster.places, observed);
     }
+    if let Some(cluster) = cluster {
+        status.archive = archives::archive(status.archive.take(), cluster, observed, plan);
+        status.standby = archives::standby(status.standby.take(), cluster, observed, plan, now);
+        status.restore = archives::restore(status.restore.take(), cluster, observed, plan, now);
+    }
     status.restore = restore(status.restore.take(), plan, now);
     status.definitions = outcome.imported.clone().or(status.definitions).filter(|_| mqc.spec.definitions.is_some());
     status.replication = replication(&status, cluster, plan, outcome);
-    let ready = status.members.iter().filter(|m| m.ready).count();
+    // The members of a standby are blank, and need only answer.
+    let ready = match plan.guard {
+        BootstrapGuard::Standby => observed.health().count(),
+        _ => status.members.iter().filter(|m| m.ready).count(),
+    };
     status.ready_members = Some(format!("{ready}/{}", status.member_count));
     status.quorum = Some(quorum(observed));
     status.failovers = Some(failovers(observed, status.failovers.take().unwrap_or_default()));
@@ -181,6 +198,9 @@ pub fn next(
     status.decisions = decisions(&status.decisions, plan, outcome, done, now);
     status.leaving = leaving(status.leaving.take(), cluster, observed, plan, now);
     let definitions = cluster.and_then(|cluster| definitions::not_in_effect(cluster, &status, observed, outcome));
+    // A standby imports them once it is promoted.
+    let definitions =
+        definitions.filter(|(reason, _)| plan.archives.standby.is_none() || *reason == Reason::DefinitionsRefused);
     // Former users cannot be removed while the definitions cannot be read. `Ready` then reports the definitions.
     let has_one_user = |binding: &Binding| binding.former_usernames.is_empty() || definitions.is_some();
     let in_effect = progress::in_effect(mqc, &status);
@@ -199,6 +219,7 @@ pub fn next(
         changed: in_effect.as_ref() != Some(&asked_for),
         stuck_since: None,
         planned: cluster.map(|cluster| planned::planned(cluster, observed, &status, now)).unwrap_or_default(),
+        archives: cluster.map(|it| ArchiveFindings::of(mqc, it, observed, plan, outcome, &status)).unwrap_or_default(),
         waking: cluster.is_some_and(|cluster| !cluster.hibernate && !cluster.paused)
             && status.was_founded()
             && was_hibernated(&status),
@@ -234,7 +255,11 @@ fn proven_image(observed: &ObservedCluster, latest: Option<&str>) -> Option<Stri
 /// Is every member Ready, with the present spec?
 fn all_run_it(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> bool {
     let is_known = !plan.hands_off && !cluster.frozen && !cluster.hibernate;
-    let is_ready = |number: &u32| observed.members.get(number).is_some_and(MemberFacts::is_ready);
+    let is_up = |member: &MemberFacts| match plan.guard {
+        BootstrapGuard::Standby => member.health().is_some(),
+        _ => member.is_ready(),
+    };
+    let is_ready = |number: &u32| observed.members.get(number).is_some_and(is_up);
     is_known && plan.outdated.is_empty() && cluster.members.iter().all(is_ready)
 }
 
@@ -287,7 +312,8 @@ fn replication(
 fn restore(before: Option<RestoreStatus>, plan: &ClusterPlan, now: Timestamp) -> Option<RestoreStatus> {
     if let (BootstrapGuard::Founded { .. }, Some(before)) = (&plan.guard, &before) {
         let completed_at = before.completed_at.clone().or_else(|| Some(now.to_string()));
-        return Some(RestoreStatus { completed_at, bytes_present: before.bytes_needed, ..before.clone() });
+        let bytes_present = if before.archive.is_some() { before.bytes_present } else { before.bytes_needed };
+        return Some(RestoreStatus { completed_at, bytes_present, ..before.clone() });
     }
     let Some(restore) = &plan.restore else { return before };
     let Some(source) = &restore.source else { return before.filter(|_| !restore.forgotten) };
@@ -450,8 +476,11 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
             note.push_str(&format!("; queues that are not in the backup are empty: {}", restore.left_out));
             type_ = EventType::Warning;
         }
-        events.push(event(type_, &Reason::Restored.to_string(), &note));
+        events.push(archives::restored(&restore).unwrap_or_else(|| event(type_, &Reason::Restored.to_string(), &note)));
     }
+    let of_archives =
+        archives::events(before, after).into_iter().filter(|new| events.iter().all(|it| it.note != new.note));
+    events.extend(of_archives.collect::<Vec<_>>());
     let held = newly_held(before, after).into_iter().filter(|held| events.iter().all(|said| said.note != held.note));
     events.extend(held.collect::<Vec<_>>());
     let last = |status: &MessageQueueClusterStatus| status.failovers.clone().unwrap_or_default();

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 
 use holdfast_engine::{ArchiveSettings, MaxBacklog};
 use holdfast_store::{Credentials, Encryption, Settings};
-use serde::de::{Error, Visitor};
+use serde::de::{DeserializeOwned, Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::config::Environment;
 use crate::config::text::{Complaint, Node};
 
 const DAY_MS: u64 = 24 * 3600 * 1000;
@@ -130,6 +131,18 @@ impl SourceConfig {
     pub(super) fn check(&self, keys: &Node) -> Result<(), Complaint> {
         check_store(&self.store, "source.store", keys)
     }
+}
+
+/// Reads a section from a variable, in JSON. The operator sets them so, since earlier versions refuse these keys in the
+/// file.
+pub(super) fn section_of<T: DeserializeOwned>(
+    variable: &str,
+    environment: Environment,
+) -> Result<Option<T>, Complaint> {
+    let read = environment(variable).map(|text| serde_json::from_str(&text)).transpose();
+    read.map_err(|error| {
+        Complaint::new(format!("{variable}: {error}"), "write the section as JSON, with its keys in the file")
+    })
 }
 
 fn check_store(store: &Settings, key: &str, keys: &Node) -> Result<(), Complaint> {

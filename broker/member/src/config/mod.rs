@@ -379,6 +379,8 @@ impl Config {
         }
         config.add_listeners_of(environment)?;
         config.add_queue_limit_of(environment)?;
+        config.archive = archive::section_of("HOLDFAST_ARCHIVE", environment)?.or(config.archive);
+        config.source = archive::section_of("HOLDFAST_SOURCE", environment)?.or(config.source);
         config.check(&keys, name_from)?;
         Ok(config)
     }
@@ -604,6 +606,19 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         let environment = |key: &str| (key == "HOLDFAST_ZONE").then(|| "zone-9".to_string());
         let config = Config::parse(GOOD, &environment).unwrap();
         assert_eq!((config.member.name.as_str(), config.member.zone.as_str()), ("demo-0-0", "zone-9"));
+    }
+
+    #[test]
+    fn archive_and_source_can_come_from_the_environment() {
+        let with =
+            |variable: &str, value: &str| Config::parse(GOOD, &|key| (key == variable).then(|| value.to_owned()));
+        let archive = r#"{"store": {"url": "file:///a"}, "retentionDays": 2, "maxBacklog": 2097152}"#;
+        assert_eq!(with("HOLDFAST_ARCHIVE", archive).unwrap().archive.map(|it| it.retention_days), Some(2));
+        let source = with("HOLDFAST_SOURCE", r#"{"store": {"url": "file:///b"}}"#).unwrap().source;
+        assert_eq!(source.map(|it| it.store.url).as_deref(), Some("file:///b"));
+        assert!(with("HOLDFAST_SOURCE", archive).unwrap_err().problem.starts_with("HOLDFAST_SOURCE: unknown field"));
+        let unchecked = with("HOLDFAST_ARCHIVE", r#"{"store": {"url": "s3://b/c"}}"#);
+        assert!(unchecked.unwrap_err().problem.starts_with("archive.store: "));
     }
 
     #[test]

@@ -13,7 +13,7 @@ use crate::api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec};
 const SECRETS_STORE: &str = "secrets-store.csi.k8s.io";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Kind {
+pub(super) enum Kind {
     Secret,
     ConfigMap,
 }
@@ -58,10 +58,24 @@ pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<
     }))
 }
 
+/// No object has another name, which would also not be one part of a request's path.
+pub(super) fn is_name(name: &str) -> bool {
+    !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '.')
+}
+
+pub(super) fn secrets_come_with_pods(spec: &MessageQueueClusterSpec) -> bool {
+    let mut volumes = spec.pod.iter().flat_map(|pod| items(&pod["spec"]["volumes"]));
+    volumes.any(|volume| volume["csi"]["driver"] == SECRETS_STORE)
+}
+
 /// None if the object does not exist.
-async fn read_keys(ctx: &Context, namespace: &str, kind: Kind, name: &str) -> Result<Option<BTreeSet<String>>, Error> {
-    // No object has such a name, and it would not be one part of a request's path.
-    if name.is_empty() || name.contains(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '.') {
+pub(super) async fn read_keys(
+    ctx: &Context,
+    namespace: &str,
+    kind: Kind,
+    name: &str,
+) -> Result<Option<BTreeSet<String>>, Error> {
+    if !is_name(name) {
         return Ok(None);
     }
     let found = match kind {
@@ -97,8 +111,7 @@ fn references(spec: &MessageQueueClusterSpec) -> Vec<Reference<'_>> {
     });
     let of_pod = spec.pod.iter().flat_map(|pod| of_pod(&pod["spec"]));
     let mut all: Vec<Reference<'_>> = client_tls.chain(login).chain(of_pod).collect();
-    let mut volumes = spec.pod.iter().flat_map(|pod| items(&pod["spec"]["volumes"]));
-    if volumes.any(|volume| volume["csi"]["driver"] == SECRETS_STORE) {
+    if secrets_come_with_pods(spec) {
         all.retain(|it| it.kind != Kind::Secret);
     }
     all

@@ -5,17 +5,15 @@ use std::collections::BTreeMap;
 use jiff::Timestamp;
 use kube::ResourceExt;
 
-use super::{MemberFacts, ObservedCluster};
+use super::ObservedCluster;
 use crate::{
-    api::v1alpha1::{
-        MessageQueueCluster, MessageQueueClusterStatus, Reason, RecoverySource, VERIFICATION_LABEL, object_labels,
-    },
+    api::v1alpha1::{ArchiveRecovery, MessageQueueCluster, Reason, RecoverySource, VERIFICATION_LABEL, object_labels},
     broker_admin::{AdminError, RestoreProgress},
     controllers::{
         Context, Error,
         blocker::Blocker,
         jobs::observe::{LoaderFacts, loaders},
-        snapshots::{Copies, Source},
+        snapshots::{self, Copies, Source},
     },
 };
 
@@ -25,7 +23,8 @@ pub const COMPONENT: &str = "restore";
 /// The state of `bootstrap.recovery`.
 #[derive(Clone, Debug)]
 pub struct RestoreFacts {
-    /// None if the spec names no backup. Data that was already received is then discarded.
+    pub archive: Option<ArchiveRecovery>,
+    /// None if the spec names no backup in snapshots. Data that was already received is then discarded.
     pub source: Option<Result<Source, Blocker>>,
     /// By name, the Jobs that send the backup to the founder.
     pub loaders: BTreeMap<String, LoaderFacts>,
@@ -43,11 +42,15 @@ pub(super) async fn observe(
     let recovery = mqc.spec.bootstrap.as_ref().and_then(|bootstrap| bootstrap.recovery.as_ref());
     let status = mqc.status_or_default();
     // Without a founder, no data was received.
-    let is_over = is_founded(&status, observed) || (recovery.is_none() && status.founder.is_none());
+    let is_over = observed.is_founded(&status) || (recovery.is_none() && status.founder.is_none());
     if is_over || mqc.spec.hibernate {
         return Ok(None);
     }
-    let source = match recovery {
+    let archive = match recovery {
+        Some(recovery) => archive(ctx, mqc, recovery).await?,
+        None => None,
+    };
+    let source = match recovery.filter(|_| archive.is_none()) {
         Some(recovery) => Some(source(ctx, mqc, recovery).await?),
         None => None,
     };
@@ -64,15 +67,32 @@ pub(super) async fn observe(
         Some(endpoint) => Some(ctx.brokers.restore_progress(&endpoint).await),
         None => None,
     };
-    Ok(Some(RestoreFacts { source, loaders, progress }))
+    Ok(Some(RestoreFacts { archive, source, loaders, progress }))
 }
 
-/// Was the cluster ever founded? The brokers may be silent, so the status and the volumes count too.
-fn is_founded(status: &MessageQueueClusterStatus, observed: &ObservedCluster) -> bool {
-    let has_joined = |member: &MemberFacts| member.volume.as_ref().is_some_and(|volume| volume.member_uuid.is_some());
-    status.members.iter().any(|member| member.uuid.is_some())
-        || observed.members.values().any(has_joined)
-        || observed.health().any(|(_, health)| health.cluster_id.is_some())
+/// The archive that the spec names, itself or by a completed backup.
+async fn archive(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    from: &RecoverySource,
+) -> Result<Option<ArchiveRecovery>, Error> {
+    let Some(backup) = &from.backup else { return Ok(from.archive.clone()) };
+    let backup = snapshots::archived(ctx, &mqc.namespace_or_default(), &backup.name).await?;
+    Ok(backup.map(|backup| ArchiveRecovery {
+        store: backup.store,
+        encryption: backup.encryption,
+        backup: Some(backup.name),
+        // The backup's own `allowPartial` has decided that.
+        allow_partial: true,
+        ..ArchiveRecovery::default()
+    }))
+}
+
+impl ObservedCluster {
+    /// The archive that a cluster which is not founded yet begins with.
+    pub fn archive_recovery(&self) -> Option<&ArchiveRecovery> {
+        self.restore.as_ref()?.archive.as_ref()
+    }
 }
 
 async fn source(

@@ -10,7 +10,7 @@ use super::{
 use crate::{
     api::v1alpha1::{
         BROKER_CONTAINER, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, SERVING_LABEL,
-        TRIED_ZONES_ANNOTATION, keepsake_annotations,
+        SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, keepsake_annotations,
     },
     controllers::pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
 };
@@ -51,9 +51,13 @@ pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u
     ]
 }
 
-/// Annotations of StatefulSet and pod: the hash of the template's inputs, and the placement.
+/// Annotations of StatefulSet and pod: the hash of the template's inputs, the placement, and the source.
 fn noted(cluster: &ValidatedCluster, number: u32, inputs: &str) -> Value {
-    json!({ INPUTS_ANNOTATION: inputs, PLACEMENT_ANNOTATION: cluster.places.next(number).to_string() })
+    let mut noted = json!({ INPUTS_ANNOTATION: inputs, PLACEMENT_ANNOTATION: cluster.places.next(number).to_string() });
+    if let Some(source) = cluster.archives.source_of(number) {
+        noted[SOURCE_ANNOTATION] = json!(source.mark());
+    }
+    noted
 }
 
 fn member_selector(cluster: &ValidatedCluster, number: u32) -> Value {
@@ -165,6 +169,12 @@ fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
     }
     if let Some(login) = &cluster.template.certificate_login {
         login.add_to(&mut spec);
+    }
+    if let Some(archive) = &cluster.template.archive {
+        archive.add_to(&mut spec);
+    }
+    if let Some(source) = cluster.archives.source_of(number) {
+        source.add_to(&mut spec);
     }
     if !cluster.template.image_pull_secrets.is_empty() {
         spec["imagePullSecrets"] = json!(cluster.template.image_pull_secrets);

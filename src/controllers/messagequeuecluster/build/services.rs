@@ -85,8 +85,13 @@ pub fn disruption_budget(cluster: &ValidatedCluster, observed: &ObservedCluster,
     // The pod of a member that has left still counts, so the budget requires one more pod. Otherwise another pod could
     // be evicted in its place.
     let has_left = observed.leaving.remains.as_ref().is_some_and(|remains| remains.pod.is_some());
+    // Of a standby, only the pod that reads is Ready, and no client needs it.
+    let least = match plan.archives.standby {
+        Some(_) => 0,
+        None => members + usize::from(has_left) - usize::from(plan.spares_one),
+    };
     let fields = json!({ "spec": {
-        "minAvailable": members + usize::from(has_left) - usize::from(plan.spares_one),
+        "minAvailable": least,
         "unhealthyPodEvictionPolicy": "AlwaysAllow",
         "selector": { "matchLabels": cluster.names.selector() },
     }});

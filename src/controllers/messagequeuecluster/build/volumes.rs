@@ -13,7 +13,7 @@ use super::{
 };
 use crate::api::v1alpha1::{
     CLUSTER_ID_ANNOTATION, DeletionPolicy, FOUNDER_ANNOTATION, MADE_FOR_ANNOTATION, MEMBER_UUID_ANNOTATION,
-    ZONE_ANNOTATION, keepsake_annotations,
+    STANDBY_ANNOTATION, ZONE_ANNOTATION, keepsake_annotations,
 };
 
 /// One object for each volume whose annotations or owner may have to change. With `deletionPolicy: Delete`, the cluster
@@ -23,7 +23,8 @@ use crate::api::v1alpha1::{
 pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, plan: &ClusterPlan) -> Vec<Object> {
     let existing = observed.members.iter().filter_map(|(n, m)| Some((*n, m, m.volume.as_ref()?)));
     let is_due = |number, volume: &VolumeFacts| {
-        plan.guard.cluster_id().is_some() || volume.owned != goes(cluster, number, volume, plan)
+        let is_unmarked = plan.archives.standby.is_some() && !volume.of_standby;
+        plan.guard.cluster_id().is_some() || is_unmarked || volume.owned != goes(cluster, number, volume, plan)
     };
     existing
         .filter(|(number, _, volume)| is_due(*number, volume))
@@ -55,6 +56,7 @@ fn object(
     let member_uuid = joined.map(|h| h.member_uuid.clone()).or_else(|| volume.member_uuid.clone());
     // A member whose claim was never bound may still be placed in another zone.
     let zone = cluster.places.present_zone(number).filter(|_| member.was_bound());
+    let of_standby = plan.archives.standby.is_some() || cluster.archives.was_standby;
     // Server-side apply removes fields that are left out, so known values are repeated.
     let known = [
         (CLUSTER_ID_ANNOTATION, id.map(str::to_owned).or_else(|| volume.cluster_id.clone())),
@@ -62,6 +64,7 @@ fn object(
         (ZONE_ANNOTATION, zone.map(str::to_owned)),
         (MADE_FOR_ANNOTATION, joined.map(|_| cluster.authority_name.clone()).or_else(|| volume.made_for.clone())),
         (MEMBER_UUID_ANNOTATION, member_uuid),
+        (STANDBY_ANNOTATION, of_standby.then(|| "true".to_owned())),
     ];
     let known = known.into_iter().filter_map(|(key, value)| Some((key.to_owned(), json!(value?))));
     let kept = keepsake_annotations().into_iter().map(|(key, value)| (key, json!(value)));

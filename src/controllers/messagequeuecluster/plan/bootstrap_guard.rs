@@ -34,6 +34,8 @@ pub enum BootstrapGuard {
     Record { cluster_id: String, founder: Option<Founder>, adopted: bool },
     /// Ask this member to found the cluster.
     Found { cluster_id: String, member: u32 },
+    /// A standby is not founded until it is promoted.
+    Standby,
     /// The cluster is founded.
     Founded { cluster_id: String },
     /// The cluster is known, but most of its disks are blank.
@@ -49,7 +51,7 @@ impl BootstrapGuard {
             Self::Record { cluster_id, .. } | Self::Found { cluster_id, .. } | Self::Founded { cluster_id } => {
                 Some(cluster_id)
             }
-            Self::Wait(_) | Self::DataLost(_) | Self::Foreign(_) => None,
+            Self::Wait(_) | Self::Standby | Self::DataLost(_) | Self::Foreign(_) => None,
         }
     }
 }

@@ -42,7 +42,7 @@ pub fn recovery(
 }
 
 fn due(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> Option<Recovery> {
-    if cluster.hibernate || cluster.frozen || cluster.paused {
+    if cluster.hibernate || cluster.frozen || cluster.paused || observed.has_stepped_down() {
         return None;
     }
     let since = observed.quorum_lost_since?;

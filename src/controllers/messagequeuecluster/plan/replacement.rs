@@ -2,10 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use super::super::{observe::ObservedCluster, validate::ValidatedCluster};
+use super::super::{archives::Beginning, observe::ObservedCluster, validate::ValidatedCluster};
 use crate::{api::v1alpha1::MessageQueueClusterStatus, controllers::counted::counted};
 
 pub fn due(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32> {
+    // A standby's members have no replicas to move, and a cluster that has stepped down is about to be deleted.
+    if cluster.archives.beginning != Beginning::Other || observed.has_stepped_down() {
+        return None;
+    }
     let is_member = |number: &u32| cluster.members.contains(number) && cluster.going != Some(*number);
     let lost = observed.lost.keys().copied().find(is_member);
     lost.or_else(|| cluster.members.iter().copied().find(|n| is_member(n) && cluster.places.is_drained(*n)))

@@ -58,7 +58,14 @@ struct Turn<'a> {
     broken: bool,
 }
 
-pub fn roll(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf: &str, now: Timestamp) -> Roll {
+/// `hold` says why no member that runs may be restarted now.
+pub fn roll(
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    leaf: &str,
+    hold: Option<&str>,
+    now: Timestamp,
+) -> Roll {
     let absent = MemberFacts::default();
     let replicas = i32::from(!cluster.hibernate);
     let inputs = cluster.current_inputs(leaf);
@@ -73,9 +80,11 @@ pub fn roll(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf: &str, 
         let set = turn.member.stateful_set.as_ref();
         // The pod is up to date, so its StatefulSet has only lost its annotation.
         let unlabelled = turn.set_differs && turn.member.pod.is_some() && !turn.pod_differs;
-        // The lowest epoch and the placement apply to the next pod, and need no restart.
-        let is_late =
-            |s: &StatefulSetFacts| s.least_epoch != least_epoch || s.placement.as_ref() != Some(&turn.placement);
+        // The lowest epoch, the placement and the end of a source apply to the next pod, and need no restart.
+        let is_late = |s: &StatefulSetFacts| {
+            let has_former_source = s.source.is_some() && cluster.archives.source_of(turn.number).is_none();
+            s.least_epoch != least_epoch || s.placement.as_ref() != Some(&turn.placement) || has_former_source
+        };
         let late = !turn.set_differs && set.is_some_and(is_late);
         if set.is_none_or(|s| s.replicas != replicas) || !turn.member.has_config || unlabelled || late {
             roll.write.insert(turn.number);
@@ -96,7 +105,8 @@ pub fn roll(cluster: &ValidatedCluster, observed: &ObservedCluster, leaf: &str, 
     }
     let Some(next) = next_turn(cluster, observed, &turns) else { return roll };
     let broken = next.broken && !spoiled_others(&turns, next.number);
-    let why = (!broken).then(|| others_unfit(&cluster.names, &cluster.members, observed, next.number)).flatten();
+    let unfit = || others_unfit(&cluster.names, &cluster.members, observed, next.number);
+    let why = (!broken).then(|| hold.map(str::to_owned).or_else(unfit)).flatten();
     let name = cluster.names.pod(next.number);
     if let Some(why) = why {
         roll.held = Some(format!("{name} waits for its turn: {why}"));
@@ -125,13 +135,15 @@ fn turn<'a>(
     now: Timestamp,
 ) -> Turn<'a> {
     let differs = |noted: &Option<String>| noted.as_ref().is_none_or(|noted| !inputs.contains(noted));
+    let source = cluster.archives.source_of(number).map(|source| source.mark());
+    let lacks_source = |noted: &Option<String>| source.is_some() && *noted != source;
     let podless = member.podless_since.is_some_and(|since| elapsed(since, now) >= PODLESS);
     Turn {
         number,
         member,
         placement: cluster.places.next(number).to_string(),
-        set_differs: member.stateful_set.as_ref().is_none_or(|s| differs(&s.inputs)),
-        pod_differs: member.pod.as_ref().is_some_and(|p| differs(&p.inputs)),
+        set_differs: member.stateful_set.as_ref().is_none_or(|s| differs(&s.inputs) || lacks_source(&s.source)),
+        pod_differs: member.pod.as_ref().is_some_and(|p| differs(&p.inputs) || lacks_source(&p.source)),
         broken: match &member.pod {
             Some(pod) => pod.cannot_run(now),
             None => podless,

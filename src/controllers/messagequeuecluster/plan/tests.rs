@@ -115,6 +115,7 @@ fn seen(mqc: &MessageQueueCluster, health: impl Fn(u32) -> Health) -> ObservedCl
                     name: None,
                     waits_since: None,
                     owned: false,
+                    of_standby: false,
                 }),
                 answer: Some(Ok(health(number))),
                 ..MemberFacts::default()

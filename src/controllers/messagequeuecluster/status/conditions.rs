@@ -18,6 +18,7 @@ use crate::{
 };
 
 mod alarms;
+mod archives;
 mod backups;
 mod progressing;
 mod silent_nodes;
@@ -25,6 +26,7 @@ mod zone_faults;
 
 use super::planned::Planned;
 use alarms::{publishers_wait, transient_queues_full};
+pub use archives::ArchiveFindings;
 pub use progressing::progressing;
 use silent_nodes::members_not_ready;
 use zone_faults::would_stop;
@@ -52,6 +54,7 @@ pub struct Picture<'a> {
     pub stuck_since: Option<Timestamp>,
     /// Members that are not ready because the operator adds, restarts or removes them.
     pub planned: Planned,
+    pub archives: ArchiveFindings,
     /// Do the brokers start again after a hibernation?
     pub waking: bool,
     /// Have replicas been missing or behind for long, without any progress?
@@ -74,10 +77,11 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
         (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
         (ConditionType::BackupVerified, backups::verified(&picture.observed.schedules)),
     ];
-    always.into_iter().chain(sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)))).collect()
+    let sometimes = sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)));
+    always.into_iter().chain(sometimes).chain(picture.archives.conditions.iter().cloned()).collect()
 }
 
-/// Is the whole spec in effect? Unless the cluster is hibernated, it then also serves clients.
+/// Is the whole spec in effect? Unless the cluster is hibernated, a standby or handed over, it then also serves clients.
 pub fn ready(p: &Picture<'_>) -> Verdict {
     match not_ready(p).or_else(|| publishers_wait(p.observed)) {
         Some((reason, message)) => Verdict::new(Truth::False, reason, message),
@@ -85,12 +89,16 @@ pub fn ready(p: &Picture<'_>) -> Verdict {
             Verdict::new(Truth::True, Reason::Hibernated, "no broker runs; the volumes are kept")
         }
         None => {
+            if let Some((reason, message)) = &p.archives.closed {
+                return Verdict::new(Truth::True, *reason, message);
+            }
             let count = p.cluster.map_or(0, |c| c.members.len());
             let fewer = p.cluster.and_then(|c| Some((c.wanted_factor, c.unreached_factor?)));
             let fewer = fewer.map_or_else(String::new, |(factor, asked)| fewer_replicas(factor, asked));
             let unknown = p.cluster.and_then(|c| c.unknown_drained_zone.as_ref());
             let unknown = unknown.map_or_else(String::new, |zone| format!("; {zone}"));
-            let message = format!("{count} of {} ready{fewer}{unknown}", there_are(count, "member"));
+            let past = if p.archives.is_past_standby { "; it was promoted, so standby changes nothing" } else { "" };
+            let message = format!("{count} of {} ready{fewer}{unknown}{past}", there_are(count, "member"));
             Verdict::new(Truth::True, Reason::AllMembersReady, message)
         }
     }
@@ -109,7 +117,7 @@ fn fewer_replicas(factor: i32, asked: i32) -> String {
 
 /// The first reason why the cluster is not Ready. The reasons are in the order of a cluster's start.
 fn not_ready(p: &Picture<'_>) -> Option<(Reason, String)> {
-    members_differ(p).or_else(|| p.definitions.clone())
+    members_differ(p).or_else(|| p.definitions.clone()).or_else(|| p.archives.unmet.first().cloned())
 }
 
 /// Definitions that are missing or refused. They hold up no other change.
@@ -157,7 +165,8 @@ fn refused(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, Strin
     };
     let held = p.held.iter().chain(&p.plan.held);
     let held = held.filter(|b| is_held_for_good(b));
-    p.blockers.iter().filter(is_refusal).chain(held).next().map(|b| (b.reason, b.message.clone()))
+    let first = p.blockers.iter().filter(is_refusal).chain(held).next();
+    first.map(|b| (b.reason, b.message.clone())).or_else(|| p.archives.stalled())
 }
 
 /// Does the decision stay held back until a person acts?
@@ -180,13 +189,17 @@ fn unapplied(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, Str
     })
 }
 
-/// Is a change being put into effect? Receiving a backup does not count, since it may take very long.
+/// Is a change being put into effect? Receiving a backup or copying all queues does not count, since it may take very
+/// long.
 pub fn is_being_changed(p: &Picture<'_>) -> bool {
     let Some(cluster) = p.cluster.filter(|c| !c.paused) else { return false };
     let waits = refused(p, cluster).is_some()
         || matches!(p.plan.guard, BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_));
-    let left =
-        not_ready(p).is_some_and(|(reason, _)| !matches!(reason, Reason::Restoring | Reason::DefinitionsRefused));
+    let has_no_limit = |reason| {
+        use Reason::{ArchiveStarting, DefinitionsRefused, QueuesLackCopies, ReadingArchive, Restoring};
+        matches!(reason, Restoring | ReadingArchive | ArchiveStarting | QueuesLackCopies | DefinitionsRefused)
+    };
+    let left = not_ready(p).is_some_and(|(reason, _)| !has_no_limit(reason));
     left && !waits && (p.changed || p.waking || !p.plan.outdated.is_empty() || cluster.surplus > 0)
 }
 
@@ -211,11 +224,18 @@ fn incomplete(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, St
     match &p.plan.guard {
         BootstrapGuard::Wait(what) => return trouble.or_else(|| Some((Reason::WaitingForMembers, what.clone()))),
         BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => return Some(beginning(p)),
+        BootstrapGuard::Standby => return trouble.or_else(|| standing_by(p, cluster)),
         BootstrapGuard::Founded { .. } | BootstrapGuard::DataLost(_) | BootstrapGuard::Foreign(_) => {}
     }
     if p.observed.quorum_member().is_none() {
         let who = unready.join(", ");
         return trouble.or_else(|| Some((Reason::QuorumLost, format!("no member has a quorum; not ready: {who}"))));
+    }
+    if let Some((reason, lacking)) = p.archives.about(Reason::QueuesLackCopies) {
+        let why = trouble
+            .map(|(_, why)| why)
+            .or_else(|| unready.first().map(|_| format!("not ready: {}", unready.join(", "))));
+        return Some((reason, why.map_or(lacking.clone(), |why| format!("{lacking}; {why}"))));
     }
     if !unready.is_empty() {
         let as_planned = || awaited(p, cluster).filter(|_| unplanned(p, cluster).is_empty());
@@ -241,10 +261,23 @@ fn resizing(p: &Picture<'_>) -> Option<(Reason, String)> {
 
 /// What a new cluster is waiting for.
 fn beginning(p: &Picture<'_>) -> (Reason, String) {
-    match &p.plan.restore {
-        Some(restore) => (restore.state.reason, restore.state.message.clone()),
-        None => (Reason::Bootstrapping, "founding the cluster".into()),
+    match (p.archives.unmet.first(), &p.plan.restore) {
+        (Some(unmet), _) => unmet.clone(),
+        (None, Some(restore)) => (restore.state.reason, restore.state.message.clone()),
+        (None, None) => (Reason::Bootstrapping, "founding the cluster".into()),
     }
+}
+
+/// What a standby is waiting for. Its members need not be ready.
+fn standing_by(p: &Picture<'_>, cluster: &ValidatedCluster) -> Option<(Reason, String)> {
+    let is_silent = |number: &u32| p.observed.members.get(number).and_then(MemberFacts::health).is_none();
+    let silent = cluster.members.iter().filter(|number| is_silent(number)).map(|number| cluster.names.pod(*number));
+    let silent = silent.collect::<Vec<_>>().join(", ");
+    let promotion = || p.archives.about(Reason::Promoting).or_else(|| p.archives.about(Reason::WaitingForHandOver));
+    let rolls = || (!p.plan.outdated.is_empty()).then(|| (Reason::RollingOut, rolling(p, cluster)));
+    let waits = || (!silent.is_empty()).then(|| (Reason::WaitingForMembers, format!("waiting for {silent} to answer")));
+    let reads = || p.archives.about(Reason::ReadingArchive);
+    promotion().or_else(rolls).or_else(waits).or_else(|| resizing(p)).or_else(reads)
 }
 
 fn rolling(p: &Picture<'_>, cluster: &ValidatedCluster) -> String {
@@ -345,7 +378,12 @@ pub fn state(member: &MemberFacts) -> String {
 
 /// Can clients publish and consume?
 pub fn available(p: &Picture<'_>) -> Verdict {
-    let verdict = serving(p);
+    let verdict = match (serving(p), &p.archives.closed) {
+        // A hand-over needs the quorum.
+        (lost, Some((Reason::HandingOver | Reason::HandedOver, _))) if lost.reason == Reason::QuorumLost => lost,
+        (_, Some((reason, message))) => Verdict::new(Truth::False, *reason, message),
+        (verdict, None) => verdict,
+    };
     match p.cluster {
         // A hibernated cluster serves until its brokers have stopped.
         Some(cluster) if cluster.hibernate && verdict.status != Truth::True => {
@@ -427,6 +465,9 @@ fn attention(p: &Picture<'_>) -> Option<(Reason, String)> {
         |b: &&Blocker| matches!(b.reason, Reason::RestoreBlocked | Reason::BackupDamaged) || is_held_for_good(b);
     if let Some(blocked) = p.plan.held.iter().find(needs_somebody) {
         return Some((blocked.reason, blocked.message.clone()));
+    }
+    if let Some(trouble) = p.archives.attention() {
+        return Some(trouble);
     }
     if cluster.hibernate || !p.was_founded {
         return None;
@@ -548,6 +589,9 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
     }
     if let Some(outgrown) = p.held.iter().find(|b| b.reason == Reason::FactorFixedAtFounding) {
         return no(outgrown.reason, outgrown.message.clone());
+    }
+    if p.plan.guard == BootstrapGuard::Standby {
+        return Verdict::new(Truth::Unknown, Reason::Standby, "a standby has one copy of its queues");
     }
     let answers: Vec<_> = p.observed.health().collect();
     if answers.is_empty() || !p.was_founded {

@@ -44,6 +44,11 @@ pub fn planned(
         }
         let created = member.stateful_set.as_ref().map(|set| set.created);
         let is_new = created.is_none_or(|at| at.is_some_and(|at| is_recent(at, now)));
+        // The other members join only after the founder has read its archive.
+        let promoted = status.standby.as_ref().and_then(|standby| standby.promoted_at.as_ref());
+        let founded =
+            promoted.or(status.restore.as_ref().and_then(|it| it.archive.as_ref().and(it.completed_at.as_ref())));
+        let is_new = is_new || founded.and_then(|at| at.parse().ok()).is_some_and(|at| is_recent(at, now));
         is_new.then_some(Reason::Scaling).or_else(|| restarted.map(|_| Reason::RollingOut))
     };
     let members = cluster.members.iter().filter(|n| !observed.members.get(n).is_some_and(MemberFacts::is_ready));

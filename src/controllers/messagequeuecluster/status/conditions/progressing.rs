@@ -5,7 +5,8 @@ use super::{
         super::conditions::{Truth, Verdict},
         plan::BootstrapGuard,
     },
-    Picture, awaited, beginning, catching_up, members_not_ready, resizing, rolling, still_running, unready,
+    Picture, awaited, beginning, catching_up, members_not_ready, resizing, rolling, standing_by, still_running,
+    unready,
 };
 use crate::{
     api::v1alpha1::Reason,
@@ -51,6 +52,7 @@ fn under_way(p: &Picture<'_>) -> Option<(Reason, String)> {
         BootstrapGuard::Wait(what) if !p.was_founded => return Some((Reason::CreatingMembers, what.clone())),
         BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => return Some(beginning(p)),
         _ if !new.is_empty() => return Some((Reason::Scaling, format!("adding {}", new.join(", ")))),
+        BootstrapGuard::Standby => return standing_by(p, cluster),
         _ => {}
     }
     let joins =
@@ -74,5 +76,6 @@ fn under_way(p: &Picture<'_>) -> Option<(Reason, String)> {
     }
     let importing = || p.definitions.clone().filter(|(reason, _)| *reason == Reason::ImportingDefinitions);
     let importing = || importing().filter(|_| p.observed.quorum_member().is_some());
-    resizing(p).or_else(|| awaited(p, cluster)).or_else(importing).or_else(|| catching_up(p))
+    let archives = || p.archives.about(Reason::HandingOver).or_else(|| p.archives.about(Reason::ArchiveStarting));
+    resizing(p).or_else(|| awaited(p, cluster)).or_else(importing).or_else(archives).or_else(|| catching_up(p))
 }

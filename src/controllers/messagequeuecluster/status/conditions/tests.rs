@@ -57,6 +57,7 @@ impl Scene {
             blockers: vec![],
             plan: ClusterPlan {
                 restore: None,
+                archives: Default::default(),
                 hands_off: false,
                 guard: BootstrapGuard::Founded { cluster_id: "c1".into() },
                 leaf: LeafPlan::Keep { id: "l".into() },
@@ -113,6 +114,7 @@ impl Scene {
             changed: self.changed,
             stuck_since: self.stuck_since,
             planned: self.planned.clone(),
+            archives: ArchiveFindings::default(),
             waking: self.waking,
             lacking_lasts: self.lacking_lasts,
         }

@@ -1,0 +1,71 @@
+//! Plans how a new cluster begins with a point of an archive. The founder reads it by itself, so there are no Jobs.
+
+use super::{
+    super::{observe::ObservedCluster, validate::ValidatedCluster},
+    source::{Reader, SourceStep},
+};
+use crate::{
+    api::v1alpha1::{MessageQueueClusterStatus, Reason},
+    broker_admin::{SourceStage, Until},
+    controllers::{archive_store::place, blocker::Blocker},
+};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ArchiveRestore {
+    pub step: Option<SourceStep>,
+    /// The progress, or why there is none.
+    pub state: Blocker,
+    /// The archive that the founder is about to read. The status has it before the founder is told, since the founder
+    /// does not say from where its data is.
+    pub begins: Option<String>,
+}
+
+pub fn restore(
+    cluster: &ValidatedCluster,
+    status: &MessageQueueClusterStatus,
+    observed: &ObservedCluster,
+    until: &Until,
+    allow_partial: bool,
+) -> ArchiveRestore {
+    let restoring = |step, message: String| ArchiveRestore {
+        step,
+        state: Blocker { reason: Reason::Restoring, message },
+        begins: None,
+    };
+    let reader = Reader::find(cluster, observed).filter(|reader| reader.has_source);
+    let (Some(reader), Some(source)) = (reader, &cluster.archives.source) else {
+        return restoring(None, "waiting for the first member to start with the archive".into());
+    };
+    let wanted = place(&source.mounted.store);
+    let is_noted = status.restore.as_ref().is_some_and(|restore| restore.archive.as_ref() == Some(&wanted));
+    let read = Some(SourceStep::Read { until: until.clone(), allow_partial });
+    let founding = || format!("founding the cluster from {wanted}");
+    let mut restore = match (&reader.progress.order, reader.progress.stage) {
+        (_, SourceStage::Done) => return restoring(None, founding()),
+        (None, _) => {
+            let begins = Some(wanted.clone()).filter(|_| !is_noted);
+            return ArchiveRestore { begins, ..restoring(read.filter(|_| is_noted), format!("opening {wanted}")) };
+        }
+        (Some(order), _) if order.until != *until || !is_noted => {
+            return restoring(Some(SourceStep::Discard), DISCARDING.into());
+        }
+        (Some(order), _) if order.allow_partial != allow_partial => return restoring(read, reader.reading()),
+        (_, SourceStage::Complete) => restoring(Some(SourceStep::Apply { promotion: None, allow_partial }), founding()),
+        (_, SourceStage::Founding) => restoring(None, founding()),
+        _ => restoring(None, reader.reading()),
+    };
+    restore.state = reader.trouble().unwrap_or(restore.state);
+    restore
+}
+
+const DISCARDING: &str = "discarding what was read of an archive, which the spec no longer names";
+
+/// Discards what the founder has read, once the spec names no archive. None if it has read nothing.
+pub fn given_up(observed: &ObservedCluster) -> Option<ArchiveRestore> {
+    // A backup that cannot be looked at may still be the one that was read.
+    let is_unknown = observed.restore.as_ref().is_some_and(|facts| matches!(facts.source, Some(Err(_))));
+    let read = observed.source().filter(|source| source.stage != SourceStage::Done && !is_unknown)?;
+    read.order.as_ref().filter(|order| order.until != Until::Promoted)?;
+    let state = Blocker { reason: Reason::Restoring, message: DISCARDING.into() };
+    Some(ArchiveRestore { step: Some(SourceStep::Discard), state, begins: None })
+}

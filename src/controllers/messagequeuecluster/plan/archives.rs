@@ -1,0 +1,90 @@
+//! All decisions about archives: the source that a new cluster reads, and the hand-over of a founded one.
+
+use super::{
+    super::{
+        archives::{Beginning, knows_archives},
+        observe::ObservedCluster,
+        validate::ValidatedCluster,
+    },
+    BootstrapGuard,
+    archive_restore::{self, ArchiveRestore},
+    bootstrap_guard,
+    hand_over::{self, HandOver},
+    source::SourceStep,
+    standby::{self, Standby},
+};
+use crate::api::v1alpha1::{MessageQueueCluster, Reason};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ArchivePlan {
+    pub restore: Option<ArchiveRestore>,
+    /// Some from the time when all members have answered that they are blank, until the standby is promoted.
+    pub standby: Option<Standby>,
+    pub hand_over: HandOver,
+    /// Why no running member is restarted now.
+    pub holds_roll: Option<&'static str>,
+    /// The founder is not asked to found the cluster empty or with snapshots.
+    pub holds_founding: bool,
+}
+
+impl ArchivePlan {
+    pub fn source_step(&self) -> Option<&SourceStep> {
+        let of_standby = self.standby.as_ref().and_then(|standby| standby.step.as_ref());
+        of_standby.or_else(|| self.restore.as_ref()?.step.as_ref())
+    }
+}
+
+/// Also returns the guard, which a standby changes. `has_snapshots`: the founder has, or is to get, data of snapshots.
+pub fn plan(
+    mqc: &MessageQueueCluster,
+    cluster: &ValidatedCluster,
+    observed: &ObservedCluster,
+    has_snapshots: bool,
+    fresh_id: &str,
+) -> (ArchivePlan, BootstrapGuard) {
+    let status = mqc.status_or_default();
+    let mut guard = bootstrap_guard::decide(cluster, &status, observed, fresh_id);
+    let mut plan = ArchivePlan {
+        hand_over: hand_over::hand_over(mqc, cluster, observed),
+        holds_roll: hand_over::holds_roll(cluster, observed),
+        ..ArchivePlan::default()
+    };
+    let is_blank = match guard {
+        BootstrapGuard::Record { .. } | BootstrapGuard::Found { .. } => !observed.is_founded(&status),
+        BootstrapGuard::Wait(_) => cluster.archives.was_standby,
+        _ => false,
+    };
+    match &cluster.archives.beginning {
+        _ if !is_blank || bootstrap_guard::leftovers(&status, observed).is_some() => {}
+        Beginning::Other => plan.restore = archive_restore::given_up(observed),
+        // What the founder has of snapshots is discarded first.
+        _ if has_snapshots => {}
+        Beginning::Restore { until, allow_partial } => {
+            plan.restore = Some(archive_restore::restore(cluster, &status, observed, until, *allow_partial));
+        }
+        Beginning::Abandoned if !cluster.archives.was_standby => {}
+        Beginning::Standby { .. } | Beginning::Abandoned => {
+            let standby = standby::standby(mqc, cluster, observed);
+            guard = match (&standby.step, &cluster.archives.source) {
+                // The others were blank when the standby began, so a failover need not wait for their answers.
+                (Some(SourceStep::Apply { .. }), Some(source)) => {
+                    let alone = ValidatedCluster { members: vec![source.member], ..cluster.clone() };
+                    bootstrap_guard::decide(&alone, &status, observed, fresh_id)
+                }
+                _ => BootstrapGuard::Standby,
+            };
+            let goes_well = standby.promotion.as_ref().is_some_and(|state| state.reason == Reason::Promoting);
+            plan.holds_roll = goes_well.then_some("the standby is being promoted");
+            plan.standby = Some(standby);
+        }
+    }
+    (plan, guard)
+}
+
+/// May the founder found the cluster, empty or with snapshots? It must first run with the spec's archive, since it is
+/// the one that refuses a URL with pages.
+pub fn may_found(cluster: &ValidatedCluster, observed: &ObservedCluster, founder: u32, is_outdated: bool) -> bool {
+    let health = observed.members.get(&founder).and_then(|member| member.health());
+    let has_archive = health.is_some_and(knows_archives) && !is_outdated && !cluster.frozen;
+    cluster.archives.beginning == Beginning::Other && (cluster.template.archive.is_none() || has_archive)
+}

@@ -1,0 +1,76 @@
+//! What a restore from an archive and a standby have in common: one blank member reads the source.
+
+use super::super::{archives::knows_archives, observe::ObservedCluster, validate::ValidatedCluster};
+use crate::{
+    api::v1alpha1::Reason,
+    broker_admin::{Health, Promotion, SourceProgress, SourceTrouble, Until},
+    controllers::blocker::Blocker,
+};
+
+/// What the member is told.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum SourceStep {
+    Read {
+        until: Until,
+        allow_partial: bool,
+    },
+    /// Delete what was read. This is never a standby's data.
+    Discard,
+    /// Found the cluster with what was read.
+    Apply {
+        promotion: Option<Promotion>,
+        allow_partial: bool,
+    },
+    /// Withdraw a promotion that still waits.
+    Withdraw,
+}
+
+/// The member that reads, if it answers.
+pub struct Reader<'a> {
+    pub health: &'a Health,
+    pub progress: SourceProgress,
+    /// Does its pod have the source of the spec, and a broker that can read it?
+    pub has_source: bool,
+}
+
+impl<'a> Reader<'a> {
+    pub fn find(cluster: &ValidatedCluster, observed: &'a ObservedCluster) -> Option<Self> {
+        let source = cluster.archives.source.as_ref()?;
+        let member = observed.members.get(&source.member)?;
+        let health = member.health()?;
+        let is_mounted = member.pod.as_ref()?.source == Some(source.mark());
+        let has_source = is_mounted && knows_archives(health);
+        Some(Self { health, progress: health.source.clone().unwrap_or_default(), has_source })
+    }
+
+    /// What hinders the member.
+    pub fn trouble(&self) -> Option<Blocker> {
+        let (reason, said, advice) = match self.progress.trouble? {
+            SourceTrouble::StoreUnreachable => (Reason::StoreUnreachable, "the store does not answer", ""),
+            SourceTrouble::StoreRefuses => (Reason::StoreRefuses, "the store refuses", ""),
+            SourceTrouble::WrongKey => (Reason::WrongKey, "no key opens the archive", ""),
+            SourceTrouble::ArchiveDamaged => (Reason::ArchiveDamaged, "the archive is damaged", ""),
+            SourceTrouble::NeedsUpgrade => {
+                (Reason::NeedsUpgrade, "the archive is too new", "; set image or version to that of its writer")
+            }
+            SourceTrouble::NotThere => (Reason::NotInArchive, "the archive does not have it", ""),
+            SourceTrouble::NeedsAllowPartial => {
+                (Reason::NeedsAllowPartial, "the point is not exact", "; to accept that, set allowPartial in the spec")
+            }
+            SourceTrouble::SourceSilent => (Reason::SourceSilent, "the newest point is older than a minute", ""),
+            SourceTrouble::WaitsForHandOver => (Reason::WaitingForHandOver, "the primary has not handed over", ""),
+            SourceTrouble::ClaimedByAnother => (Reason::ClaimedByAnother, "another standby was promoted", ""),
+            SourceTrouble::OwnArchiveUnusable => {
+                (Reason::OwnArchiveUnusable, "its own archive is unusable", "; correct spec.archive")
+            }
+            SourceTrouble::DiskTrouble | SourceTrouble::Unknown => (Reason::RestoreBlocked, "it cannot go on", ""),
+        };
+        let said = self.progress.message.as_deref().unwrap_or(said);
+        Some(Blocker { reason, message: format!("{}: {said}{advice}", self.health.name) })
+    }
+
+    /// The progress of a member that has no point yet.
+    pub fn reading(&self) -> String {
+        format!("{} has read {} MiB of the archive", self.health.name, self.progress.bytes_read >> 20)
+    }
+}

@@ -1,0 +1,269 @@
+//! The conditions `ArchiveHealthy`, `Following` and `Superseded`, and what archives mean for the other conditions.
+
+use super::super::{
+    super::{
+        apply::ApplyOutcome,
+        observe::ObservedCluster,
+        plan::{BootstrapGuard, ClusterPlan, Reader},
+        validate::ValidatedCluster,
+    },
+    archives::time,
+};
+use crate::{
+    api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reason},
+    broker_admin::{ArchiveState, ArchiveStatus, HandOverStage, NamedQueues, SourceStage, SourceTrouble},
+    controllers::{
+        archive_store::place,
+        conditions::{Truth, Verdict},
+        counted::counted,
+    },
+};
+
+type Finding = (Reason, String);
+
+#[derive(Debug, Default)]
+pub struct ArchiveFindings {
+    pub conditions: Vec<(ConditionType, Verdict)>,
+    /// Why the cluster serves no clients, by design.
+    pub closed: Option<Finding>,
+    /// Why the spec is not in effect, the most important first.
+    pub unmet: Vec<Finding>,
+    /// What needs attention, though the spec is in effect.
+    pub failing: Option<Finding>,
+    /// Does the spec have `standby`, although the cluster was promoted?
+    pub is_past_standby: bool,
+}
+
+impl ArchiveFindings {
+    /// `status` has this pass's fields, and still the former conditions.
+    pub fn of(
+        mqc: &MessageQueueCluster,
+        cluster: &ValidatedCluster,
+        observed: &ObservedCluster,
+        plan: &ClusterPlan,
+        outcome: &ApplyOutcome,
+        status: &MessageQueueClusterStatus,
+    ) -> Self {
+        let promoted = status.standby.as_ref().filter(|standby| standby.promoted_at.is_some());
+        let mut found = Self { is_past_standby: promoted.is_some() && mqc.spec.standby.is_some(), ..Self::default() };
+        let superseded = superseded(observed, status);
+        if cluster.hibernate {
+            found.conditions.extend(superseded.map(|verdict| (ConditionType::Superseded, verdict)));
+            return found;
+        }
+        let archives = &plan.archives;
+        let states = [
+            outcome.founding_refused.as_ref(),
+            archives.restore.as_ref().map(|restore| &restore.state),
+            archives.standby.as_ref().and_then(|standby| standby.promotion.as_ref()),
+            outcome.held.iter().find(|held| held.reason == Reason::HandingOver),
+            archives.hand_over.state.as_ref().filter(|_| superseded.is_none()),
+        ];
+        found.unmet.extend(states.into_iter().flatten().map(|state| (state.reason, state.message.clone())));
+        found.unmet.extend(lacking_copies(observed));
+        if promoted.is_some_and(|standby| standby.unfenced) {
+            let message = "the former primary may still serve, since its store does not know of the forced failover: stop it, or let this cluster reach that store; keep spec.standby until then";
+            let said = observed.source().and_then(|source| source.message.as_ref());
+            found.unmet.push((Reason::Unfenced, said.map_or(message.into(), |said| format!("{message} ({said})"))));
+        }
+        if archives.standby.is_some() {
+            found.note_standby(cluster, observed);
+        } else if let Some(superseded) = superseded {
+            let said = (Reason::Superseded, superseded.message.clone());
+            // After a planned hand-over, this is what the spec asks for.
+            let is_planned = mqc.spec.archive.as_ref().is_some_and(|archive| archive.hand_over);
+            found.unmet.splice(..0, (!is_planned).then(|| said.clone()));
+            found.closed = Some(said);
+            found.conditions.push((ConditionType::Superseded, superseded));
+        } else {
+            found.closed = handing_over(observed);
+            found.note_own_archive(cluster, observed, plan, status);
+        }
+        found
+    }
+
+    fn note_standby(&mut self, cluster: &ValidatedCluster, observed: &ObservedCluster) {
+        self.closed = Some((Reason::Standby, "a standby serves no clients until it is promoted".into()));
+        let reader = Reader::find(cluster, observed);
+        let following = following(cluster, reader.as_ref());
+        if following.status != Truth::True {
+            self.unmet.push((following.reason, following.message.clone()));
+        }
+        self.conditions.push((ConditionType::Following, following));
+        if cluster.template.archive.is_some() {
+            let verdict = match reader.and_then(|it| it.trouble()).filter(|it| it.reason == Reason::OwnArchiveUnusable)
+            {
+                Some(trouble) => {
+                    self.unmet.push((trouble.reason, trouble.message.clone()));
+                    Verdict::new(Truth::False, trouble.reason, trouble.message)
+                }
+                None => Verdict::new(Truth::Unknown, Reason::Standby, "the archive begins with the promotion"),
+            };
+            self.conditions.push((ConditionType::ArchiveHealthy, verdict));
+        }
+    }
+
+    fn note_own_archive(
+        &mut self,
+        cluster: &ValidatedCluster,
+        observed: &ObservedCluster,
+        plan: &ClusterPlan,
+        status: &MessageQueueClusterStatus,
+    ) {
+        let Some(wanted) = &cluster.template.archive else { return };
+        let is_founded = matches!(plan.guard, BootstrapGuard::Founded { .. });
+        let verdict = match (observed.archive().filter(|_| is_founded), &self.closed) {
+            (Some(_), Some((Reason::HandedOver, message))) => Verdict::new(Truth::True, Reason::HandedOver, message),
+            (Some(archive), _) => healthy(archive),
+            (None, _) => Verdict::new(Truth::Unknown, Reason::NoAnswer, "no broker says how the archive is"),
+        };
+        let said = (verdict.reason, verdict.message.clone());
+        // Once the archive has begun, a store that is away does not undo the spec.
+        let store = status.archive.as_ref().and_then(|archive| archive.store.as_ref());
+        let has_begun = store == Some(&place(&wanted.mounted.store));
+        match said.0 {
+            _ if !is_founded || (cluster.paused && !has_begun) => {}
+            // The members may still write to a former store.
+            _ if !plan.outdated.is_empty() && !has_begun => {}
+            reason if needs_a_person(reason) => self.unmet.push(said),
+            Reason::StoreUnreachable | Reason::StoreRefuses if has_begun => self.failing = Some(said),
+            _ if has_begun => {}
+            _ if verdict.status == Truth::True => self.unmet.push((Reason::ArchiveStarting, STARTING.into())),
+            _ => self.unmet.push(said),
+        }
+        self.conditions.push((ConditionType::ArchiveHealthy, verdict));
+    }
+
+    /// What does not continue until a person acts.
+    pub fn stalled(&self) -> Option<Finding> {
+        self.unmet.iter().find(|(reason, _)| needs_a_person(*reason)).cloned()
+    }
+
+    pub fn attention(&self) -> Option<Finding> {
+        let is_trouble = |(reason, _): &&Finding| {
+            use Reason::{OwnArchiveUnusable, RestoreBlocked, SourceSilent, StoreRefuses, StoreUnreachable, Unfenced};
+            matches!(
+                reason,
+                StoreUnreachable | StoreRefuses | SourceSilent | OwnArchiveUnusable | RestoreBlocked | Unfenced
+            )
+        };
+        self.stalled().or_else(|| self.unmet.iter().find(is_trouble).or(self.failing.as_ref()).cloned())
+    }
+
+    pub fn about(&self, wanted: Reason) -> Option<Finding> {
+        self.unmet.iter().find(|(reason, _)| *reason == wanted).cloned()
+    }
+}
+
+fn needs_a_person(reason: Reason) -> bool {
+    matches!(
+        reason,
+        Reason::ArchiveTaken
+            | Reason::WrongKey
+            | Reason::ArchiveDamaged
+            | Reason::NeedsUpgrade
+            | Reason::NotInArchive
+            | Reason::NeedsAllowPartial
+            | Reason::ClaimedByAnother
+            | Reason::PromotionRefused
+            | Reason::HandOverFailed
+            | Reason::Superseded
+    )
+}
+
+const STARTING: &str = "the archive is being begun";
+
+fn healthy(archive: &ArchiveStatus) -> Verdict {
+    let (status, reason, said) = match archive.state {
+        ArchiveState::Healthy if archive.continuous => (Truth::True, Reason::Healthy, "the archive is up to date"),
+        ArchiveState::Healthy => (Truth::True, Reason::Healthy, "the archive takes backups"),
+        ArchiveState::Starting => (Truth::Unknown, Reason::ArchiveStarting, STARTING),
+        ArchiveState::Unknown => (Truth::Unknown, Reason::NoAnswer, "this operator does not know the archive's state"),
+        ArchiveState::WaitingForMembers => (Truth::False, Reason::WaitingForMembers, "a member lacks the archive"),
+        ArchiveState::StoreUnreachable => (Truth::False, Reason::StoreUnreachable, "the store does not answer"),
+        ArchiveState::StoreRefuses => (Truth::False, Reason::StoreRefuses, "the store refuses"),
+        ArchiveState::ArchiveTaken => (Truth::False, Reason::ArchiveTaken, "another cluster writes to this URL"),
+        ArchiveState::WrongKey => (Truth::False, Reason::WrongKey, "no key opens the archive"),
+        ArchiveState::ArchiveDamaged => (Truth::False, Reason::ArchiveDamaged, "the archive is damaged"),
+        ArchiveState::Lagging => (Truth::False, Reason::Lagging, "the newest point is too old"),
+        ArchiveState::QueuesBehind => (Truth::False, Reason::QueuesBehind, "queues are behind: see status.archive"),
+    };
+    Verdict::new(status, reason, archive.message.as_deref().filter(|_| status != Truth::True).unwrap_or(said))
+}
+
+fn following(cluster: &ValidatedCluster, reader: Option<&Reader<'_>>) -> Verdict {
+    let no = |reason, message: String| Verdict::new(Truth::False, reason, message);
+    let Some(source) = &cluster.archives.source else {
+        return Verdict::new(Truth::Unknown, Reason::InvalidSpec, "the spec names no primary");
+    };
+    let Some(reader) = reader.filter(|reader| reader.has_source) else {
+        let name = cluster.names.pod(source.member);
+        return no(Reason::WaitingForMembers, format!("waiting for {name}, which reads the archive"));
+    };
+    let progress = &reader.progress;
+    let trouble = reader.trouble().filter(|_| match progress.trouble {
+        // A primary that has handed over writes no further points.
+        Some(SourceTrouble::SourceSilent) => !progress.handed_over,
+        Some(SourceTrouble::WaitsForHandOver | SourceTrouble::OwnArchiveUnusable) => false,
+        _ => true,
+    });
+    match (trouble, progress.stage) {
+        // The primary may be about to begin its archive.
+        (Some(trouble), _) if trouble.reason == Reason::NotInArchive => no(Reason::SourceSilent, trouble.message),
+        (Some(trouble), _) => no(trouble.reason, trouble.message),
+        (None, SourceStage::None | SourceStage::Reading | SourceStage::Complete) => {
+            no(Reason::ReadingArchive, reader.reading())
+        }
+        (None, _) => {
+            let more = if progress.handed_over { "; its primary has handed over" } else { "" };
+            Verdict::new(Truth::True, Reason::Following, format!("following {}{more}", place(&source.mounted.store)))
+        }
+    }
+}
+
+/// It is for good, so the former condition counts while no broker says it.
+fn superseded(observed: &ObservedCluster, status: &MessageQueueClusterStatus) -> Option<Verdict> {
+    let reason = |tail_archived| if tail_archived { Reason::TailArchived } else { Reason::Superseded };
+    let Some(by) = observed.archive().and_then(|archive| archive.superseded.as_ref()) else {
+        let former = status.condition(ConditionType::Superseded)?;
+        let reason = reason(former.reason == Reason::TailArchived.to_string());
+        return Some(Verdict::new(Truth::True, reason, &former.message));
+    };
+    let next = match by.tail_archived {
+        true => {
+            "All that it had is in the store, so it can be deleted. To go back, create a new standby of its successor"
+        }
+        false => "Keep it until the reason is TailArchived: it still has to store what it had after that point",
+    };
+    let message = format!(
+        "{} became the primary ({:?}) at point {} of {}, so this cluster refuses clients for good. {next}",
+        by.by,
+        by.promotion,
+        by.point.point,
+        time(by.point.time_ms)
+    );
+    Some(Verdict::new(Truth::True, reason(by.tail_archived), message))
+}
+
+fn handing_over(observed: &ObservedCluster) -> Option<Finding> {
+    let (reason, message) = match observed.archive()?.hand_over.as_ref()?.stage {
+        HandOverStage::Closing => (Reason::HandingOver, "clients are refused, and the last point is being stored"),
+        HandOverStage::TakingBack => (Reason::HandingOver, "clients are refused until the hand-over is taken back"),
+        HandOverStage::HandedOver => (
+            Reason::HandedOver,
+            "the store has the last point: set standby.promote to Switchover on the standby, or archive.handOver to false to serve again",
+        ),
+        HandOverStage::TakenBack | HandOverStage::GivenUp => return None,
+    };
+    Some((reason, message.into()))
+}
+
+/// Each member reports the queues of the whole cluster.
+fn lacking_copies(observed: &ObservedCluster) -> Option<Finding> {
+    let said = observed.health().filter_map(|(_, health)| health.lacking_copies.as_ref());
+    let NamedQueues { count, names } = said.max_by_key(|queues| queues.count).filter(|queues| queues.count > 0)?;
+    let more = if *count > names.len() as u64 { ", and more" } else { "" };
+    let message =
+        format!("a majority of the copies is missing for {}: {}{more}", counted(*count, "queue"), names.join(", "));
+    Some((Reason::QueuesLackCopies, message))
+}
