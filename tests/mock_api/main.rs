@@ -2,6 +2,7 @@
 //! happens after failures.
 
 mod approved_recovery;
+mod archives;
 mod archiving;
 mod backups;
 mod calls;

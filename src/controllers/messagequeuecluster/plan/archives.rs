@@ -13,7 +13,7 @@ use super::{
     source::SourceStep,
     standby::{self, Standby},
 };
-use crate::api::v1alpha1::{MessageQueueCluster, Reason};
+use crate::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArchivePlan {
@@ -74,7 +74,9 @@ pub fn plan(
                 _ => BootstrapGuard::Standby,
             };
             let goes_well = standby.promotion.as_ref().is_some_and(|state| state.reason == Reason::Promoting);
-            plan.holds_roll = goes_well.then_some("the standby is being promoted");
+            // A promotion that is refused may need the roll, for example to get another archive of its own.
+            plan.holds_roll =
+                (goes_well && !status.is(ConditionType::Stalled)).then_some("the standby is being promoted");
             plan.standby = Some(standby);
         }
     }

@@ -39,7 +39,8 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
     let key = key(mqc, &source.mounted);
     let mark = |reader: &Reader<'_>| format!("{key}/{}", reader.health.member_uuid);
     let is_valid = |armed: &String| reader.as_ref().map_or(armed.starts_with(&key), |reader| *armed == mark(reader));
-    let armed = mqc.status_or_default().standby.and_then(|standby| standby.armed).filter(is_valid);
+    let status = mqc.status_or_default();
+    let armed = status.standby.and_then(|standby| standby.armed).filter(is_valid);
     let said = |reason, message: String| Some(Blocker { reason, message });
     let asked = promotion(promote).filter(|_| armed.is_some());
     let refusal = (promote != Promote::Never && armed.is_none()).then(|| Blocker {
@@ -82,7 +83,11 @@ pub fn standby(mqc: &MessageQueueCluster, cluster: &ValidatedCluster, observed: 
                 _ => it,
             });
             let state = trouble.or(said(Reason::Promoting, format!("{name} founds the cluster ({promote:?})")));
-            (Some(SourceStep::Apply { promotion, allow_partial }), state)
+            // A request interrupts the member's work, so it is repeated only if it may differ.
+            let is_accepted = progress.promotion == asked
+                && status.observed_generation == mqc.metadata.generation
+                && !(allow_partial && progress.trouble == Some(SourceTrouble::NeedsAllowPartial));
+            ((!is_accepted).then_some(SourceStep::Apply { promotion, allow_partial }), state)
         }
     };
     let arms = promote == Promote::Never && has_point && reader.has_source;

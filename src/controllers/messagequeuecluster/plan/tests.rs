@@ -14,9 +14,11 @@ use crate::{
 };
 
 mod bootstrap_guard;
+mod hand_over;
 mod leaving;
 mod replacement;
 mod roll;
+mod standby;
 
 const ID: &str = "cluster-1";
 const FRESH: &str = "fresh";
