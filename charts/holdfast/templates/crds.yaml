@@ -54,6 +54,10 @@ spec:
       name: Backups-Healthy
       priority: 1
       type: string
+    - jsonPath: .status.conditions[?(@.type=="ArchiveHealthy")].status
+      name: Archive-Healthy
+      priority: 1
+      type: string
     - jsonPath: .status.image
       name: Image
       priority: 1
@@ -1281,6 +1285,10 @@ spec:
                 description: What the cluster's archive has.
                 nullable: true
                 properties:
+                  armed:
+                    description: The id of the next hand-over. Without it, `archive.handOver` has no effect.
+                    nullable: true
+                    type: string
                   backlogBytes:
                     default: 0
                     description: The most that a member keeps only because the archive lacks it.
@@ -1354,6 +1362,10 @@ spec:
                     items:
                       type: string
                     type: array
+                  store:
+                    description: The store in which the archive has begun.
+                    nullable: true
+                    type: string
                 type: object
               binding:
                 description: The connection Secret for clients (servicebinding.io).
@@ -1720,6 +1732,10 @@ spec:
                 description: The backup that the cluster began with.
                 nullable: true
                 properties:
+                  archive:
+                    description: The store of the archive that is restored.
+                    nullable: true
+                    type: string
                   barrier:
                     description: The barrier of a backup in snapshots.
                     type: string
@@ -1808,6 +1824,12 @@ spec:
                 description: What a standby has, and when it was promoted.
                 nullable: true
                 properties:
+                  armed:
+                    description: |-
+                      Names the object, the store and the disk that were seen following with `promote: Never`. Without it,
+                      `standby.promote` has no effect.
+                    nullable: true
+                    type: string
                   lagSeconds:
                     description: The age of that point. Absent after a promotion.
                     format: int64
@@ -1843,6 +1865,9 @@ spec:
                     items:
                       type: string
                     type: array
+                  unfenced:
+                    description: "After a forced failover: the former primary's store does not know of it yet."
+                    type: boolean
                 type: object
             type: object
         required:
