@@ -261,7 +261,7 @@ impl Member {
             self.clients.drop_leftovers(&self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
             self.leaders.tick_reads(&mut self.cluster, &mut self.cx);
-            self.clients.fail_overdue_publishes(&mut self.cx);
+            self.clients.fail_overdue_publishes(&self.cluster, &mut self.cx);
             self.leaders.tick_dead_letters(&self.cx);
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);

@@ -16,6 +16,9 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::member::Member;
 
+/// How many of the queues that lack copies are named.
+const NAMED_QUEUES: usize = 20;
+
 impl Cluster {
     pub(super) fn user_reports(&self) -> Vec<UserReport> {
         let Some(meta) = self.metadata() else { return Vec::new() };
@@ -67,6 +70,13 @@ impl Cluster {
         let machine = self.host.as_ref().and_then(|host| host.machine(group)).and_then(AnyMachine::queue);
         let queues = machine.into_iter().flat_map(|machine| machine.queues());
         queues.map(|(_, stats)| stats.ready_bytes + stats.unacked_bytes).sum()
+    }
+
+    fn lacking_copies(&self) -> (u64, Vec<String>) {
+        let Some(meta) = self.metadata() else { return (0, Vec::new()) };
+        let named = meta.queues_lacking_copies().take(NAMED_QUEUES).filter_map(|queue| meta.queue(queue));
+        let names = named.map(|queue| format!("{}/{}", queue.vhost, queue.name)).collect();
+        (meta.queues_lacking_copies().count() as u64, names)
     }
 
     pub(super) fn members_health(&self) -> Vec<MemberHealth> {
@@ -227,6 +237,7 @@ impl Member {
             members: self.cluster.members_health(),
             alarms: self.cluster.alarms_by_name(&self.cx),
             blocked_connections: self.clients.blocked_connections(),
+            lacking_copies: self.cluster.lacking_copies(),
             zone_fault_tolerant: blocker.is_none(),
             zone_fault_blocker: blocker,
             zone_faults,

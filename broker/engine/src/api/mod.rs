@@ -345,6 +345,9 @@ pub struct Health {
     pub alarms: Vec<(String, Alarms)>,
     /// The number of connections here that wait because of an alarm, or because transient queues are full.
     pub blocked_connections: usize,
+    /// After a restore from an archive, the cluster's queues that have not had a majority of their intended copies yet:
+    /// their number, and the first names as `vhost/name`.
+    pub lacking_copies: (u64, Vec<String>),
     /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.
     pub zone_fault_tolerant: bool,
     /// Why `zone_fault_tolerant` is false: a text that says which groups would stop without which zones, or that the

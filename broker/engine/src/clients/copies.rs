@@ -34,7 +34,7 @@ impl Cluster {
     /// A publish requires as many copies as its queue did when the publish arrived. If the group's queues now require
     /// at most `named`, the older number no longer matters. The result is then `u8::MAX`, which confirms all of them.
     pub(crate) fn copies_that_count(&self, group: GroupId, named: u8) -> u8 {
-        let enough = self.metadata().is_some_and(|meta| u32::from(named) >= meta.group_min_in_sync_replicas(group));
+        let enough = self.metadata().is_some_and(|meta| u32::from(named) >= meta.group_copies_to_confirm(group));
         if enough { u8::MAX } else { named }
     }
 }
@@ -73,10 +73,12 @@ impl Clients {
     /// Returns the reason if a publish to these queues must be refused before it is stored anywhere.
     pub(crate) fn too_few_copies(&self, targets: &[Target], cluster: &Cluster, cx: &Cx) -> Option<String> {
         let why = |target: &Target| {
-            if let Some((in_sync, needed)) = self.lacking(target.group, target.copies, cluster, cx) {
+            // The first copies after a switchover are waited for: only the queue's own setting refuses.
+            let wanted = u8::try_from(cluster.metadata()?.min_in_sync_replicas(target.queue)).unwrap_or(u8::MAX);
+            let wanted = Some(wanted.min(target.copies)).filter(|wanted| *wanted > 1)?;
+            if let Some((in_sync, needed)) = self.lacking(target.group, wanted, cluster, cx) {
                 return Some(format!(
-                    "has {in_sync} replicas in sync and needs {needed} (min-in-sync-replicas is {})",
-                    target.copies
+                    "has {in_sync} replicas in sync and needs {needed} (min-in-sync-replicas is {wanted})"
                 ));
             }
             // If a group accepts no commands, do not queue more for it.
@@ -92,7 +94,7 @@ impl Clients {
     /// Nacks publishes that have been on too few disks for too long. Publishes without confirms and those of a closing
     /// client cannot be nacked, and continue to wait. They no longer count as unconfirmed bytes, because their group
     /// has stored them.
-    pub(crate) fn fail_overdue_publishes(&mut self, cx: &mut Cx) {
+    pub(crate) fn fail_overdue_publishes(&mut self, cluster: &Cluster, cx: &mut Cx) {
         let (now, clients) = (cx.now, &self.connected);
         let (mut failed, mut stored) = (Vec::new(), Vec::new());
         let hears = |tracked: &Tracked| match tracked {
@@ -109,7 +111,11 @@ impl Clients {
             }
             is_told
         };
-        self.sequences.visit_busy(|_, sequence| {
+        self.sequences.visit_busy(|group, sequence| {
+            // After a switchover, a long queue may take longer to get its first copies.
+            if cluster.metadata().is_some_and(|meta| meta.first_copies_awaited(group) > 0) {
+                return;
+            }
             failed.extend(sequence.take_unconfirmed(now, COPIES_WITHIN, &hears));
             if sequence.waits_for_copies() {
                 failed.extend(sequence.take_overdue_copies(now, COPIES_WITHIN, &mut is_told));

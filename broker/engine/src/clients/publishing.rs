@@ -116,7 +116,7 @@ impl Clients {
             false => copies.rest.clone().filter(|_| !is_delayed()),
         };
         targets.extend(found.into_iter().filter_map(|queue| {
-            let copies = u8::try_from(meta.min_in_sync_replicas(queue)).unwrap_or(u8::MAX);
+            let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
             Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse: meta.refuses_publishes(queue) })
         }));
         let properties = self.with_reply_address(conn, publish, cluster)?;

@@ -105,7 +105,7 @@ impl Leaders {
             return 0; // Transient queues require no copies.
         }
         let copies = cluster.host.as_ref().map_or(0, |host| host.copies(group, index));
-        let wanted = cluster.metadata().map_or(0, |meta| meta.group_min_in_sync_replicas(group));
+        let wanted = cluster.metadata().map_or(0, |meta| meta.group_copies_to_confirm(group));
         if copies < wanted as usize {
             self.copies.short.entry(group).or_default().add(*boot, index, *seq);
         }
@@ -121,7 +121,7 @@ impl Leaders {
         let mut any = false;
         for group in self.copies.short.keys().copied().collect::<Vec<_>>() {
             let Some(host) = cluster.host.as_ref() else { return any };
-            let wanted = cluster.metadata().map_or(0, |meta| meta.group_min_in_sync_replicas(group)).max(1);
+            let wanted = cluster.metadata().map_or(0, |meta| meta.group_copies_to_confirm(group)).max(1);
             let reached = host.durable_on(group, wanted as usize);
             let ready = |confirms: &VecDeque<(u64, u64)>| confirms.front().is_some_and(|(at, _)| *at <= reached);
             let Some(short) = self.copies.short.get_mut(&group) else { continue };

@@ -546,7 +546,7 @@ fn routes_of(
 
 fn targets_of(meta: &MetaMachine, queues: Vec<QueueId>) -> Vec<Target> {
     let target = |queue| {
-        let copies = u8::try_from(meta.min_in_sync_replicas(queue)).unwrap_or(u8::MAX);
+        let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
         let refuses = meta.version() >= MachineVersion::WAITING_DEAD_LETTERS && meta.refuses_publishes(queue);
         let most = refuses.then(|| meta.settings_of(queue)).flatten().map(|(_, limits)| Room::within(&limits));
         Some(Target { queue, group: group_of(meta, queue)?, copies, most })

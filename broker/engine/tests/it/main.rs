@@ -20,6 +20,7 @@ mod failover;
 mod fan_out;
 mod firehose;
 mod flow;
+mod from_archive;
 mod global_parameters;
 mod growing;
 mod large_commits;

@@ -1,7 +1,8 @@
 //! The engine's reports as replies of the admin API.
 
 use holdfast_admin::{
-    Alarm, Failover, Group, GroupCounts, Health, KnownMember, MemberState, Move, Rebalance, Replica, ZoneFault,
+    Alarm, Failover, Group, GroupCounts, Health, KnownMember, MemberState, Move, NamedQueues, Rebalance, Replica,
+    ZoneFault,
 };
 use holdfast_engine::Alarms;
 use holdfast_engine::admin::{self as engine, GroupReport, MemberHealth, MoveReport, RebalanceReport, ReplicaReport};
@@ -43,7 +44,9 @@ pub(super) fn health(health: engine::Health, version: &str, disk: Disk) -> Healt
         zone_faults: health.zone_faults.into_iter().map(zone_fault).collect(),
         archive: health.archive.map(super::archive::status),
         source: None,
-        lacking_copies: None,
+        lacking_copies: Some(health.lacking_copies)
+            .filter(|it| it.0 > 0)
+            .map(|(count, names)| NamedQueues { count, names }),
     }
 }
 

@@ -3,6 +3,7 @@
 use super::archiving::ArchiveRecord;
 use super::command::MetaCommand;
 use super::effect::{Change, MetaEffect, MetaReply, Refusal};
+use super::first_copies::FirstCopies;
 use super::in_place::Restoring;
 use super::placement::{self, Chosen, Load};
 use super::policies::EffectivePolicy;
@@ -33,6 +34,8 @@ const SNAPSHOT_WITH_GLOBAL_PARAMETERS: u8 = 5;
 const SNAPSHOT_WITH_TRACING: u8 = 6;
 /// The snapshot format that adds the [`ArchiveRecord`]. It is only written if the cluster has had an archive.
 const SNAPSHOT_WITH_ARCHIVE: u8 = 7;
+/// The snapshot format that adds [`FirstCopies`]. It is only written while groups await them.
+const SNAPSHOT_WITH_FIRST_COPIES: u8 = 8;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -58,6 +61,7 @@ pub struct MetaMachine {
     /// Queues that a forced recovery has added without their declarations. Their own machines know only these settings.
     /// The next declaration of the queue adds the rest.
     pub(super) undeclared: BTreeMap<QueueId, QueueSettings>,
+    pub(super) first_copies: FirstCopies,
     pub(super) tenants: Tenants,
     /// Global parameters by name. The values are JSON texts.
     pub(super) global_parameters: BTreeMap<String, String>,
@@ -294,6 +298,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if !self.first_copies.awaited_by.is_empty() => SNAPSHOT_WITH_FIRST_COPIES,
             true if self.archive != ArchiveRecord::default() => SNAPSHOT_WITH_ARCHIVE,
             true if !self.traced.is_empty() => SNAPSHOT_WITH_TRACING,
             true if !self.global_parameters.is_empty() => SNAPSHOT_WITH_GLOBAL_PARAMETERS,
@@ -317,11 +322,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_ARCHIVE {
                 self.archive.encode(out);
             }
+            if format >= SNAPSHOT_WITH_FIRST_COPIES {
+                self.first_copies.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ARCHIVE, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FIRST_COPIES, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { version, outgrown, ..MetaMachine::decode_state(input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -336,6 +344,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_ARCHIVE {
                 machine.archive = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_FIRST_COPIES {
+                machine.first_copies = Codec::decode(input)?;
             }
             Ok(machine)
         })

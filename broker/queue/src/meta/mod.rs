@@ -9,6 +9,7 @@ mod command;
 mod delayed;
 mod effect;
 mod exchanges;
+mod first_copies;
 mod global_parameters;
 mod in_place;
 mod invariants;

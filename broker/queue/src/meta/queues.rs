@@ -143,6 +143,9 @@ impl MetaMachine {
         let info = QueueInfo { placement, ..asked };
         self.transients.add(queue, &info);
         self.queues.insert(queue, info);
+        if let Placement::Replicated { group } = placement {
+            self.await_copies_of_new(group);
+        }
         changes.push(Change::QueueCreated { queue });
         Ok(MetaReply::QueueDeclared { queue, created: true })
     }
@@ -254,6 +257,7 @@ impl MetaMachine {
             self.groups.remove(&id);
             self.unsettled.remove(&id);
             self.unsynchronised.remove(&id);
+            self.note_copies(id);
             changes.push(Change::GroupDestroyed { group: id, incarnation });
         }
     }

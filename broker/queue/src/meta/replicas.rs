@@ -134,6 +134,7 @@ impl MetaMachine {
             self.unsynchronised.insert(id);
         }
         self.groups.insert(id, after);
+        self.note_copies(id);
         changes.push(Change::GroupChanged { group: id });
     }
 

@@ -71,6 +71,7 @@ impl MetaMachine {
         cluster.cluster_id.clone_from(&wanted.cluster_id);
         cluster.epoch = 1;
         cluster.expected.clone_from(&wanted.expected);
+        self.first_copies = Default::default();
         if let Some((factor, min_in_sync)) = wanted.defaults {
             super::replication::check_min_in_sync(min_in_sync)?;
             (cluster.replication_factor, cluster.default_min_in_sync_replicas) = (factor, min_in_sync);

@@ -48,6 +48,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
         }
         let wanted = NewCluster { nonce: self.groups.note.nonce, ..new.clone() }.restoration(groups);
         let refounded = meta.refound(&wanted).map_err(|refusal| SourceError::Invalid(refusal.text))?;
+        meta.await_first_copies(promotion == Some(Promotion::Switchover));
         Ok((meta, refounded))
     }
 
