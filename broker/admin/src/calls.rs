@@ -102,6 +102,8 @@ calls! {
     DiscardRestore { backup: String }: DELETE "/v1/restore/{backup}" => Done;
     /// The body is a step of the restore, in the encoding of replicated commands.
     RestoreInPlace: POST "/v1/restore-in-place", Encoded => StepDone;
+    GetQueueRestore { vhost: String, name: String }: GET "/v1/restore-in-place/{vhost}/{name}" => RestoreId;
+    GetVhostRestore { vhost: String }: GET "/v1/restore-in-place/{vhost}" => RestoreId;
 
     FreezeMember: POST "/v1/recovery/freeze", Freeze => Frozen;
     SurveyDisk: GET "/v1/recovery/survey" => Survey;

@@ -43,6 +43,6 @@ pub use recovery::{
     PlannedQueue, QueueRecovery, QueueRecoveryPlan, RecoveryPlan, Survey, begun_under,
 };
 pub use refusal::{CallError, ErrorBody};
-pub use restore::{ReceivedFile, ReceivedFiles, RestoreProgress, RestoreState, StepDone};
+pub use restore::{ReceivedFile, ReceivedFiles, RestoreId, RestoreProgress, RestoreState, StepDone};
 pub use source::{ApplySourceRequest, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
 pub use users::{Credentials, Password, User, Users};

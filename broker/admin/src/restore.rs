@@ -65,3 +65,9 @@ pub struct StepDone {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub complete: Option<bool>,
 }
+
+/// The restore in place that has created a queue or virtual host.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreId {
+    pub id: String,
+}

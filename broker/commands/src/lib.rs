@@ -1,10 +1,12 @@
-//! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members and for backups,
-//! `rabbitmqctl` and its relatives, `pre-stop`, `dev` and `single`. They reach a running member only through its HTTP
-//! APIs.
+//! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members, for backups and
+//! archives, `rabbitmqctl` and its relatives, `pre-stop`, `dev` and `single`. They reach a running member only through
+//! its HTTP APIs.
 
+pub mod archive;
 pub mod backup;
 pub mod dev;
 pub mod journal;
+mod members;
 pub mod pre_stop;
 pub mod rabbitmqctl;
 pub mod recovery;

@@ -6,6 +6,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
+use holdfast_commands::archive::standby::{self, StandbyCommand};
+use holdfast_commands::archive::{self, ArchiveCommand};
 use holdfast_commands::backup::restore::{self, RestoreCommand};
 use holdfast_commands::journal::{self, JournalCommand};
 use holdfast_commands::rabbitmqctl::{self, Tool};
@@ -45,7 +47,7 @@ enum Command {
     /// RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS are set).
     Single(single::SingleArgs),
     /// Start a cluster on this machine, to try it out or for tests (user guest, password guest).
-    Dev(dev::DevArgs),
+    Dev(Box<dev::DevArgs>),
     /// Before this member stops: transfer its leaderships, and wait until load balancers send no more connections.
     PreStop {
         #[command(flatten)]
@@ -67,10 +69,20 @@ enum Command {
         #[command(subcommand)]
         command: RecoverCommand,
     },
-    /// Create a new cluster from a backup, or restore a part of one into a running cluster.
+    /// Create a new cluster from a backup or an archive, or restore a part of one into a running cluster.
     Restore {
         #[command(subcommand)]
         command: RestoreCommand,
+    },
+    /// Examine an archive, keep a backup in it, or hand it over to a standby.
+    Archive {
+        #[command(subcommand)]
+        command: ArchiveCommand,
+    },
+    /// See how far a standby is, or promote it.
+    Standby {
+        #[command(subcommand)]
+        command: StandbyCommand,
     },
     /// Print the version.
     Version,
@@ -142,7 +154,7 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             logging::tell_of_guarded_panics();
             single::single(&args, holdfast_management::start)
         }
-        Command::Dev(args) => dev::dev(args),
+        Command::Dev(args) => dev::dev(*args),
         Command::PreStop { config, timeout, serve_for } => {
             let config = config.load()?;
             let (patience, serve_for) = (Duration::from_secs(timeout), Duration::from_secs(serve_for));
@@ -155,6 +167,8 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
             return cluster::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
         }
         Command::Restore { command } => restore::restore(&command),
+        Command::Archive { command } => archive::archive(&command),
+        Command::Standby { command } => standby::standby(&command),
         Command::Version => {
             println!("holdfast-broker {}", env!("CARGO_PKG_VERSION"));
             Ok(())

@@ -1,6 +1,9 @@
 //! Commands that verify a backup, or restore from one.
 
-mod in_place;
+mod from_copies;
+pub(crate) mod in_place;
+pub(crate) mod loader;
+mod origin;
 pub(crate) mod push;
 pub mod restore;
 pub(crate) mod verify;

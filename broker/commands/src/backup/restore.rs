@@ -8,9 +8,10 @@ use std::time::Duration;
 use clap::{Args, Subcommand, ValueEnum};
 use holdfast_engine::backup::Manifest;
 use holdfast_engine::identity::MemberUuid;
-use holdfast_engine::restore::{HoldCopy, NewCluster, Restored};
+use holdfast_engine::restore::{HoldCopy, NewCluster, Restored, metadata_at};
 use holdfast_journal::RealFileSystem;
-use holdfast_member::backup::hold_dirs::{hold_in, member_of, read_manifest, sha256_hex};
+use holdfast_member::backup::from_archive;
+use holdfast_member::backup::hold_dirs::{hold_in, member_of, sha256_hex};
 use holdfast_member::backup::restored_journal::{RestoreRecord, prepare, put_in_place, refuse_used, tidy};
 use holdfast_member::clock::{random_u64, random_u128};
 use holdfast_member::config::{host_and_port, without_scheme};
@@ -19,13 +20,17 @@ use holdfast_member::storage::data_dir::DataDir;
 use holdfast_queue::meta::ExpectedMember;
 use serde_json::json;
 
+use crate::archive::options::failure;
+use crate::archive::point::{Chosen, described};
 use crate::backup::in_place::{AbandonArgs, QueueArgs, VhostArgs, abandon, restore_queue, restore_vhost};
+use crate::backup::origin::OriginArgs;
 use crate::backup::push::{PushArgs, push};
+use crate::members::small_runtime;
 
 /// The subcommands of `restore`.
 #[derive(Debug, Subcommand)]
 pub enum RestoreCommand {
-    /// Create the data directory of a new cluster's first member from copies of a backup.
+    /// Create the data directory of a new cluster's first member from copies of a backup, or from an archive.
     Build(Box<BuildArgs>),
     /// Send a member's copy of a backup to an empty member, whose admin API then founds the cluster. What arrived
     /// already is not sent again.
@@ -42,16 +47,8 @@ pub enum RestoreCommand {
 /// Arguments of `restore build`.
 #[derive(Debug, Args)]
 pub struct BuildArgs {
-    /// The backup's manifest.json.
-    #[arg(long, value_name = "FILE")]
-    manifest: PathBuf,
-    /// The SHA-256 of the manifest, as returned with the barrier.
-    #[arg(long, value_name = "HEX")]
-    manifest_sha256: Option<String>,
-    /// A copy of a member's data directory, or of its hold. Give copies that together have every queue. If the cluster
-    /// had three members, and each queue three replicas, any two copies do.
-    #[arg(long = "from", value_name = "DIR", required = true)]
-    from: Vec<PathBuf>,
+    #[command(flatten)]
+    origin: OriginArgs,
     /// The new member's data directory, empty or missing.
     #[arg(long, value_name = "DIR")]
     data_dir: PathBuf,
@@ -82,7 +79,7 @@ pub enum Format {
     Json,
 }
 
-fn parse_member(text: &str) -> Result<ExpectedMember, String> {
+pub(crate) fn parse_member(text: &str) -> Result<ExpectedMember, String> {
     let malformed = || format!("`{text}` is not NAME=HOST:PORT or NAME=HOST:PORT,ZONE");
     let (name, rest) = text.split_once('=').ok_or_else(malformed)?;
     let (address, zone) = rest.split_once(',').unwrap_or((rest, ""));
@@ -112,17 +109,10 @@ pub fn restore(command: &RestoreCommand) -> Result<(), Failure> {
     match command {
         RestoreCommand::Build(args) => build(args),
         RestoreCommand::Push(args) => small_runtime()?.block_on(push(args)),
-        RestoreCommand::Queue(args) => small_runtime()?.block_on(restore_queue(args)),
-        RestoreCommand::Vhost(args) => small_runtime()?.block_on(restore_vhost(args)),
+        RestoreCommand::Queue(args) => restore_queue(args),
+        RestoreCommand::Vhost(args) => restore_vhost(args),
         RestoreCommand::Abandon(args) => small_runtime()?.block_on(abandon(args)),
     }
-}
-
-fn small_runtime() -> Result<tokio::runtime::Runtime, Failure> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(|error| Failure::new(ExitKind::Internal, format!("cannot start: {error}"), "try again"))
 }
 
 fn build(args: &BuildArgs) -> Result<(), Failure> {
@@ -130,8 +120,14 @@ fn build(args: &BuildArgs) -> Result<(), Failure> {
         let problem = "the cluster's id must have 1 to 255 bytes, and the member a name";
         return Err(Failure::new(ExitKind::Config, problem, "give --cluster-id and --name"));
     }
-    let (manifest, bytes) = read_manifest(&args.manifest, args.manifest_sha256.as_deref())?;
-    let copies = copies_in(&args.from, &manifest)?;
+    match &args.origin.archive {
+        Some(url) => build_from_archive(url, args),
+        None => build_from_copies(args),
+    }
+}
+
+/// Locks the empty data directory, and describes the cluster that is founded in it.
+fn new_cluster(args: &BuildArgs) -> Result<(DataDir, NewCluster), Failure> {
     let dir = DataDir::open(&args.data_dir, Duration::ZERO)?;
     let admin_token = refuse_used(dir.path())?;
     let drawn = |error: std::io::Error| Failure::new(ExitKind::Internal, error.to_string(), "try again");
@@ -147,6 +143,35 @@ fn build(args: &BuildArgs) -> Result<(), Failure> {
         user: None,
         nonce: random_u64().map_err(drawn)?,
     };
+    Ok((dir, new))
+}
+
+fn build_from_archive(url: &str, args: &BuildArgs) -> Result<(), Failure> {
+    let (target, (archive, mut head)) = (&args.origin.target, args.origin.store.open(url)?);
+    target.wait_for_time(&archive, &mut head)?;
+    let plan = archive.plan(&head, &target.target(), true).map_err(failure)?;
+    if plan.author.cluster_id == args.cluster_id {
+        let problem = "the new cluster has the id of the one that wrote the archive";
+        return Err(Failure::new(ExitKind::Config, problem, "give another --cluster-id"));
+    }
+    let meta = metadata_at(&archive, &plan).map_err(failure)?;
+    let chosen = Chosen::new(&plan, &meta, |_| true).accept(target.allow_partial)?;
+    let (dir, new) = new_cluster(args)?;
+    let restored = from_archive::build(dir.path(), &archive, &plan, &new)?;
+    let mut result = as_json(&restored, &target.backup_name(&plan), &new);
+    let mut summary = summary(&restored, &described(&plan), dir.path());
+    chosen.add_to(&mut result, &mut summary);
+    match args.output {
+        Format::Json => println!("{result:#}"),
+        Format::Text => print!("{summary}\n{}", in_words(&restored, &new)),
+    }
+    Ok(())
+}
+
+fn build_from_copies(args: &BuildArgs) -> Result<(), Failure> {
+    let (manifest, bytes) = args.origin.manifest()?;
+    let copies = copies_in(&args.origin.from, &manifest)?;
+    let (dir, new) = new_cluster(args)?;
     let record = RestoreRecord {
         backup: manifest.id.clone(),
         manifest_sha256: sha256_hex(&bytes),
@@ -156,8 +181,11 @@ fn build(args: &BuildArgs) -> Result<(), Failure> {
     put_in_place(dir.path())?;
     tidy(dir.path())?;
     match args.output {
-        Format::Json => println!("{:#}", as_json(&restored, &manifest, &new)),
-        Format::Text => print!("{}", in_words(&restored, &manifest, &new, dir.path())),
+        Format::Json => println!("{:#}", as_json(&restored, &manifest.id, &new)),
+        Format::Text => {
+            let summary = summary(&restored, &format!("backup {}", manifest.id), dir.path());
+            print!("{summary}, from the copies of {}\n{}", restored.read.join(", "), in_words(&restored, &new));
+        }
     }
     Ok(())
 }
@@ -172,9 +200,9 @@ fn copies_in(dirs: &[PathBuf], manifest: &Manifest) -> Result<Vec<HoldCopy<RealF
     Ok(copies)
 }
 
-fn as_json(restored: &Restored, manifest: &Manifest, new: &NewCluster) -> serde_json::Value {
+fn as_json(restored: &Restored, backup: &str, new: &NewCluster) -> serde_json::Value {
     json!({
-        "backup": manifest.id,
+        "backup": backup,
         "clusterId": new.cluster_id,
         "memberUuid": new.uuid.to_string(),
         "groups": restored.groups,
@@ -188,16 +216,12 @@ fn as_json(restored: &Restored, manifest: &Manifest, new: &NewCluster) -> serde_
     })
 }
 
-fn in_words(restored: &Restored, manifest: &Manifest, new: &NewCluster, dir: &Path) -> String {
-    let mut out = format!(
-        "{} queues with {} messages ({} bytes) of backup {} are in {}, from the copies of {}\n",
-        restored.queues,
-        restored.messages,
-        restored.message_bytes,
-        manifest.id,
-        dir.display(),
-        restored.read.join(", ")
-    );
+fn summary(Restored { queues, messages, message_bytes, .. }: &Restored, source: &str, dir: &Path) -> String {
+    format!("{queues} queues with {messages} messages ({message_bytes} bytes) of {source} are in {}", dir.display())
+}
+
+fn in_words(restored: &Restored, new: &NewCluster) -> String {
+    let mut out = String::new();
     for problem in &restored.damaged {
         out.push_str(&format!("not used, since it is damaged: {problem}\n"));
     }

@@ -12,6 +12,7 @@ use holdfast_member::storage::data_dir::DEV_CLUSTER_ID;
 use serde_json::{Value, json};
 
 use super::DevArgs;
+use super::archives::Archives;
 
 /// Distance from the AMQP ports to those of links, admin API and probes. There are fewer than ten members, so the
 /// ranges do not overlap.
@@ -53,11 +54,12 @@ pub struct Layout {
     pub members: Vec<MemberPlan>,
     /// The certificate and key for the admin API.
     pub admin: TlsFiles,
+    pub archives: Archives,
 }
 
 impl Layout {
     /// Chooses free ports, and writes certificates and configurations to `dir`.
-    pub fn plan(args: &DevArgs, dir: &Path) -> Result<Self, Failure> {
+    pub fn plan(args: &DevArgs, archives: Archives, dir: &Path) -> Result<Self, Failure> {
         refuse_other_count(args.members, dir)?;
         let members = plan_members(args, dir)?;
         let cluster_id = cluster_id(dir)?;
@@ -66,11 +68,13 @@ impl Layout {
         let hosts = ["localhost", "127.0.0.1", "::1", &ip];
         // One member loads the definitions for the whole cluster.
         let mut definitions = args.definitions.as_ref().map(|file| std::path::absolute(file).unwrap_or(file.clone()));
+        let mut source = archives.source.clone();
         // The data has the addresses of an earlier run, which may have had other ports.
         let has_data = members.iter().any(|member| member.data_dir.exists());
         for member in &members {
             let tls = authority.issue(&member.name, &hosts)?;
             let mut config = member.config(tls, &cluster_id, args.workers, definitions.take());
+            (config.archive, config.source) = (archives.own.clone(), source.take());
             if has_data {
                 let others = members.iter().filter(|other| other.name != member.name);
                 config.advertise.others = others.map(|other| (other.name.clone(), other.peer.to_string())).collect();
@@ -78,7 +82,7 @@ impl Layout {
             write(&member.config_file, &config.to_yaml())?;
         }
         let admin = authority.issue("admin", &["admin.localhost"])?;
-        Ok(Self { dir: dir.into(), cluster_id, members, admin })
+        Ok(Self { dir: dir.into(), cluster_id, members, admin, archives })
     }
 
     /// The contents of `dev.json`. `pids` are those of the members' processes, in order.

@@ -1,7 +1,9 @@
 //! `holdfast-broker dev`: a cluster on one machine, with a process for each member.
 
+mod archives;
 mod layout;
 mod supervisor;
+mod tour;
 
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -11,6 +13,7 @@ use clap::Args;
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::storage::data_dir::DataDir;
 
+use archives::ArchiveArgs;
 use layout::Layout;
 use supervisor::Supervisor;
 
@@ -38,6 +41,8 @@ pub struct DevArgs {
     /// Start a member again if its process ends by itself.
     #[arg(long)]
     pub respawn: bool,
+    #[command(flatten)]
+    archives: ArchiveArgs,
 }
 
 /// How long to wait for another `dev` to release the data directory.
@@ -54,6 +59,7 @@ pub fn dev(args: DevArgs) -> Result<(), Failure> {
     if let Some(file) = &args.definitions {
         std::fs::read(file).map_err(|error| unreadable(file, &error))?;
     }
+    let archives = args.archives.prepare()?;
     // A member ends when the *thread* that has started it ends. This thread starts all members, since it lasts as long
     // as the process.
     let runtime = tokio::runtime::Builder::new_current_thread()
@@ -71,7 +77,7 @@ pub fn dev(args: DevArgs) -> Result<(), Failure> {
     };
     let lock = DataDir::open_for_dev(&dir, LOCK_WAIT)?;
     let result = runtime.block_on(async {
-        let layout = Layout::plan(&args, lock.path())?;
+        let layout = Layout::plan(&args, archives, lock.path())?;
         Supervisor::new(layout, args.respawn)?.supervise().await
     });
     drop(temporary);

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
-use holdfast_admin::{AdminClient, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, calls};
+use holdfast_admin::{
+    AdminClient, ArchiveState, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, Health, MemberState,
+    calls,
+};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::security::tls::Certificates;
 use rustix::process::{Pid, Signal, kill_process};
@@ -16,6 +19,7 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::layout::{Layout, MemberPlan};
+use super::tour;
 
 /// How long the members may take to answer, and to become ready.
 const START: Duration = Duration::from_secs(90);
@@ -104,6 +108,9 @@ impl Supervisor {
     }
 
     async fn bring_up_and_watch(&mut self) -> Result<WatchEnd, Failure> {
+        if self.layout.archives.source.is_some() {
+            self.stand_by().await?;
+        }
         tokio::select! {
             up = bring_up(&self.layout, &self.clients) => up?,
             Some(exit) = self.exits.recv() => return Err(self.early_end(&exit)),
@@ -111,6 +118,34 @@ impl Supervisor {
         self.layout.write_description(&self.pids)?;
         self.banner();
         self.watch().await
+    }
+
+    /// Returns once the first member belongs to a cluster. A promotion ends its process, which is then started again.
+    async fn stand_by(&mut self) -> Result<(), Failure> {
+        let mut is_told = false;
+        loop {
+            let first = tokio::select! {
+                first = answers(&self.layout, &self.clients, Instant::now() + START) => first?,
+                Some(exit) = self.exits.recv() => return Err(self.early_end(&exit)),
+            };
+            if first.state != MemberState::Blank {
+                return Ok(());
+            }
+            self.layout.write_description(&self.pids)?;
+            if !std::mem::replace(&mut is_told, true) {
+                println!("Holdfast standby {} follows the archive, and serves no clients", self.layout.cluster_id);
+                self.list_members();
+                println!("{}", tour::of_standby(&self.layout));
+            }
+            let Some(exit) = self.exits.recv().await else { return Ok(()) };
+            let kind = exit.status.as_ref().ok().and_then(ExitStatus::code).and_then(ExitKind::of_code);
+            if !self.respawn && kind != Some(ExitKind::Temporary) {
+                return Err(self.early_end(&exit));
+            }
+            self.pids[exit.number] = None;
+            sleep(RESPAWN_AFTER).await;
+            self.spawn(exit.number)?;
+        }
     }
 
     async fn watch(&mut self) -> Result<WatchEnd, Failure> {
@@ -202,7 +237,18 @@ impl Supervisor {
     }
 
     fn banner(&self) {
-        println!("Holdfast cluster {} is ready: user guest, password guest", self.layout.cluster_id);
+        let users = match self.layout.archives.source {
+            Some(_) => "it has the users of the former primary",
+            None => "user guest, password guest",
+        };
+        println!("Holdfast cluster {} is ready: {users}", self.layout.cluster_id);
+        self.list_members();
+        if let Some(archive) = &self.layout.archives.own {
+            println!("{}", tour::of_archive(&self.layout, &archive.store.url));
+        }
+    }
+
+    fn list_members(&self) {
         for (member, pid) in self.layout.members.iter().zip(&self.pids) {
             println!(
                 "  {}  amqp://{}  console http://{}  admin https://{}  metrics http://{}/metrics  pid {}",
@@ -218,20 +264,28 @@ impl Supervisor {
     }
 }
 
-/// Waits until every member answers, bootstraps the cluster, and waits until every member is ready.
-async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failure> {
-    let until = Instant::now() + START;
-    for (member, client) in layout.members.iter().zip(clients) {
-        poll(until, &format!("member {} to answer", member.name), || async {
-            client.ask(calls::GetHealth {}, CALL).await.map(|_| ()).map_err(|error| error.to_string())
+/// Waits until every member answers. Returns the answer of the first.
+async fn answers(layout: &Layout, clients: &[AdminClient], until: Instant) -> Result<Health, Failure> {
+    let mut first = Health::default();
+    for (member, client) in layout.members.iter().zip(clients).rev() {
+        first = poll(until, &format!("member {} to answer", member.name), || async {
+            client.ask(calls::GetHealth {}, CALL).await.map_err(|error| error.to_string())
         })
         .await?;
     }
-    bootstrap(layout, clients, until).await?;
+    Ok(first)
+}
+
+/// Waits until every member answers, bootstraps the cluster, and waits until every member is ready.
+async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failure> {
+    let until = Instant::now() + START;
+    let is_blank = answers(layout, clients, until).await?.state == MemberState::Blank;
+    bootstrap(layout, clients, is_blank, until).await?;
     for (member, client) in layout.members.iter().zip(clients) {
         poll(until, &format!("member {} to be ready", member.name), || async {
             match client.ask(calls::GetHealth {}, CALL).await {
-                Ok(health) if health.ready => Ok(()),
+                Ok(health) if is_blank && awaits_first_point(&health) => Err("its archive has no point".into()),
+                Ok(health) if health.ready || has_left_off(&health) => Ok(()),
                 Ok(health) => Err(format!("its state is {}", json!(health.state))),
                 Err(error) => Err(error.to_string()),
             }
@@ -242,6 +296,15 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failur
         store_addresses(layout, &clients[0]).await.map_err(|error| error.to_string())
     })
     .await
+}
+
+fn awaits_first_point(health: &Health) -> bool {
+    health.archive.as_ref().is_some_and(|archive| archive.state == ArchiveState::Starting)
+}
+
+/// A cluster that has handed over or is superseded refuses clients, however long one waits.
+fn has_left_off(health: &Health) -> bool {
+    health.quorum && health.archive.as_ref().is_some_and(|it| it.hand_over.is_some() || it.superseded.is_some())
 }
 
 /// Corrects the addresses in the metadata, if an earlier run had others.
@@ -262,7 +325,7 @@ async fn store_addresses(layout: &Layout, client: &AdminClient) -> Result<(), Ca
 }
 
 /// Founds the cluster. Has no effect if the members already belong to the cluster with this id.
-async fn bootstrap(layout: &Layout, clients: &[AdminClient], until: Instant) -> Result<(), Failure> {
+async fn bootstrap(layout: &Layout, clients: &[AdminClient], is_blank: bool, until: Instant) -> Result<(), Failure> {
     let member = |m: &MemberPlan| ExpectedMember {
         name: m.name.clone(),
         address: m.peer.to_string(),
@@ -278,6 +341,11 @@ async fn bootstrap(layout: &Layout, clients: &[AdminClient], until: Instant) -> 
     loop {
         match clients[0].ask(calls::FoundCluster { body: body.clone() }, CALL).await {
             Ok(_) => return Ok(()),
+            Err(CallError::Refused { status: 409, error, .. }) if is_blank && layout.archives.own.is_some() => {
+                let remedy =
+                    "give a new --archive, or the --data-dir of the cluster that wrote it; --standby-of follows it";
+                return Err(Failure::new(ExitKind::Config, error, remedy));
+            }
             Err(CallError::Refused { status: 409, error, hint }) => {
                 return Err(Failure::new(
                     ExitKind::Data,
@@ -291,14 +359,14 @@ async fn bootstrap(layout: &Layout, clients: &[AdminClient], until: Instant) -> 
     }
 }
 
-async fn poll<F: Future<Output = Result<(), String>>>(
+async fn poll<T, F: Future<Output = Result<T, String>>>(
     until: Instant,
     what: &str,
     mut attempt: impl FnMut() -> F,
-) -> Result<(), Failure> {
+) -> Result<T, Failure> {
     loop {
         match attempt().await {
-            Ok(()) => return Ok(()),
+            Ok(found) => return Ok(found),
             Err(why) if Instant::now() >= until => return Err(too_slow(what, &why)),
             Err(_) => sleep(POLL).await,
         }

@@ -83,6 +83,7 @@ asks! {
     ArchiveStatus -> admin::ArchiveStatus: AdminReply::Archive(status) => *status;
     ArchiveBackup { name: String, allow_partial: bool } -> admin::ArchiveBackup:
         AdminReply::ArchiveBackup(backup) => *backup;
+    RestoreId { vhost: String, name: String } -> String: AdminReply::RestoreId(id) => id;
     Barrier { request: BarrierRequest } = (AdminAction::Barrier(request)) -> BarrierReport:
         AdminReply::Barrier(report) => *report;
     PlanQueueRecovery { scope: QueueScope } = (AdminAction::RecoverQueues { scope, plan_hash: None }) -> QueuePlan:

@@ -400,6 +400,7 @@ impl Member {
                 self.safekeeping.archive.coordinator.release(request, name, &self.cluster, &self.cx)
             }
             AdminAction::HandOver { id } => Coordinator::hand_over(request, id, &mut self.cluster, &self.cx),
+            AdminAction::RestoreId { vhost, name } => self.cluster.restore_id(&vhost, &name),
             AdminAction::Manage(action) => self.manage(request, action),
             AdminAction::Rebalance => match self.placement.rebalance_report(&self.cluster, &self.cx) {
                 Some(report) => Ok(Some(AdminReply::Rebalance(Box::new(report)))),

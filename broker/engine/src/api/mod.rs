@@ -140,6 +140,8 @@ pub enum AdminAction {
     /// `PUT /v1/archive/hand-over`: begins the hand-over with this id; without an id, takes the present one back.
     /// Answered once the metadata have the request.
     HandOver { id: Option<String> },
+    /// `GET /v1/restore-in-place/…`: which restore has created a queue or, with an empty name, a virtual host.
+    RestoreId { vhost: String, name: String },
     /// A request of the management API.
     Manage(ManagementAction),
 }
@@ -171,6 +173,7 @@ pub enum AdminReply {
     },
     Archive(Box<ArchiveStatus>),
     ArchiveBackup(Box<ArchiveBackup>),
+    RestoreId(String),
     Management(Box<ManagementReply>),
 }
 

@@ -21,6 +21,14 @@ use crate::waiting::{RestoreThen, Waiter};
 type Stepped = Result<Option<AdminReply>, AdminError>;
 
 impl Cluster {
+    pub(crate) fn restore_id(&self, vhost: &str, name: &str) -> Stepped {
+        self.need_metadata()?;
+        match self.metadata().and_then(|meta| meta.restoring(vhost, name)) {
+            Some(mark) => Ok(Some(AdminReply::RestoreId(mark.id.clone()))),
+            None => Err(refused(AdminErrorKind::NotFound, "this member knows of no restore of that name", "")),
+        }
+    }
+
     /// Returns the group and the queue of a restore's target, or `None` if the restore is complete.
     fn target_of(&self, target: &RestoreTarget) -> Result<Option<(GroupId, QueueId)>, AdminError> {
         let RestoreTarget { vhost, name, id } = target;

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Bytes;
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::{DefaultBodyLimit, Path, State};
 use axum::http::HeaderMap;
-use holdfast_admin::{StepDone, calls};
+use holdfast_admin::{RestoreId, StepDone, calls};
 use holdfast_engine::admin::{AdminErrorKind, ask};
 use holdfast_queue::in_place::RestoreStep;
 
@@ -24,9 +24,14 @@ const STEP_LIMIT: usize = 144 << 20;
 /// The longest short string in AMQP.
 const LONGEST_NAME: usize = 255;
 
-/// The route, for a server that has verified the caller's certificate.
+/// The routes, for a server that has verified the caller's certificate.
 pub fn router(inbox: Inbox, data_dir: PathBuf) -> Router {
-    Router::new().serve(step).layer(DefaultBodyLimit::max(STEP_LIMIT)).with_state(Arc::new(Admin::new(inbox, data_dir)))
+    Router::new()
+        .serve(step)
+        .serve(of_queue)
+        .serve(of_vhost)
+        .layer(DefaultBodyLimit::max(STEP_LIMIT))
+        .with_state(Arc::new(Admin::new(inbox, data_dir)))
 }
 
 /// Returns why AMQP does not allow this name for a queue or virtual host. Clients could neither use nor delete it.
@@ -61,4 +66,20 @@ async fn step(State(admin): Shared, headers: HeaderMap, body: Bytes) -> Answer<c
     check_names(&step)?;
     let (messages, complete) = admin.ask(&headers, ask::RestoreStep(step)).await?.unzip();
     reply(StepDone { messages, complete })
+}
+
+async fn of_queue(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path((vhost, name)): Path<(String, String)>,
+) -> Answer<calls::GetQueueRestore> {
+    reply(RestoreId { id: admin.ask(&headers, ask::RestoreId { vhost, name }).await? })
+}
+
+async fn of_vhost(
+    State(admin): Shared,
+    headers: HeaderMap,
+    Path(vhost): Path<String>,
+) -> Answer<calls::GetVhostRestore> {
+    reply(RestoreId { id: admin.ask(&headers, ask::RestoreId { vhost, name: String::new() }).await? })
 }

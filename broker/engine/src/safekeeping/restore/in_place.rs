@@ -1,7 +1,6 @@
-//! Reads the copy of a member's hold, for a restore into a running cluster.
+//! Reads the copy of a member's hold, and the messages of a queue, for a restore into a running cluster.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use bytes::Bytes;
 use holdfast_journal::{
@@ -14,7 +13,7 @@ use holdfast_queue::in_place::RestoredMessage;
 use holdfast_queue::meta::MetaMachine;
 use holdfast_replica::{GroupCopy, group_key};
 
-use super::{HoldCopy, NAMED, RestoreError, listed, queues_of};
+use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
 use crate::safekeeping::backup::files::{damage_in, differs, state_of};
 use crate::safekeeping::backup::{FileEntry, GroupEntry, Manifest, StateEntry};
 
@@ -27,15 +26,15 @@ type Reader<F> = JournalReader<HeldView<F>>;
 pub struct OpenCopy<F: FileSystem> {
     pub member: String,
     groups: BTreeMap<GroupKey, RecoveredGroup>,
-    reader: Arc<Reader<F>>,
+    reader: Reader<F>,
 }
 
-/// The messages of a queue at the backup's cut, in order.
-pub struct OpenQueue<F: FileSystem> {
+/// The messages of a queue at a backup's cut or an archive's point, in order.
+pub struct OpenQueue<R> {
     /// The position of each message, and how often it was returned to the queue.
     messages: Vec<(MessageRef, u32)>,
     places: BTreeMap<u64, Location>,
-    reader: Arc<Reader<F>>,
+    reader: R,
     /// The entry that was read last. Messages that were published together are in one entry.
     last: Option<(u64, Bytes)>,
 }
@@ -62,7 +61,7 @@ impl<F: FileSystem> OpenCopy<F> {
         let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart)
             .map_err(|error| backup(format!("{name}: the log cannot be read: {error}")))?;
         let groups = found.groups.into_iter().map(|group| (group.key, group)).collect();
-        Ok(Self { member: name, groups, reader: Arc::new(reader) })
+        Ok(Self { member: name, groups, reader })
     }
 
     /// Takes a group out of the copy, in its state at the cut, and checks that state against the manifest.
@@ -71,8 +70,8 @@ impl<F: FileSystem> OpenCopy<F> {
         let recovered = self.groups.remove(&group_key(place.group, place.incarnation));
         let copy = recovered
             .ok_or_else(|| "it is not there".to_owned())
-            .and_then(|recovered| GroupCopy::<AnyMachine>::read_cut(recovered, &*self.reader, place.index))
-            .and_then(|copy| is_as_listed(&copy, &*self.reader, &group.state).map(|()| copy));
+            .and_then(|recovered| GroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index))
+            .and_then(|copy| is_as_listed(&copy, &self.reader, &group.state).map(|()| copy));
         copy.map_err(|why| backup(format!("{} in the copy of member {}: {why}", queues_of(&[group]), self.member)))
     }
 
@@ -92,22 +91,38 @@ impl<F: FileSystem> OpenCopy<F> {
     ///
     /// # Errors
     /// Fails if they differ from the manifest.
-    pub fn queues(&mut self, group: &GroupEntry) -> Result<Vec<OpenQueue<F>>, RestoreError> {
+    pub fn queues(&mut self, group: &GroupEntry) -> Result<Vec<OpenQueue<Reader<F>>>, RestoreError> {
         let mut copy = self.take(group)?;
         let places: BTreeMap<u64, Location> = copy.live_payloads().map_err(backup)?.into_iter().collect();
         let AnyMachine::Queue(machine) = &mut copy.machine else { return Err(backup("it is no group of queues")) };
         machine.forget_gateways();
-        let open = |queue: &crate::safekeeping::backup::QueueEntry| OpenQueue {
-            messages: machine.waiting(QueueId(queue.id)),
-            places: places.clone(),
-            reader: Arc::clone(&self.reader),
-            last: None,
+        let open = |queue: &crate::safekeeping::backup::QueueEntry| {
+            OpenQueue::new(machine.waiting(QueueId(queue.id)), places.clone(), self.reader.clone())
         };
         Ok(group.state.queues.iter().map(open).collect())
     }
 }
 
-impl<F: FileSystem> OpenQueue<F> {
+impl<R: EntryReader> OpenQueue<R> {
+    /// A queue of an archive's point. Messages that were delivered and not settled are back in their place, marked as
+    /// redelivered. Without its group it is empty.
+    pub fn archived(group: Option<&mut ArchivedGroup>, queue: QueueId, reader: R) -> Self {
+        let Some(ArchivedGroup { machine, places }) = group else {
+            return Self::new(Vec::new(), BTreeMap::new(), reader);
+        };
+        machine.forget_gateways();
+        Self::new(machine.waiting(queue), places.clone(), reader)
+    }
+
+    fn new(messages: Vec<(MessageRef, u32)>, places: BTreeMap<u64, Location>, reader: R) -> Self {
+        Self { messages, places, reader, last: None }
+    }
+
+    /// Keeps only the messages that came with entries above `index`.
+    pub fn keep_above(&mut self, index: u64) {
+        self.messages.retain(|(at, _)| at.index > index);
+    }
+
     #[must_use]
     pub fn len(&self) -> u64 {
         self.messages.len() as u64

@@ -1,0 +1,201 @@
+//! The options that name a store and a point in it.
+
+use std::path::PathBuf;
+use std::time::Duration;
+
+use clap::Args;
+use holdfast_archive::{Archive, Error, Head, Keys, Plan, Standing, Target, time_text};
+use holdfast_engine::restore::SourceError;
+use holdfast_member::backup::from_archive::failure_of;
+use holdfast_member::clock::wall_ms;
+use holdfast_member::failure::{ExitKind, Failure};
+use holdfast_store::{Credentials, Encryption, Settings, SettingsError};
+use jiff::Timestamp;
+
+/// How long after a time the store may still lack its point, although the cluster runs.
+const STORED_WITHIN_MS: u64 = 30_000;
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+
+/// How to reach a store, and to read its objects.
+#[derive(Clone, Debug, Args)]
+pub struct StoreArgs {
+    /// The region of the bucket. Required for Amazon S3.
+    #[arg(long, value_name = "NAME")]
+    region: Option<String>,
+    /// The address of an S3 store that is not Amazon's.
+    #[arg(long, value_name = "https://HOST[:PORT]")]
+    endpoint: Option<String>,
+    /// Certificates in PEM that are trusted for the store, instead of the public ones.
+    #[arg(long, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// A directory or a file with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Default: these variables of the
+    /// environment.
+    #[arg(long, value_name = "PATH")]
+    credentials_path: Option<PathBuf>,
+    /// Use the identity of the workload or the instance for S3, instead of an access key.
+    #[arg(long, conflicts_with = "credentials_path")]
+    ambient_credentials: bool,
+    /// The archive's encryption keys: a directory with a file for each, or a file with lines NAME: VALUE.
+    #[arg(long, value_name = "PATH")]
+    keys_path: Option<PathBuf>,
+}
+
+impl StoreArgs {
+    /// The settings for `url`, with absolute paths.
+    pub fn settings(&self, url: &str) -> Result<Settings, Failure> {
+        let mut settings = Settings {
+            url: url.to_owned(),
+            region: self.region.clone(),
+            endpoint: self.endpoint.clone(),
+            ca_file: self.ca_file.clone().map(absolute),
+            credentials: if self.ambient_credentials { Credentials::Ambient } else { Credentials::Keys },
+            credentials_path: self.credentials_path.clone().map(absolute),
+            timeout_seconds: None,
+        };
+        settings.check().map_err(unusable)?;
+        if let Some(directory) = settings.directory() {
+            settings.url = absolute(directory).display().to_string();
+        }
+        Ok(settings)
+    }
+
+    pub fn encryption(&self, active_key: Option<String>) -> Option<Encryption> {
+        self.keys_path.clone().map(|path| Encryption { keys_path: absolute(path), active_key })
+    }
+
+    /// Opens an archive that has pages. It blocks.
+    pub fn open(&self, url: &str) -> Result<(Archive, Head), Failure> {
+        let keys = self.encryption(None).map_or(Ok(Keys::default()), |it| it.read()).map_err(unusable)?;
+        let archive = Archive::new(self.settings(url)?.open().map_err(unusable)?, keys);
+        match archive.head().map_err(failure)? {
+            head if head.page > 0 => Ok((archive, head)),
+            _ => Err(Failure::new(
+                ExitKind::Data,
+                format!("there is no archive at {url}: it has no pages"),
+                "give the URL in the configuration of the cluster that wrote it, with its prefix",
+            )),
+        }
+    }
+
+    /// The same options for another command.
+    pub fn words(&self) -> Vec<String> {
+        let path = |path: &Option<PathBuf>| path.clone().map(|path| absolute(path).display().to_string());
+        let values = [
+            ("--region", self.region.clone()),
+            ("--endpoint", self.endpoint.clone()),
+            ("--ca-file", path(&self.ca_file)),
+            ("--credentials-path", path(&self.credentials_path)),
+            ("--keys-path", path(&self.keys_path)),
+        ];
+        let given = values.into_iter().filter_map(|(option, value)| Some([option.to_owned(), value?])).flatten();
+        given.chain(self.ambient_credentials.then(|| "--ambient-credentials".to_owned())).collect()
+    }
+}
+
+fn absolute(path: PathBuf) -> PathBuf {
+    std::path::absolute(&path).unwrap_or(path)
+}
+
+pub fn unusable(error: SettingsError) -> Failure {
+    let remedy = "correct the URL or the options: --region, --endpoint, --ca-file, --credentials-path, --keys-path";
+    Failure::new(ExitKind::Config, format!("the archive cannot be opened: {error}"), remedy)
+}
+
+/// The point to restore.
+#[derive(Debug, Args)]
+pub struct TargetArgs {
+    /// Restore the archive's last point at or before this time, which has a zone: 2026-12-24T09:41:07Z or
+    /// 2026-12-24T10:41:07+01:00. Default: the latest point.
+    #[arg(long, value_name = "RFC3339", value_parser = parse_time, conflicts_with_all = ["point", "backup"])]
+    time: Option<u64>,
+    /// Restore the archive's point with this number.
+    #[arg(long, value_name = "N", conflicts_with = "backup")]
+    point: Option<u64>,
+    /// Restore the archive's backup with this name.
+    #[arg(long, value_name = "NAME")]
+    backup: Option<String>,
+    /// Accept a point more than 5 s before the time, or one at which queues are behind.
+    #[arg(long)]
+    pub allow_partial: bool,
+}
+
+impl TargetArgs {
+    pub fn target(&self) -> Target {
+        let named = self.point.map(Target::Point).or_else(|| self.backup.clone().map(Target::Backup));
+        self.time.map(Target::Time).or(named).unwrap_or(Target::Latest)
+    }
+
+    /// What a result calls its backup.
+    pub fn backup_name(&self, plan: &Plan) -> String {
+        self.backup.clone().unwrap_or_else(|| format!("point {}", plan.point.point))
+    }
+
+    /// Refuses a time in the future. For one of the last seconds, waits until the archive has it. It blocks.
+    pub fn wait_for_time(&self, archive: &Archive, head: &mut Head) -> Result<(), Failure> {
+        let Some(time_ms) = self.time else { return Ok(()) };
+        let is_stored = |head: &Head| head.newest.is_some_and(|newest| newest.time_ms >= time_ms);
+        if !is_stored(head) && time_ms > wall_ms() {
+            let problem = format!("{} is in the future: it is {} now", time_text(time_ms), time_text(wall_ms()));
+            return Err(Failure::new(
+                ExitKind::Data,
+                problem,
+                "check the time's zone; without a time, the latest point is restored",
+            ));
+        }
+        let mut is_told = false;
+        while !is_stored(head) && head.standing == Standing::Open && wall_ms() < time_ms + STORED_WITHIN_MS {
+            if !std::mem::replace(&mut is_told, true) {
+                eprintln!("waiting until the archive has {}", time_text(time_ms));
+            }
+            std::thread::sleep(LOOK_EVERY);
+            archive.follow(head).map_err(failure)?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns milliseconds since 1970.
+fn parse_time(text: &str) -> Result<u64, String> {
+    let text = text.trim();
+    match text.parse::<Timestamp>() {
+        Ok(time) => u64::try_from(time.as_millisecond()).map_err(|_| "it is before 1970".to_owned()),
+        Err(_) if text.contains(':') && text.parse::<jiff::civil::DateTime>().is_ok() => {
+            Err("it has no zone: add Z for UTC, or an offset such as +01:00".into())
+        }
+        Err(_) => Err("it is no time as in RFC 3339, such as 2026-12-24T09:41:07Z".into()),
+    }
+}
+
+/// What a command ends with if the archive cannot be read.
+pub fn failure(error: impl Into<SourceError>) -> Failure {
+    let error = error.into();
+    let mut failure = failure_of(&error);
+    if let SourceError::Archive(Error::NoKey { .. } | Error::WrongKey { .. }) = error {
+        failure.remedy += ": --keys-path";
+    }
+    failure
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_needs_a_zone() {
+        for same in ["2026-12-24T09:41:07.5Z", "2026-12-24t10:41:07.500+01:00", "2026-12-24 09:41:07.5z\r"] {
+            assert_eq!(parse_time(same), Ok(1_798_105_267_500), "{same}");
+        }
+        let refused = [
+            ("2026-12-24T09:41:07", "no zone"),
+            ("2026-12-24 09:41", "no zone"),
+            ("2026-12-24", "RFC 3339"),
+            ("09:41", "RFC 3339"),
+            ("1798105267", "RFC 3339"),
+            ("", "RFC 3339"),
+            ("1969-12-31T23:59:59Z", "before 1970"),
+        ];
+        for (text, why) in refused {
+            assert!(parse_time(text).is_err_and(|said| said.contains(why)), "{text}: {:?}", parse_time(text));
+        }
+    }
+}
