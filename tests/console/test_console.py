@@ -352,6 +352,37 @@ class Pages(ConsoleTest):
         expect(self.page.get_by_role("heading", level=1)).to_have_text(worst)
         self.picture("nearly-full")
 
+    def test_the_archive_says_from_when_to_when_a_restore_is_possible(self) -> None:
+        self.go("Archive")
+        expect(self.page.get_by_role("main")).to_contain_text("This cluster has no archive.")
+        archiving = DevCluster(BROKER, archive=True)
+        self.addCleanup(archiving.stop)
+        page = self.page
+        page.goto(archiving.console(1))
+        self.log_in(page)
+        self.go("Archive")
+        expect(page.get_by_label("State")).to_contain_text("The archive is healthy.")
+        expect(page.get_by_label("A restore is possible").locator("time").first).to_have_text(re.compile(r"^20.*T.*Z$"))
+        self.picture("archive")
+
+        first = archiving.api("archive", member=1)["first_point"]
+        trouble: dict[str, Any] = {
+            "state": "storeRefuses",
+            "message": MARKUP,
+            "gaps": [{"from_ms": 0, "to_ms": None}],
+            "backups": [{"name": MARKUP, "point": first, "bytes": 2048}],
+        }
+        page.route("**/api/archive", lambda route: route.fulfill(json=route.fetch().json() | trouble))
+        expect(page.get_by_label("State")).to_contain_text(f"The archive is refused by its store.{MARKUP}")
+        expect(page.get_by_label("Gaps")).to_contain_text("1970-01-01T00:00:00.000Z to now")
+        expect(page.get_by_label("Backups")).to_contain_text(f"(point {first['point']}), 2 KiB")
+        self.assert_accessible(page, "Archive")
+        trouble["superseded"] = {"by": "east", "promotion": "failover", "point": first, "tail_archived": False}
+        expect(page.get_by_label("State")).to_contain_text("are not all in the archive yet")
+        self.picture("archive-trouble")
+        self.go("Cluster")
+        expect(page.get_by_role("heading", level=1)).to_contain_text("The archive is claimed by east")
+
     def test_a_slow_member_is_told_from_a_missing_leader(self) -> None:
         """The members answer as they do when the leader of `orders` needs more than 3 seconds for its report."""
         expect(self.page.get_by_label("Members by zone")).to_contain_text("dev-0")

@@ -4,6 +4,7 @@ import { ApiError, get, isLoggedIn, logIn, logOut } from "./api.js";
 import { fill, h, link } from "./dom.js";
 import { clock } from "./format.js";
 import * as access from "./pages/access.js";
+import * as archive from "./pages/archive.js";
 import * as cluster from "./pages/cluster.js";
 import * as connections from "./pages/connections.js";
 import * as definitions from "./pages/definitions.js";
@@ -43,6 +44,7 @@ const PAGES = [
   { name: "users", title: "Users and virtual hosts", make: access.page, tags: ["administrator"] },
   { name: "policies", title: "Policies", make: policies.page },
   { name: "definitions", title: "Definitions", make: definitions.page, tags: ["administrator"] },
+  { name: "archive", title: "Archive", make: archive.page, tags: ["monitoring", "administrator"] },
 ];
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));

@@ -59,6 +59,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "pages/limits.js" SCRIPT,
     "pages/policies.js" SCRIPT,
     "pages/definitions.js" SCRIPT,
+    "pages/archive.js" SCRIPT,
 };
 
 pub(crate) fn router() -> Router<Arc<Management>> {

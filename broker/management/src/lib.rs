@@ -103,6 +103,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::feature_flags::router())
         .merge(monitoring::cluster::router())
         .merge(monitoring::about::router())
+        .merge(monitoring::archive::router())
         .merge(traffic::moving::router())
         .merge(monitoring::health::router())
         .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))

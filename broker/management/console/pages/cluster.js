@@ -6,6 +6,7 @@ import { RateChart, ratesOf } from "../chart.js";
 import { fill, h, link, loading } from "../dom.js";
 import { at, count, counted, duration, names, perSecond } from "../format.js";
 import { lostByCluster, stateOf } from "../majority.js";
+import { archiveOfCluster, verdictOf } from "./archive.js";
 import { clientName } from "./connections.js";
 import { trouble, weightOf, zoneCard } from "./members.js";
 
@@ -13,6 +14,8 @@ import { trouble, weightOf, zoneCard } from "./members.js";
 const SHOWN = 6;
 /** How often members record the rates of all queues together. They record those of each queue once a minute. */
 const SUMS_STEP_MS = 10_000;
+/** How bad trouble of the archive is, beside that of queues and members. */
+const ARCHIVE_WEIGHTS = { good: 0, warn: 350, bad: 850 };
 const BINDING_COLUMNS = "vhost,source,destination,destination_type";
 /** Number of refreshes between two fetches of the bindings. */
 const BINDINGS_EVERY = 30;
@@ -84,15 +87,15 @@ export function page() {
     asked.catch(() => {});
     const cluster = await get("holdfast/cluster");
     if (refreshes === 0) {
-      if (!cluster.has_quorum) drawHeadline(headline, cluster, []);
+      if (!cluster.has_quorum) drawHeadline(headline, cluster, [], { enabled: false });
       drawMembers(cluster, null);
     }
-    const queues = await asked;
+    const [queues, archive] = await Promise.all([asked, archiveOfCluster()]);
     // Bindings are not fetched at each refresh: there can be many, and they change rarely.
     if (refreshes % BINDINGS_EVERY === 0) bindings = await get(`bindings?columns=${BINDING_COLUMNS}`);
     refreshes += 1;
     const found = concerns(queues, bindings);
-    drawHeadline(headline, cluster, found);
+    drawHeadline(headline, cluster, found, archive);
     drawMembers(cluster, queues);
     fill(attention, h("h2", {}, "Queues that need you"), concernList(found));
     fill(healing, h("h2", {}, "Repairs under way"), repairs(cluster, shortNames(queues), stoppedOf(queues).length));
@@ -158,8 +161,9 @@ const stoppedOf = (queues) => queues.filter((queue) => ["lost", "leaderless"].in
  *
  * @param {any[]} members those with a problem
  * @param {import("../attention.js").Concern[]} concerns
+ * @param {import("./archive.js").Verdict} archive
  */
-function worstOf(members, concerns) {
+function worstOf(members, concerns, archive) {
   const all = [
     ...concerns.map(({ weight, queue, count: several, what }) => ({
       weight,
@@ -168,6 +172,9 @@ function worstOf(members, concerns) {
     })),
     ...members.map((it) => ({ weight: weightOf(it), name: it.name, what: trouble(it) })),
   ];
+  if (archive.level !== "good") {
+    all.push({ weight: ARCHIVE_WEIGHTS[archive.level], name: "The archive", what: archive.what });
+  }
   const worst = all.reduce((one, other) => (other.weight > one.weight ? other : one));
   return h("small", {}, all.length > 1 ? " The worst: " : " ", h("b", {}, worst.name), ` ${worst.what}`);
 }
@@ -176,18 +183,20 @@ function worstOf(members, concerns) {
  * @param {HTMLElement} headline
  * @param {any} cluster
  * @param {import("../attention.js").Concern[]} found
+ * @param {any} archive
  */
-function drawHeadline(headline, cluster, found) {
+function drawHeadline(headline, cluster, found, archive) {
+  const verdict = verdictOf(archive);
   const lost = lostByCluster(cluster);
   // A member that does not answer is counted once, not again for its copies.
   const isOfSilent = (/** @type {string} */ name) => cluster.silent.includes(name);
   const concerns = found.filter((it) => it.lost || !it.missing?.every(isOfSilent));
   const members = cluster.members.filter(trouble);
-  const sum = members.length + concerns.length;
+  const sum = members.length + concerns.length + (verdict.level === "good" ? 0 : 1);
   const words = sum === 0 ? "All is well" : `${counted(sum, "thing")} ${sum === 1 ? "needs" : "need"} attention`;
-  fill(headline, lost || [words, sum > 0 && worstOf(members, concerns)]);
+  fill(headline, lost || [words, sum > 0 && worstOf(members, concerns, verdict)]);
   const isDown = cluster.members.some((/** @type {any} */ it) => it.joined && !it.live);
-  const isBad = lost !== "" || isDown || found.some((it) => it.level === "bad");
+  const isBad = lost !== "" || isDown || verdict.level === "bad" || found.some((it) => it.level === "bad");
   headline.className = isBad ? "bad" : sum === 0 ? "good" : "warn";
 }
 
