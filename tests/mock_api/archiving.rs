@@ -50,7 +50,7 @@ pub fn store_keeps(world: &World) {
     let point = ArchivePoint { point: 77, time_ms: world.now().as_millisecond() as u64 };
     world.brokers.change_archive(|archive| {
         for backup in archive.backups.iter_mut().filter(|backup| backup.point.is_none()) {
-            (backup.point, backup.bytes) = (Some(point), 1 << 30);
+            (backup.point, backup.bytes, backup.queues) = (Some(point), 1 << 30, Some(3));
         }
     });
 }

@@ -159,7 +159,7 @@ async fn a_backup_releases_its_holds_once_all_snapshots_are_cut() {
     until(&world, BackupPhase::Completed).await;
 
     let done = status(&world);
-    assert_eq!(done.totals.map(|totals| (totals.queues, totals.messages)), Some((3, 1000)));
+    assert_eq!(done.totals.map(|totals| (totals.queues, totals.messages)), Some((3, Some(1000))));
     assert!(done.snapshots.iter().all(|s| s.ready_to_use && s.creation_time.is_some()), "{done:#?}");
     assert_eq!(done.barrier.and_then(|barrier| barrier.pause_ms), Some(12));
     let calls = world.brokers.calls();

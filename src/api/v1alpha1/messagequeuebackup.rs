@@ -258,7 +258,7 @@ pub struct MessageQueueBackupStatus {
     /// With `method: Archive`: where the backup is.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchivedBackup>,
-    /// The contents of the backup. With `method: Archive`, they are known only after a verification.
+    /// The contents of the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub totals: Option<BackupTotals>,
     #[serde(flatten)]
@@ -370,8 +370,9 @@ pub enum VerificationResult {
 pub struct BackupTotals {
     #[serde(default)]
     pub queues: i64,
-    #[serde(default)]
-    pub messages: i64,
+    /// With `method: Archive`, only a verification counts them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub messages: Option<i64>,
     /// Size of the message bodies. Absent with `method: Archive`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<i64>,

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use k8s_openapi::api::{
     batch::v1::Job,
-    core::v1::{ContainerStatus, Pod},
+    core::v1::{ContainerStateTerminated, ContainerStatus, Pod},
 };
 use kube::{Api, ResourceExt, api::ListParams};
 
@@ -29,6 +29,8 @@ pub struct LoaderFacts {
     pub no_volume: Option<String>,
     /// The program's message about a damaged snapshot, or a snapshot of another backup.
     pub damage: Option<String>,
+    /// What the program says to do about `damage`.
+    pub advice: Option<String>,
     /// The program's message if the cluster refuses the data for good.
     pub refusal: Option<String>,
     /// The result that the program wrote.
@@ -53,6 +55,8 @@ const DATA_ERROR: i32 = 65;
 const CONFIG_ERROR: i32 = 78;
 /// Exit code of the broker's program for unknown arguments.
 const USAGE_ERROR: i32 = 2;
+/// Begins the last line of the program's error.
+const ADVICE: &str = "what to do:";
 /// Replaces the program's own message, which only points to its help.
 pub const TOO_OLD: &str = "the image of the cluster's brokers is too old for this: set the cluster's spec.version, or its spec.image, to a newer one";
 
@@ -95,6 +99,7 @@ pub async fn loaders(
             evicted: own().find_map(eviction),
             no_volume,
             damage: own().find_map(|pod| last_words(pod, |code| code == DATA_ERROR)),
+            advice: own().find_map(advice),
             refusal: own().find_map(|pod| last_words(pod, |code| matches!(code, CONFIG_ERROR | USAGE_ERROR))),
             result: own().find_map(result),
         }
@@ -175,15 +180,24 @@ fn containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     first.chain(status.and_then(|status| status.container_statuses.as_ref()).into_iter().flatten())
 }
 
+fn ended_with(pod: &Pod, of: impl Fn(i32) -> bool) -> Option<&ContainerStateTerminated> {
+    let states = containers(pod).flat_map(|container| [&container.state, &container.last_state]).flatten();
+    states.filter_map(|state| state.terminated.as_ref()).find(|ended| of(ended.exit_code))
+}
+
+fn advice(pod: &Pod) -> Option<String> {
+    let mut lines = ended_with(pod, |code| code == DATA_ERROR)?.message.as_deref()?.lines().rev();
+    lines.find_map(|line| Some(line.trim().strip_prefix(ADVICE)?.trim().to_owned()))
+}
+
 /// The last error line of a program that ended with a matching exit code.
 fn last_words(pod: &Pod, of: impl Fn(i32) -> bool) -> Option<String> {
-    let states = containers(pod).flat_map(|container| [&container.state, &container.last_state]).flatten();
-    let ended = states.filter_map(|state| state.terminated.as_ref()).find(|ended| of(ended.exit_code))?;
+    let ended = ended_with(pod, of)?;
     if ended.exit_code == USAGE_ERROR {
         return Some(TOO_OLD.to_owned());
     }
     let lines = ended.message.as_deref()?.lines().map(str::trim).rev();
     // The last line is advice, which is skipped.
-    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with("what to do:"));
+    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with(ADVICE));
     lines.next().map(|line| line.strip_prefix("holdfast-broker: ").unwrap_or(line).to_owned())
 }

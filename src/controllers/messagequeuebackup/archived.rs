@@ -13,7 +13,7 @@ use super::{
     plan::{BackupStep, abandon, left},
 };
 use crate::{
-    api::v1alpha1::{ArchivedBackup, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, Reason},
+    api::v1alpha1::{ArchivedBackup, BackupTotals, LeftOut, MessageQueueBackup, MessageQueueBackupStatus, Reason},
     broker_admin::{AdminError, ArchiveBackup, ArchiveBackupRequest, ArchiveState, ArchiveStatus},
 };
 
@@ -96,6 +96,7 @@ fn too_late(backup: &MessageQueueBackup, why: &Blocker) -> Blocker {
 
 /// Records what the store keeps.
 pub fn note(status: &mut MessageQueueBackupStatus, kept: &ArchiveBackup) {
+    status.totals = kept.queues.map(|queues| BackupTotals { queues: queues as i64, ..BackupTotals::default() });
     let behind = &kept.queues_behind;
     status.left_out = LeftOut { count: behind.count as i64, ..LeftOut::of(behind.names.iter()) };
     if let (Some(archive), Some(point)) = (&mut status.archive, kept.point) {

@@ -159,7 +159,7 @@ fn note_barrier(status: &mut MessageQueueBackupStatus, cut: &Barrier, snapshots:
     let totals = cut.totals;
     status.totals = Some(BackupTotals {
         queues: totals.queues as i64,
-        messages: totals.messages as i64,
+        messages: Some(totals.messages as i64),
         bytes: Some(totals.message_bytes as i64),
     });
     status.left_out = LeftOut::of(cut.missing.iter().flat_map(|group| &group.queues));
@@ -198,7 +198,7 @@ pub fn completed(status: &MessageQueueBackupStatus) -> Verdict {
     let totals = status.totals.unwrap_or_default();
     let message = format!(
         "{} of {} in {}{}",
-        counted(totals.messages, "message"),
+        counted(totals.messages.unwrap_or_default(), "message"),
         counted(totals.queues, "queue"),
         counted(status.snapshots.len(), "snapshot"),
         match status.left_out.is_empty() {

@@ -76,7 +76,7 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
             };
             let message = status.message.clone().unwrap_or_default();
             let before = backup.status_or_default();
-            let totals = before.totals.or_else(|| counted(found.as_ref()?).filter(|_| reason == Reason::Verified));
+            let totals = found.as_ref().and_then(counted).filter(|_| reason == Reason::Verified).or(before.totals);
             write_status(ctx, backup, &MessageQueueBackupStatus { verification: Some(status), totals, ..before })
                 .await?;
             announce(ctx, &backup.object_ref(&()), type_, reason, &message).await;
@@ -92,10 +92,10 @@ pub async fn go_on(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) -
     Ok(Action::requeue(LOOK))
 }
 
-/// What the cluster has restored from an archive, whose writer does not count it.
+/// What the cluster has restored from an archive, whose writer counts no messages.
 fn counted(cluster: &MessageQueueCluster) -> Option<BackupTotals> {
-    let restore = cluster.status.as_ref()?.restore.as_ref()?;
-    Some(BackupTotals { queues: restore.queues?, messages: restore.messages?, bytes: None })
+    let restore = cluster.status.as_ref()?.restore.as_ref().filter(|restore| restore.point.is_some())?;
+    Some(BackupTotals { queues: restore.queues?, messages: restore.messages, bytes: None })
 }
 
 /// Was the cluster made to verify this backup?
@@ -154,7 +154,11 @@ pub fn step(backup: &MessageQueueBackup, cluster: Option<&MessageQueueCluster>, 
             result,
             ended_at: Some(now.to_string()),
             seconds: Some(now.duration_since(started).as_secs()),
-            messages: verified.then(|| status.totals.or_else(|| counted(cluster?)).unwrap_or_default().messages),
+            messages: cluster
+                .and_then(counted)
+                .or(status.totals)
+                .and_then(|totals| totals.messages)
+                .filter(|_| verified),
             message: Some(message),
             ..verification.clone()
         })

@@ -39,13 +39,13 @@ const SOON: Duration = Duration::from_secs(2);
 /// the restore first.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RestorePlan {
     pub step: RestoreStep,
     pub next: Duration,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RestoreStep {
     /// The restore cannot begin yet. The blocker says why.
     Wait(Blocker),

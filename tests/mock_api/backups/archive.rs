@@ -237,13 +237,13 @@ async fn a_backup_in_an_archive_is_verified_by_a_cluster_that_only_reads() {
         let ready = if is_whole { "True" } else { "False" };
         world.api.change(&path, |cluster| {
             cluster["status"] = json!({
-                "restore": { "queues": 3, "messages": 900, "completedAt": is_whole.then_some(&at) },
+                "restore": { "point": 77, "queues": 3, "messages": 900, "completedAt": is_whole.then_some(&at) },
                 "conditions": [{ "type": "Ready", "status": ready, "reason": said, "message": "", "lastTransitionTime": at }],
             });
         });
         step(&world).await;
         let (verification, totals) = (status(&world).verification.expect("a verification"), status(&world).totals);
         assert_eq!((verification.result, verification.messages), (expected, is_whole.then_some(900)));
-        assert_eq!(totals.map(|totals| totals.queues), is_whole.then_some(3));
+        assert_eq!(totals.map(|totals| (totals.queues, totals.messages)), Some((3, is_whole.then_some(900))));
     }
 }

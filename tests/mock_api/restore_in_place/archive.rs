@@ -156,7 +156,11 @@ async fn a_restore_says_why_it_cannot_read_an_archive() {
 async fn a_restore_from_an_archive_is_cleaned_up_however_it_fails() {
     type Fault = fn(&World);
     let table: [(Fault, &str, &str); 4] = [
-        (|world| drop(end_one(world, 65, "pages/7 is changed")), "NotRestorable", "pages/7 is changed"),
+        (
+            |world| drop(end_one(world, 65, "it is short\n  what to do: allow that\n")),
+            "NotRestorable",
+            "it is short; allow that",
+        ),
         (|world| drop(end_one(world, 78, TAKEN)), "RestoreRefused", "another newName"),
         (|world| drop(end_one(world, 2, "unexpected argument '--archive'")), "RestoreRefused", "too old"),
         (|world| world.seconds.store(1_900_000_000, Ordering::Relaxed), "DeadlineExceeded", "s3://dr/orders"),

@@ -9,14 +9,14 @@ use crate::{
 };
 
 /// The result that the Job writes. It is empty if the Job's pod is gone.
-#[derive(Clone, Debug, Default, PartialEq, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct ArchiveResult {
     pub queues: Option<i64>,
     pub messages: Option<i64>,
     point: Option<i64>,
     point_time: Option<String>,
-    short_seconds: Option<f64>,
+    short_seconds: Option<i64>,
     queues_behind: Vec<String>,
     queues_behind_count: Option<i64>,
 }
@@ -25,7 +25,7 @@ impl ArchiveResult {
     pub fn add_to(&self, reading: &mut ArchiveReading) {
         reading.point = self.point;
         reading.point_time = self.point_time.clone();
-        reading.short_seconds = self.short_seconds.map(|seconds| seconds.ceil() as i64);
+        reading.short_seconds = self.short_seconds;
         reading.queues_behind = self.queues_behind.clone();
         reading.queues_behind_count = self.queues_behind_count;
     }
@@ -43,7 +43,10 @@ pub(super) fn step(
         let result = job.result.as_ref().and_then(|text| serde_json::from_str(text).ok());
         return RestoreStep::CompleteFromArchive(result.unwrap_or_default());
     }
-    let unusable = job.and_then(|job| job.damage.clone());
+    let unusable = job.and_then(|job| {
+        let advice = job.advice.as_ref().map(|advice| format!("; {advice}")).unwrap_or_default();
+        Some(format!("{}{advice}", job.damage.as_ref()?))
+    });
     let unusable = unusable.map(|message| Blocker { reason: Reason::NotRestorable, message });
     if let Some(why) = ended(restore, observed).or(unusable) {
         return RestoreStep::GiveUp(why);
