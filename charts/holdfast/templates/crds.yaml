@@ -2438,7 +2438,7 @@ spec:
                 nullable: true
                 type: string
               totals:
-                description: "The contents of the backup. With `method: Archive`, they are known only after a verification."
+                description: The contents of the backup.
                 nullable: true
                 properties:
                   bytes:
@@ -2447,8 +2447,9 @@ spec:
                     nullable: true
                     type: integer
                   messages:
-                    default: 0
+                    description: "With `method: Archive`, only a verification counts them."
                     format: int64
+                    nullable: true
                     type: integer
                   queues:
                     default: 0
