@@ -4,6 +4,8 @@
 
 mod admin;
 mod ahead;
+mod archive_feed;
+mod archive_succession;
 mod away;
 mod backup;
 mod clocks;

@@ -3,6 +3,7 @@
 //! All tests are one program, since each further one would compile the crate's generic code again.
 
 mod alternate_cases;
+mod archive_cases;
 mod balance_cases;
 mod codec_bytes;
 mod declare_cases;

@@ -1,6 +1,7 @@
 //! A cluster's archive, in a store in memory.
 
-use holdfast_archive::{Archive, Keys, MemoryStore, Salt};
+use bytes::Bytes;
+use holdfast_archive::{Archive, Creation, Keys, MemoryStore, Salt, Store, StoreError};
 use holdfast_engine::{ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Input, MaxBacklog};
 use holdfast_queue::MachineVersion;
 
@@ -13,11 +14,33 @@ pub struct TestArchive {
     pub store: MemoryStore,
     /// All requests fail at once.
     pub is_away: bool,
+    /// The members' writes are refused.
+    pub is_read_only: bool,
     /// The jobs of these lanes wait until [`Cluster::resume_archive`].
     pub hanging: Vec<ArchiveLane>,
     /// Each with its member, and that member's boot.
     waiting: Vec<(usize, u64, ArchiveJob)>,
     salts: u64,
+}
+
+struct ReadOnly(MemoryStore);
+
+impl Store for ReadOnly {
+    fn get(&self, name: &str) -> Result<Option<Bytes>, StoreError> {
+        self.0.get(name)
+    }
+
+    fn list(&self, folder: &str, after: &str, limit: usize) -> Result<Vec<String>, StoreError> {
+        self.0.list(folder, after, limit)
+    }
+
+    fn create(&self, _: &str, _: Bytes) -> Result<Creation, StoreError> {
+        Err(StoreError::Refused("access denied".into()))
+    }
+
+    fn delete(&self, _: &[String]) -> Result<(), StoreError> {
+        Err(StoreError::Refused("access denied".into()))
+    }
 }
 
 /// A continuous archive with a page each second.
@@ -46,8 +69,11 @@ impl Cluster {
         if self.archive.hanging.contains(&job.lane()) {
             return self.archive.waiting.push((at, self.member(at).boot().0, job));
         }
-        let archive = self.archive();
-        let away = holdfast_archive::StoreError::Unreachable("no connection".into());
+        let archive = match self.archive.is_read_only {
+            true => Archive::new(std::sync::Arc::new(ReadOnly(self.archive.store.clone())), Keys::default()),
+            false => self.archive(),
+        };
+        let away = StoreError::Unreachable("no connection".into());
         let archive = if self.archive.is_away { Err(away.into()) } else { Ok(&archive) };
         let count = &mut self.archive.salts;
         let mut salts = || {

@@ -5,6 +5,7 @@
 #![allow(dead_code, unused_imports)]
 
 mod archive;
+mod archive_points;
 mod client;
 mod disk;
 mod faults;

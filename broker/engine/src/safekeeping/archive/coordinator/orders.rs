@@ -31,6 +31,15 @@ struct Order {
     since: Instant,
 }
 
+/// How fit a member is to ship a group. Less is better.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// It is not known to have applied the group's last place, or it waits to be synchronised.
+    may_lack: bool,
+    /// Counts only after a change of replicas. A new one has no old entries, and its state would leave a gap.
+    generation: u32,
+}
+
 #[derive(Default)]
 pub(super) struct Orders {
     open: BTreeMap<u64, Order>,
@@ -180,11 +189,10 @@ impl Orders {
                     && open.iter().all(|order| order.member != *member)
                     && failed(*member).is_none_or(|at| now.since(at) >= RESTS_FOR)
             };
-            let (known, others) = self.candidates(lack.group, parts);
             // Of those that have failed, the one that did so first is asked, so that they take turns.
-            let cost = |member: &MemberId| (failed(*member), !known.contains(member), orders.get(member).map(Vec::len));
-            match known.iter().chain(&others).copied().filter(is_free).min_by_key(cost) {
-                Some(member) => orders.entry(member).or_default().push(lack),
+            let cost = |(member, rank): &(MemberId, Rank)| (failed(*member), *rank, orders.get(member).map(Vec::len));
+            match self.candidates(&lack, parts).into_iter().filter(|(member, _)| is_free(member)).min_by_key(cost) {
+                Some((member, _)) => orders.entry(member).or_default().push(lack),
                 None => is_all = false,
             }
         }
@@ -200,15 +208,20 @@ impl Orders {
         is_all
     }
 
-    /// The members that are known to have applied the group's last place, and others that may have it.
-    fn candidates(&self, group: GroupId, parts: &Parts<'_>) -> (Vec<MemberId>, Vec<MemberId>) {
-        let Some(meta) = parts.cluster.metadata() else { return Default::default() };
-        let Some(info) = meta.group(group) else {
-            let last = self.holders.get(&group).cloned().unwrap_or_default();
-            return (last, meta.members().map(|(member, _)| member).collect());
+    /// The members that may have what is lacking, the group's leader first.
+    fn candidates(&self, lack: &Lack, parts: &Parts<'_>) -> Vec<(MemberId, Rank)> {
+        let Some(meta) = parts.cluster.metadata() else { return Vec::new() };
+        let Some(info) = meta.group(lack.group) else {
+            let had_it = |member| self.holders.get(&lack.group).is_some_and(|last| last.contains(&member));
+            return meta.members().map(|(it, _)| (it, Rank { may_lack: !had_it(it), generation: 0 })).collect();
         };
-        // A replica that waits to be synchronised lacks messages.
-        let known = parts.points.holders(group).into_iter().filter(|member| !info.target.waits(*member));
-        (known.collect(), info.replicas().map(|replica| replica.member).collect())
+        let known = parts.points.holders(lack.group);
+        let has_changed = lack.after > 0 && (info.changed_at > lack.after || !info.is_settled());
+        let rank = |member: MemberId| {
+            let generation = info.replicas().find(|it| it.member == member).map_or(u32::MAX, |it| it.generation);
+            let may_lack = !known.contains(&member) || info.target.waits(member);
+            (member, Rank { may_lack, generation: if has_changed { generation } else { 0 } })
+        };
+        known.iter().copied().chain(info.replicas().map(|replica| replica.member)).map(rank).collect()
     }
 }

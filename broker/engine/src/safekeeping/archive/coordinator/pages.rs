@@ -96,10 +96,11 @@ impl Pages {
         }
         // The page that takes its place finds out whether it was stored.
         self.unsure.take_if(|unsure| unsure.page.turn == Turn::HandOver && !is_offered);
-        match &self.unsure {
-            Some(unsure) => self.begin(PageTask::Commit(unsure.page.clone()), cx),
-            None if !self.is_current => self.begin(PageTask::Load, cx),
-            None => return self.head.clone(),
+        match (&self.unsure, &self.head) {
+            (Some(_), Some(head)) if !self.is_current => self.begin(PageTask::Follow(head.clone()), cx),
+            (Some(unsure), _) => self.begin(PageTask::Commit(unsure.page.clone()), cx),
+            (None, _) if !self.is_current => self.begin(PageTask::Load, cx),
+            (None, head) => return head.clone(),
         }
         None
     }
@@ -144,8 +145,9 @@ impl Pages {
     /// Notes that a page could not be made or stored.
     pub(super) fn failed(&mut self, trouble: Trouble, now: Instant) {
         self.retry_at = now + trouble.retry_after();
+        // A store that refuses the page is read in turns, since it may still show a successor's claim.
+        self.is_current = self.unsure.is_some() && (!self.is_current || trouble.state != ArchiveState::StoreRefuses);
         self.trouble = Some(trouble);
-        self.is_current &= self.unsure.is_some();
     }
 
     pub(super) fn news(&mut self, news: PageNews, now: Instant) -> Option<Progress> {
@@ -168,22 +170,29 @@ impl Pages {
             PageOutcome::Probed => (self.is_probed, self.trouble) = (true, None),
             PageOutcome::Read(head) => return self.read(head, now),
             PageOutcome::Committed(Commit::Lost) => (self.unsure, self.is_current, self.trouble) = (None, false, None),
-            PageOutcome::Committed(Commit::Stored) => {
-                let Unsure { page, head, uses } = self.unsure.take()?;
-                if !std::mem::replace(&mut self.has_stored, true) || page.keep_from > 0 || !page.released.is_empty() {
-                    self.prune_at = Some(now);
-                }
-                (self.head, self.seen, self.trouble) = (Some(head), now, None);
-                return Some(Progress::Stored(page, uses));
-            }
+            PageOutcome::Committed(Commit::Stored) => return self.stored(now),
         }
         None
     }
 
+    fn stored(&mut self, now: Instant) -> Option<Progress> {
+        let Unsure { page, head, uses } = self.unsure.take()?;
+        if !std::mem::replace(&mut self.has_stored, true) || page.keep_from > 0 || !page.released.is_empty() {
+            self.prune_at = Some(now);
+        }
+        (self.head, self.is_current, self.seen, self.trouble) = (Some(head), true, now, None);
+        Some(Progress::Stored(page, uses))
+    }
+
     fn read(&mut self, head: Arc<Head>, now: Instant) -> Option<Progress> {
+        if self.unsure.as_ref().is_some_and(|unsure| unsure.head == head) {
+            return self.stored(now);
+        }
         let is_new = self.head.as_ref().is_none_or(|known| known.page != head.page || known.author != head.author);
-        // A store that can be read may still refuse the probe.
-        self.trouble.take_if(|trouble| self.is_probed || is_new || trouble.state != ArchiveState::StoreRefuses);
+        self.unsure.take_if(|_| is_new);
+        // A store that can be read may still refuse the probe or the page.
+        let awaits_write = !is_new && (!self.is_probed || self.unsure.is_some());
+        self.trouble.take_if(|trouble| !awaits_write || trouble.state != ArchiveState::StoreRefuses);
         (self.head, self.is_current, self.seen) = (Some(head), true, now);
         if is_new {
             (self.prune_at, self.prune_trouble, self.has_stored) = (None, None, false);
