@@ -249,6 +249,15 @@ fn a_failover_fences_the_primary_whose_lost_messages_are_in_the_tail() {
 }
 
 #[test]
+fn a_long_interval_does_not_delay_the_fencing() {
+    let mut cluster = primary(ArchiveSettings { interval_ms: 300_000, ..archive_settings() }, 2);
+    claim(&cluster, Promotion::Failover);
+    cluster.run_s(11);
+    assert_refused(&mut cluster, "superseded");
+    wait_for_tail(&mut cluster);
+}
+
+#[test]
 fn a_primary_that_may_only_read_the_store_is_fenced() {
     let mut cluster = primary(archive_settings(), 0);
     cluster.archive.is_read_only = true;

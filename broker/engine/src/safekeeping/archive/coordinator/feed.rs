@@ -30,7 +30,7 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(30);
 const ORDER_AGAIN: Duration = Duration::from_millis(500);
 /// After the store was away, a page lists this many cuts more than usual. The archive so catches up in the order of time.
 const CATCHES_UP_BY: usize = 55;
-/// How often an archive is read that this cluster cannot write.
+/// The store is asked at least this often who writes the archive, so a long interval does not delay the fencing.
 const LOOKS_EVERY: Duration = Duration::from_secs(10);
 const SECOND: Duration = Duration::from_secs(1);
 const NEVER: Instant = Instant(u64::MAX);
@@ -235,6 +235,9 @@ impl Feed {
                 self.feed(&head, turn, members, parts);
                 self.pages.prune(parts.cx);
             }
+        }
+        if matches!(self.course, Some(Course::Feed(_))) {
+            self.pages.watch(LOOKS_EVERY, parts.cx);
         }
     }
 

@@ -133,7 +133,7 @@ impl Feed {
         }
         let limit = 2 * self.interval() + LAGS_AFTER;
         let age = Duration::from_millis(cluster.best_time_ms(cx).saturating_sub(newest.time_ms));
-        let text = || format!("the newest stored point is of {}", time_text(newest.time_ms));
+        let text = || format!("the newest stored point is older than {} s", limit.as_secs());
         let state = if running_for > limit { ArchiveState::Lagging } else { ArchiveState::Starting };
         (age > limit).then(|| Trouble::new(state, text()))
     }
