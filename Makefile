@@ -87,11 +87,11 @@ quick: ## after an edit: the format, and the tests of single crates, without pro
 check: lint ## format, lints, and every test that needs no process and no cluster
 	cargo test --locked --workspace --exclude holdfast-node
 
-# The programs of the local cluster are built beside the stages that mostly wait.
+# The simulator runs, and the programs of the local cluster are built, beside the stages that mostly wait.
 .PHONY: test
 test: ## what CI runs
 	@echo "make test takes about 43 minutes on two cores the first time, and about 22 when everything is compiled."
-	@tests/stages install-console lint compile test-rust sim test-chart "cluster-programs&" test-compat test-console \
+	@tests/stages install-console lint compile "cluster-programs&" test-rust "sim&" test-chart test-compat test-console \
 	  "e2e STRIKES=3 CASE=main"
 
 .PHONY: test-all
