@@ -90,6 +90,11 @@ impl NodeMetrics {
         })
     }
 
+    /// [`Self::standby_point_ms`], unless the member has joined a cluster since.
+    pub fn standby_point(&self) -> Option<u64> {
+        Some(self.standby_point_ms.load(Ordering::Relaxed)).filter(|ms| *ms > 0 && self.cluster.get().is_none())
+    }
+
     pub fn engine(&self) -> Metrics {
         *self.engine.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -160,7 +165,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         Unit::Bytes,
         m.disk.written_bytes.clone(),
     );
-    if let point_ms @ 1.. = m.standby_point_ms.load(Ordering::Relaxed) {
+    if let Some(point_ms) = m.standby_point() {
         let lag = ConstGauge::new(crate::clock::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);
         registry.register_with_unit(
             "holdfast_standby_lag",

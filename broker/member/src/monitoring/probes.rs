@@ -45,7 +45,7 @@ async fn livez(State(probes): State<Arc<Probes>>) -> Response {
 /// Answers 200 once every replica on this member has reached the commit index that was known at the start. After that,
 /// the answer stays 200. A standby answers 200 while it has a point, although it refuses clients.
 async fn readyz(State(probes): State<Arc<Probes>>) -> Response {
-    if probes.metrics.ready.load(Ordering::Relaxed) || probes.metrics.standby_point_ms.load(Ordering::Relaxed) > 0 {
+    if probes.metrics.ready.load(Ordering::Relaxed) || probes.metrics.standby_point().is_some() {
         return "ok\n".into_response();
     }
     (StatusCode::SERVICE_UNAVAILABLE, "not ready: no cluster yet, or still catching up\n").into_response()

@@ -165,8 +165,13 @@ impl Source {
 
     /// For the member's health. `None` if it has nothing to do with a source.
     pub(crate) fn health(&self) -> Option<SourceProgress> {
-        let may_read = self.is_configured && self.metrics.cluster.get().is_none();
-        Some(self.progress()).filter(|progress| may_read || progress.stage != SourceStage::None)
+        let is_blank = self.metrics.cluster.get().is_none();
+        Some(self.progress()).filter(|progress| match progress.stage {
+            SourceStage::None => is_blank && self.is_configured,
+            SourceStage::Done => true,
+            // The thread may not have noticed yet that the member has joined a cluster.
+            _ => is_blank,
+        })
     }
 
     /// Whether this very apply is under way.

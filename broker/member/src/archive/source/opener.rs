@@ -86,3 +86,25 @@ impl Store for Impatient {
         Err(StoreError::Refused("a reader deletes nothing".into()))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::Ordering;
+
+    use holdfast_archive::MemoryStore;
+
+    use super::*;
+
+    #[test]
+    fn a_store_that_hangs_is_left_after_the_limit_or_for_a_request() {
+        let (store, shared) = (MemoryStore::default(), Arc::new(Shared::default()));
+        let with = |patience| Impatient { store: Arc::new(store.clone()), patience, shared: shared.clone() };
+        assert_eq!(with(Duration::MAX).get("page"), Ok(None));
+        // The store answers nobody while its objects are looked at.
+        store.with_objects(|_| {
+            assert!(matches!(with(Duration::ZERO).get("page"), Err(StoreError::Unreachable(_))));
+            shared.waiting.fetch_add(1, Ordering::Relaxed);
+            assert!(matches!(with(Duration::MAX).get("page"), Err(StoreError::Unreachable(_))));
+        });
+    }
+}

@@ -83,3 +83,30 @@ impl OwnArchive {
             .unwrap_or_else(|error| Some(format!("after a promotion, the archive {url} could not be written: {error}")))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_engine::admin::AdminErrorKind::{Conflict, Unavailable};
+    use holdfast_store::Settings;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn no_cluster_is_founded_on_pages_and_only_a_promotion_without_its_store() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::create_dir_all(dir.path().join("used/pages")).unwrap();
+        std::fs::write(dir.path().join("used").join(holdfast_archive::names::page(1)), "a page").unwrap();
+        let cases = [
+            ("new", [None, None], false),
+            ("used", [Some(Conflict), Some(Conflict)], true),
+            ("not/mounted", [Some(Unavailable), None], true),
+        ];
+        for (folder, expected, is_fault) in cases {
+            let url = dir.path().join(folder).display().to_string();
+            let own = OwnArchive::new(ArchiveConfig::new(Settings { url, ..Settings::default() }));
+            let refused = [own.refuse_taken(false).await, own.refuse_taken(true).await];
+            assert_eq!(refused.map(|outcome| outcome.err().map(|error| error.kind)), expected, "{folder}");
+            assert_eq!(own.fault(&mut Opener::new(own.config.clone())).is_some(), is_fault, "{folder}");
+        }
+    }
+}

@@ -25,6 +25,7 @@ use crate::backup::restored_journal::refuse_used;
 use crate::backup::source_files::{Founding, Orders, Record, progress_of};
 use crate::clock::random_u128;
 use crate::failure::{ExitKind, Failure};
+use crate::monitoring::metrics::NodeMetrics;
 use crate::storage::data_dir::JOURNAL;
 use crate::threads::inbox::Arrival;
 
@@ -98,7 +99,7 @@ pub(super) struct Worker {
 /// Shows how far a long step is, and ends it when the thread has something else to do.
 pub(super) struct Going {
     shared: Arc<Shared>,
-    metrics: Arc<crate::monitoring::metrics::NodeMetrics>,
+    metrics: Arc<NodeMetrics>,
 }
 
 impl Going {
@@ -295,7 +296,7 @@ impl Worker {
                 trouble.show(progress);
                 match trouble.kind {
                     SourceTrouble::WaitsForHandOver => LOOK_EVERY / 4,
-                    SourceTrouble::ClaimedByAnother => LONGEST_PAUSE,
+                    SourceTrouble::ClaimedByAnother => LOOK_EVERY * 3,
                     // The attempt was spent waiting.
                     SourceTrouble::StoreUnreachable => LOOK_EVERY,
                     _ => (began.elapsed() * PAUSE_PER_ATTEMPT).clamp(LOOK_EVERY, LONGEST_PAUSE),
