@@ -105,16 +105,21 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Lists the group in [`Archived::keeping`] if it keeps anything, and otherwise removes it there.
     pub fn note_keeping<E>(&self, cx: &mut Context<E>) {
-        if self.archive_floor(cx).max(self.log().prefix().0) < self.checkpoint || !self.pins.is_empty() {
+        if self.archive_floor(cx).max(self.log().prefix().0) < self.kept_to() || !self.pins.is_empty() {
             cx.archived.keeping.insert(self.id);
         } else {
             cx.archived.keeping.remove(&self.id);
         }
     }
 
-    /// The places of the entries that would be compacted without an archive.
+    /// The last entry that counts as kept. While the archive cannot go on from this log, or is not known to, only the
+    /// entries count that would be compacted without it: the logs of idle groups may be old, and archived long ago.
+    fn kept_to(&self) -> u64 {
+        if self.archived.index >= self.log().entries_after() { self.applied } else { self.checkpoint }
+    }
+
     fn kept_entries<E>(&self, cx: &Context<E>) -> impl Iterator<Item = Location> {
-        self.log().locations_between(self.archive_floor(cx), self.checkpoint)
+        self.log().locations_between(self.archive_floor(cx), self.kept_to())
     }
 
     /// Estimates the size of `count` payloads between two indexes. `next` finds the first of them from an index on.
@@ -169,9 +174,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             let index = floors.get(&group.key).copied().unwrap_or(0);
             if index != group.archived.index || !was_on {
                 group.archived = Floor { index, is_given_up: false };
-                if group.checkpoint > group.log().prefix().0 {
-                    self.guarded(id, |group, cx| group.maybe_compact(cx));
-                }
+                self.guarded(id, |group, cx| group.maybe_compact(cx));
             }
         }
         self.destroy_retired(|_| false);

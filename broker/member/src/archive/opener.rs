@@ -45,3 +45,30 @@ fn create_root(root: &Path) -> Result<(), StoreError> {
         _ => Ok(()),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use holdfast_store::{Encryption, Settings};
+
+    use super::*;
+
+    #[test]
+    fn the_archive_opens_once_its_volume_and_its_keys_are_there_and_takes_new_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        let (volume, keys_path) = (dir.path().join("volume"), dir.path().join("keys"));
+        let store = Settings { url: volume.join("archive").display().to_string(), ..Settings::default() };
+        let encryption = Some(Encryption { keys_path: keys_path.clone(), active_key: None });
+        let mut opener = Opener::new(ArchiveConfig { encryption, ..ArchiveConfig::new(store) });
+        assert!(matches!(opener.open(), Err(Error::Keys(_))));
+        let use_key = |name: &str| std::fs::write(&keys_path, format!("{name}: {}", "ab".repeat(32))).unwrap();
+        use_key("first");
+        assert!(matches!(opener.open(), Err(Error::Store(StoreError::Refused(_)))) && !volume.exists());
+
+        std::fs::create_dir(&volume).unwrap();
+        let page = holdfast_archive::Page { number: 1, ..Default::default() };
+        let _ = opener.open().unwrap().commit(&page, crate::archive::threads::salt()).unwrap();
+        assert!(opener.open().unwrap().page(1).is_ok());
+        use_key("second");
+        assert!(matches!(opener.open().unwrap().page(1), Err(Error::NoKey { .. })));
+    }
+}

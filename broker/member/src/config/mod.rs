@@ -583,6 +583,8 @@ fn every_key() -> Value {
 
 #[cfg(test)]
 mod tests {
+    use holdfast_engine::{ArchiveSettings, MaxBacklog};
+
     use super::*;
 
     const GOOD: &str = r#"
@@ -619,6 +621,50 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         assert!(with("HOLDFAST_SOURCE", archive).unwrap_err().problem.starts_with("HOLDFAST_SOURCE: unknown field"));
         let unchecked = with("HOLDFAST_ARCHIVE", r#"{"store": {"url": "s3://b/c"}}"#);
         assert!(unchecked.unwrap_err().problem.starts_with("archive.store: "));
+    }
+
+    #[test]
+    fn an_archive_has_defaults_and_is_written_only_if_it_is_set() {
+        let written = Config::parse(GOOD, &nothing).unwrap().to_yaml();
+        assert!(!written.contains("archive") && !written.contains("source"), "{written}");
+        let fifth = MaxBacklog::Percent(20);
+        for (more, max_backlog) in [
+            ("", fifth),
+            (", maxBacklog: 7%", MaxBacklog::Percent(7)),
+            (", maxBacklog: 2000000", MaxBacklog::Bytes(2_000_000)),
+            (", maxBacklog: '2000000'", MaxBacklog::Bytes(2_000_000)),
+        ] {
+            let text = format!("{GOOD}archive: {{store: {{url: /a}}{more}}}\nsource: {{store: {{url: /b}}}}\n");
+            let config = Config::parse(&text, &nothing).unwrap();
+            let (url, retention_ms) = ("/a".into(), 7 * 86_400_000);
+            let expected = ArchiveSettings { url, retention_ms, continuous: true, interval_ms: 5_000, max_backlog };
+            assert_eq!(config.archive.as_ref().unwrap().settings(), expected);
+            let again = Config::parse(&config.to_yaml(), &nothing).unwrap();
+            assert_eq!((again.archive, again.source), (config.archive, config.source));
+        }
+    }
+
+    #[test]
+    fn errors_in_an_archive_name_the_key() {
+        let cases = [
+            ("archive: {store: {url: /a}, retention: 3}", "unknown key `archive.retention`"),
+            ("archive: {store: {url: /a, regoin: b}}", "unknown key `archive.store.regoin`"),
+            ("archive: {retentionDays: 3}", "missing field `store`"),
+            ("archive: {store: {url: a}}", "archive.store.url: `a` is not an absolute path"),
+            ("archive: {store: {url: 's3://a/b'}}", "archive.store: set region"),
+            ("archive: {store: {url: /a}, retentionDays: 0}", "archive.retentionDays: 0 is out of range"),
+            ("archive: {store: {url: /a}, intervalSeconds: 9999}", "archive.intervalSeconds: 9999 is out of range"),
+            ("archive: {store: {url: /a}, maxBacklog: 101%}", "archive.maxBacklog: is out of range"),
+            ("archive: {store: {url: /a}, maxBacklog: 20}", "archive.maxBacklog: is out of range"),
+            ("archive: {store: {url: /a}, maxBacklog: 2Gi}", "archive.maxBacklog: `2Gi` is neither"),
+            ("archive: {store: {url: /a}, maxBacklog: -1}", "archive.maxBacklog: `-1` is neither"),
+            ("archive: {store: {url: /a}, encryption: {activeKey: k}}", "missing field `keysPath`"),
+            ("source: {store: {url: 'ftp://a'}}", "source.store: url must be"),
+        ];
+        for (more, problem) in cases {
+            let complaint = Config::parse(&format!("{GOOD}{more}\n"), &nothing).unwrap_err();
+            assert!(complaint.problem.contains(problem) && complaint.line == Some(7), "{more}: {complaint}");
+        }
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Several hosts in one cluster, on simulated time.
 
+mod archive;
 mod chaos;
 mod disk;
 mod durability;

@@ -55,16 +55,14 @@ impl Backlog {
 
 impl Limiter {
     pub(super) fn tick(&mut self, most: MaxBacklog, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(hosts) = cluster.host.as_mut().filter(|_| cx.now >= self.next_count || cluster.space != self.space)
-        else {
-            return;
-        };
+        let is_due = cx.now >= self.next_count || cluster.space != self.space;
+        let Some(hosts) = cluster.host.as_mut().filter(|_| is_due) else { return };
         (self.next_count, self.space) = (cx.now + COUNT_EVERY, cluster.space);
         let mut kept = Kept::default();
         hosts.all().for_each(|host| host.count_kept(&mut kept, cx.now));
         let entries = kept.entries + kept.pinned_payloads;
-        self.backlog = Backlog::of(kept.log_bytes() + kept.pinned_bytes, entries, most, self.space);
-        let Backlog { bytes, max_bytes } = self.backlog;
+        let Backlog { bytes, max_bytes } = Backlog::of(kept.log_bytes() + kept.pinned_bytes, entries, most, self.space);
+        self.backlog = Backlog { bytes: bytes.min(max_bytes), max_bytes };
         if bytes <= max_bytes && entries <= MOST_ENTRIES {
             return;
         }
@@ -81,7 +79,7 @@ impl Limiter {
             self.next_warning = cx.now + WARN_EVERY;
             let (what, outcome) = match are_pins {
                 true => ("unfinished states", "they begin again"),
-                false => ("logs", "the archive gets a gap"),
+                false => ("logs", "the archive may get a gap"),
             };
             let text = format!(
                 "archive: this member keeps {bytes} bytes in {entries} entries that the archive lacks, and may keep \
