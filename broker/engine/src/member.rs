@@ -377,6 +377,7 @@ impl Member {
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = self.cluster.queues_lacking_replicas();
         self.cluster.count_clocks(&mut metrics, &self.cx);
+        self.safekeeping.archive.shipping.count(&mut metrics, &self.cx);
         self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);

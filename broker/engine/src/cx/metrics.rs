@@ -49,6 +49,8 @@ pub struct Metrics {
     pub resent: u64,
     /// For how long the last point of the archive held back confirms and deliveries.
     pub archive_pause_us: u64,
+    /// The bytes that this member keeps because the archive lacks them, and their limit. `None` without an archive.
+    pub archive_backlog: Option<(u64, u64)>,
     /// The bytes of the parts that this member has stored in the archive.
     pub archive_written_bytes: u64,
     /// Raft entries proposed here.

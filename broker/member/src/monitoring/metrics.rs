@@ -174,6 +174,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
             lag,
         );
     }
+    super::archive_metrics::register(&mut registry, &m.engine());
     let journal_backlog_bytes = m.journal_backlog_bytes.load(Ordering::Relaxed);
     let ready = m.ready.load(Ordering::Relaxed);
     registry.register_collector(Box::new(Identity::of(m, endpoint)));

@@ -26,7 +26,7 @@ pub struct Client {
     /// The largest frame, as negotiated at log-in.
     pub frame_max: u32,
     /// All publishes up to number `confirmed` are confirmed, and so are those in `single`.
-    pub(super) confirmed: u64,
+    pub confirmed: u64,
     pub(super) single: std::collections::BTreeSet<u64>,
 }
 

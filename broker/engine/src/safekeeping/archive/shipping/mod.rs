@@ -20,6 +20,7 @@ use holdfast_replica::group_key;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
+use crate::cx::metrics::Metrics;
 use crate::protocol::shipping::{FloorNews, ShipError, ShipErrorKind, ShipMessage, ShipOrder, ShipReport};
 use crate::seam::archive::ArchiveLane;
 use crate::seam::archive_parts::ShipNews;
@@ -100,6 +101,11 @@ impl Shipping {
 
     pub(crate) fn backlog(&self) -> Backlog {
         self.limiter.backlog
+    }
+
+    pub(crate) fn count(&self, metrics: &mut Metrics, cx: &Cx) {
+        let Backlog { bytes, max_bytes } = self.backlog();
+        metrics.archive_backlog = cx.config.archive.is_some().then_some((bytes, max_bytes));
     }
 
     pub(crate) fn message(&mut self, from: MemberId, message: ShipMessage, cluster: &mut Cluster, cx: &mut Cx) {
