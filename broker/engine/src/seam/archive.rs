@@ -50,7 +50,6 @@ impl ArchiveJob {
     ) -> ArchiveNews {
         match self {
             Self::Ship(job) => ArchiveNews::Ship(job.perform(archive, reader, salts)),
-            #[allow(unreachable_code)]
             Self::Page(job) => ArchiveNews::Page(job.perform(archive, salts)),
         }
     }

@@ -5,18 +5,25 @@ use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
 
-use holdfast_archive::{Archive, Error, Keys, Store, StoreError};
+use holdfast_archive::{Archive, Error, Keys, Store, StoreError, names};
 
 use crate::config::archive::ArchiveConfig;
 
 pub struct Opener {
     config: ArchiveConfig,
+    is_for_parts: bool,
     store: Option<Arc<dyn Store>>,
 }
 
 impl Opener {
     pub fn new(config: ArchiveConfig) -> Self {
-        Self { config, store: None }
+        Self { config, is_for_parts: false, store: None }
+    }
+
+    /// Opens a directory only if a coordinator has written to it. If each member had a directory of its own, pages would
+    /// list parts that no reader finds.
+    pub fn for_parts(config: ArchiveConfig) -> Self {
+        Self { is_for_parts: true, ..Self::new(config) }
     }
 
     /// Returns the archive with the keys as they are now. It blocks, and sends no request.
@@ -28,7 +35,8 @@ impl Opener {
         let store = match self.store.take() {
             Some(store) => store,
             None => {
-                self.config.store.directory().as_deref().map(create_root).transpose()?;
+                let prepare = if self.is_for_parts { find_probe } else { create_root };
+                self.config.store.directory().as_deref().map(prepare).transpose()?;
                 self.config.store.open().map_err(|error| StoreError::Refused(error.to_string()))?
             }
         };
@@ -46,6 +54,13 @@ fn create_root(root: &Path) -> Result<(), StoreError> {
     }
 }
 
+fn find_probe(root: &Path) -> Result<(), StoreError> {
+    let probe = root.join(names::PROBE);
+    probe.metadata().map(drop).map_err(|error| {
+        StoreError::Refused(format!("{}: {error}; all members must see the same directory", probe.display()))
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use holdfast_store::{Encryption, Settings};
@@ -58,13 +73,19 @@ mod tests {
         let (volume, keys_path) = (dir.path().join("volume"), dir.path().join("keys"));
         let store = Settings { url: volume.join("archive").display().to_string(), ..Settings::default() };
         let encryption = Some(Encryption { keys_path: keys_path.clone(), active_key: None });
-        let mut opener = Opener::new(ArchiveConfig { encryption, ..ArchiveConfig::new(store) });
+        let config = ArchiveConfig { encryption, ..ArchiveConfig::new(store) };
+        let (mut opener, mut shipper) = (Opener::new(config.clone()), Opener::for_parts(config));
         assert!(matches!(opener.open(), Err(Error::Keys(_))));
         let use_key = |name: &str| std::fs::write(&keys_path, format!("{name}: {}", "ab".repeat(32))).unwrap();
         use_key("first");
         assert!(matches!(opener.open(), Err(Error::Store(StoreError::Refused(_)))) && !volume.exists());
 
         std::fs::create_dir(&volume).unwrap();
+        let archive = opener.open().unwrap();
+        assert!(shipper.open().is_err_and(|error| error.to_string().contains("the same directory")));
+        archive.probe().unwrap();
+        assert!(shipper.open().is_ok());
+
         let page = holdfast_archive::Page { number: 1, ..Default::default() };
         let _ = opener.open().unwrap().commit(&page, crate::archive::threads::salt()).unwrap();
         assert!(opener.open().unwrap().page(1).is_ok());

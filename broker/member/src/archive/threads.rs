@@ -28,7 +28,8 @@ impl ArchiveThreads {
         let Some(config) = config else { return Ok(Self(lanes)) };
         for lane in ArchiveLane::ALL {
             let (todo, jobs) = channel::<ArchiveJob>();
-            let (mut opener, reader, control) = (Opener::new(config.clone()), reader.clone(), control.clone());
+            let opener = if lane == ArchiveLane::Pages { Opener::new } else { Opener::for_parts };
+            let (mut opener, reader, control) = (opener(config.clone()), reader.clone(), control.clone());
             std::thread::Builder::new().name("archive".into()).spawn(move || {
                 for job in jobs {
                     let news = job.perform(opener.open().as_ref().map_err(Clone::clone), &reader, &mut salt);
