@@ -14,11 +14,14 @@ groups:
   # Fires if the operator finds no majority, if at least half of the members cannot be scraped, or if requests of
   # clients wait while nothing is stored or delivered. The first case needs no scraped member, and the other two need no
   # operator. holdfast_groups_leading shows none of them, because a leader without traffic does not notice that it is
-  # alone.
+  # alone. A standby and a superseded cluster need no majority.
   - alert: HoldfastNoQuorum
     expr: |
       max by (namespace, messagequeuecluster) (holdfast_cluster_quorum) == 0
-      or avg by (namespace, messagequeuecluster) (up{messagequeuecluster!=""}) <= 0.5
+      or (
+        avg by (namespace, messagequeuecluster) (up{messagequeuecluster!=""}) <= 0.5
+        unless on (namespace, messagequeuecluster) holdfast_cluster_condition{condition="Available", reason=~"Standby|Superseded"}
+      )
       or (
         sum by (namespace, messagequeuecluster) (min_over_time(holdfast_unconfirmed_bytes[2m])) > 0
         and sum by (namespace, messagequeuecluster) (rate(holdfast_raft_commands_total[2m])) == 0
@@ -229,6 +232,57 @@ groups:
         `kubectl describe mqbs {{ $labels.schedule }} -n {{ $labels.namespace }}` says which and why. After damage, apply a MessageQueueBackup with
         `verification: {}` to have a good backup at once. Otherwise correct what it names, and the next backup is verified. See "Prove backups" in
         docs/backup.md.
+
+- name: holdfast-archives
+  rules:
+  # A cluster that has handed over, or is superseded, makes no further points.
+  - alert: HoldfastArchiveLags
+    expr: |
+      min by (namespace, messagequeuecluster) (holdfast_archive_point_age_seconds) > 60
+      unless on (namespace, messagequeuecluster) holdfast_cluster_condition{condition="Available", reason=~"HandedOver|Superseded"}
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "The newest point in the archive of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is {{ $value | humanizeDuration }} old"
+      description: >-
+        Clients are served, but a restore or a failover would lose what came since. The condition ArchiveHealthy in
+        `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says why. See "Archives and standbys" in
+        docs/troubleshooting.md.
+
+  - alert: HoldfastArchiveBacklogHalfFull
+    expr: |
+      max by (namespace, messagequeuecluster, pod) (holdfast_archive_backlog_bytes / (holdfast_archive_max_backlog_bytes > 0)) > 0.5
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has used {{ $value | humanizePercentage }} of its backlog for the archive"
+      description: >-
+        The store is slow or away. When the backlog is full, the archive gets a gap; clients are served all the same. Bring the store back: the
+        condition ArchiveHealthy in `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says what is wrong.
+
+  - alert: HoldfastArchiveGap
+    expr: sum by (namespace, messagequeuecluster) (increase(holdfast_archive_gaps_total[1h])) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: "The archive of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} got a gap in the last hour"
+      description: >-
+        A restore to a time in the gap needs `allowPartial`. `status.archive.gaps` of
+        `kubectl get mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }} -o yaml` has the times. The archive goes on by itself. If the
+        store was away, a greater `archive.maxBacklog` lasts longer.
+
+  # The second case is a standby whose first member is away, and so has no series.
+  - alert: HoldfastStandbyLags
+    expr: |
+      max by (namespace, messagequeuecluster) (holdfast_standby_lag_seconds) > 60
+      or max by (namespace, messagequeuecluster) (holdfast_cluster_condition{condition="Following", reason!="ReadingArchive"}) == 0
+    for: 2m
+    labels: {severity: warning}
+    annotations:
+      summary: "The standby {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is more than a minute behind its primary"
+      description: >-
+        The primary or the store may be lost, or the standby cannot keep up. The condition Following in
+        `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says which. See "Archives and standbys" in
+        docs/troubleshooting.md.
 
 - name: holdfast-operator
   rules:
