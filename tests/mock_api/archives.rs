@@ -221,6 +221,7 @@ async fn a_store_that_is_away_needs_attention_and_stops_no_change() {
 
     // A store in which the archive has never begun is a spec that is not in effect.
     world.set_spec("archive", json!({ "store": store("s3://dr/typo") }));
+    world.brokers.change_archive(|archive| (archive.url, archive.last_point) = ("s3://dr/typo".into(), Some(POINT)));
     run(&world, 6).await;
     assert_is(&world, ConditionType::Ready, "False StoreUnreachable");
     world.brokers.change_archive(|archive| archive.state = ArchiveState::ArchiveTaken);

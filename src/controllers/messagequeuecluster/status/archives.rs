@@ -53,7 +53,10 @@ pub fn archive(
             };
             let gaps = said.gaps.iter().map(|gap| GapStatus { from: time(gap.from_ms), to: gap.to_ms.map(time) });
             let runs_spec = said.url == wanted.url() && plan.outdated.is_empty() && !plan.hands_off && !cluster.frozen;
-            let has_begun = runs_spec && !matches!(said.state, ArchiveState::Starting | ArchiveState::ArchiveTaken);
+            // Until the store answers, a new coordinator repeats the points of the former one, and of its store.
+            let works =
+                matches!(said.state, ArchiveState::Healthy | ArchiveState::Lagging | ArchiveState::QueuesBehind);
+            let has_begun = runs_spec && said.coordinator && works;
             status = ClusterArchiveStatus {
                 store: has_begun.then(|| place(&wanted.store)).or(status.store),
                 first_point: time_of(said.first_point),
