@@ -3,14 +3,12 @@ rule_files: [rules.yaml]
 evaluation_interval: 1m
 tests:
 
-- name: the store is away; one member of calm is cut off from the news, and former has handed over
+- name: the store is away; one member of calm is cut off from the news
   interval: 1m
   input_series:
   - {series: 'holdfast_archive_point_age_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 5x9 65+60x20}
   - {series: 'holdfast_archive_point_age_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 5x30}
   - {series: 'holdfast_archive_point_age_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-1-0"}', values: 5x9 65+60x20}
-  - {series: 'holdfast_archive_point_age_seconds{namespace="shop", messagequeuecluster="former", pod="former-0-0"}', values: 5x9 65+60x20}
-  - {series: 'holdfast_cluster_condition{namespace="shop", messagequeuecluster="former", condition="Available", reason="HandedOver"}', values: 0x30}
   promql_expr_test:
   - {expr: 'ALERTS{alertname="HoldfastArchiveLags", alertstate="firing"}', eval_time: 9m, exp_samples: []}
   - expr: ALERTS{alertname="HoldfastArchiveLags", alertstate="firing"}

@@ -235,11 +235,9 @@ groups:
 
 - name: holdfast-archives
   rules:
-  # A cluster that has handed over, or is superseded, makes no further points.
+  # Members have this series only while further points are expected.
   - alert: HoldfastArchiveLags
-    expr: |
-      min by (namespace, messagequeuecluster) (holdfast_archive_point_age_seconds) > 60
-      unless on (namespace, messagequeuecluster) holdfast_cluster_condition{condition="Available", reason=~"HandedOver|Superseded"}
+    expr: min by (namespace, messagequeuecluster) (holdfast_archive_point_age_seconds) > 60
     for: 1m
     labels: {severity: warning}
     annotations:
