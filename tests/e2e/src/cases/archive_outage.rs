@@ -9,18 +9,22 @@ use super::Context;
 use super::regions::{Cluster, Regions, STEP, WHOLE_CASE, gets_on, loses_nothing, slowly};
 use crate::brokers::Brokers;
 use crate::failover::Load;
-use crate::load::declare_durable_queue;
+use crate::kubernetes::Pod;
+use crate::load::{Producer, declare_durable_queue};
 use crate::{clock, report};
 
 /// The name of the cluster, and the prefix of its archive.
 const CLUSTER: &str = "unreachable";
 const QUEUE: &str = "busy";
-const RATE: u64 = 900;
+const RATE: u64 = 300;
 /// Makes the consumer so slow that the queue has messages from before, during and after the outage at its end.
 const PAUSE: Duration = Duration::from_millis(15);
-const BACKLOG_MIB: u64 = 8;
-/// Messages of 1 KiB during the outage: four times the backlog.
-const MEANWHILE: u64 = 4 * BACKLOG_MIB * 1024;
+const BACKLOG_BYTES: u64 = 24 << 20;
+/// Published during the outage, besides the load. A log is compacted only up to a checkpoint, and one is due after 64 MiB.
+const MEANWHILE_BYTES: u64 = 4 * BACKLOG_BYTES;
+const LARGE_BYTES: usize = 64 << 10;
+/// Large messages a second. The outage then lasts for about 40 s.
+const LARGE_RATE: u64 = 40;
 /// Target for the longest time that a producer is without a confirm.
 const LONGEST_WAIT: Duration = Duration::from_secs(1);
 
@@ -30,9 +34,10 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 
 async fn outage(regions: &mut Regions) -> Result<()> {
     let mut archive = regions.archive(CLUSTER);
-    archive["maxBacklog"] = format!("{BACKLOG_MIB}Mi").into();
+    archive["maxBacklog"] = BACKLOG_BYTES.to_string().into();
+    archive["intervalSeconds"] = 2.into();
     // Small segments make the journal ask for compactions as often as a real load would.
-    let spec = json!({ "archive": archive, "limits": { "journalSegmentMib": 2 } });
+    let spec = json!({ "archive": archive, "limits": { "journalSegmentMib": 4 } });
     let cluster = Cluster::create(&regions.east, CLUSTER, 3, spec).await?;
     let brokers = cluster.archives().await?;
     declare_durable_queue(&brokers.endpoints(), QUEUE, STEP).await?;
@@ -72,24 +77,43 @@ async fn outage(regions: &mut Regions) -> Result<()> {
     regions.read("verify", CLUSTER).await.map(drop)
 }
 
-/// Waits for the confirms of the outage. No member may have an alarm, or keep much more than it may. Returns the largest
-/// backlog.
+/// Publishes more than the backlog holds. No member may have an alarm meanwhile, or keep more than it may at the end.
+/// Returns the largest backlog that was seen.
 async fn serves_meanwhile(brokers: &Brokers, load: &Load) -> Result<u64> {
-    const LOOKS: u64 = 16;
+    let producer = Producer {
+        id: 3,
+        member: 0,
+        queue: QUEUE.to_owned(),
+        total: MEANWHILE_BYTES / LARGE_BYTES as u64,
+        rate: LARGE_RATE,
+        body_bytes: LARGE_BYTES,
+        published: load.published.clone(),
+        whereabouts: load.whereabouts.clone(),
+    };
+    let publishing = tokio::spawn(producer.run(brokers.endpoints(), load.ledger.clone(), Instant::now() + STEP * 2));
     let (pods, mut largest) = (brokers.kubernetes.broker_pods(CLUSTER).await?, 0);
-    for _ in 0..LOOKS {
-        gets_on(load, MEANWHILE / LOOKS, "while the store is away").await?;
-        for pod in &pods {
-            let health = slowly("a member answers", || brokers.admin(pod, "/v1/health")).await?;
-            ensure!(health["alarms"] == json!([]), "{} has an alarm: {health}", pod.name);
-            let backlog =
-                health["archive"]["backlogBytes"].as_u64().with_context(|| format!("no backlog in {health}"))?;
-            // A member gives up its backlog only after it has passed the limit.
-            ensure!(backlog <= 2 * (BACKLOG_MIB << 20), "{} keeps too much: {}", pod.name, health["archive"]);
-            largest = largest.max(backlog);
-        }
+    while !publishing.is_finished() {
+        gets_on(load, RATE, "while the store is away").await?;
+        largest = largest.max(largest_backlog(brokers, &pods).await?);
     }
-    ensure!(largest > 0, "no member has reported a backlog");
+    publishing.await?.context("while the store is away")?;
+    slowly("members keep no more than maxBacklog", || async {
+        let backlog = largest_backlog(brokers, &pods).await?;
+        ensure!(backlog <= BACKLOG_BYTES, "one keeps {backlog} bytes");
+        Ok(largest)
+    })
+    .await
+}
+
+/// Fails if a member has an alarm.
+async fn largest_backlog(brokers: &Brokers, pods: &[Pod]) -> Result<u64> {
+    let mut largest = 0;
+    for pod in pods {
+        let health = slowly("a member answers", || brokers.admin(pod, "/v1/health")).await?;
+        ensure!(health["alarms"] == json!([]), "{} has an alarm: {health}", pod.name);
+        largest =
+            largest.max(health["archive"]["backlogBytes"].as_u64().with_context(|| format!("no backlog in {health}"))?);
+    }
     Ok(largest)
 }
 
