@@ -18,6 +18,8 @@ from typing import Any, TypeVar
 
 S3_SERVER = Path(__file__).resolve().parents[2] / "tests/cluster/s3-server"
 PATIENCE_S = 600
+# The default time between two pages. That of `dev` is shorter.
+INTERVAL_S = 5
 Found = TypeVar("Found")
 
 
@@ -159,7 +161,7 @@ class Site:
         return Cluster(folder, self.start(name, [self.broker, "dev", "--port=0", f"--data-dir={folder}", *options]))
 
     def primary(self) -> Cluster:
-        return self.cluster("primary", f"--archive={self.url}", *self.options)
+        return self.cluster("primary", f"--archive={self.url}", f"--interval-seconds={INTERVAL_S}", *self.options)
 
     def standby(self) -> Cluster:
         return self.cluster("standby", f"--standby-of={self.url}", *self.options)

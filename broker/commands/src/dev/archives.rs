@@ -23,6 +23,9 @@ pub struct ArchiveArgs {
     /// The key that encrypts the archive, if --keys-path has several.
     #[arg(long, value_name = "NAME", requires = "keys_path", requires = "archive")]
     active_key: Option<String>,
+    /// Seconds between two writes to the archive. The default is shorter than the 5 of other clusters.
+    #[arg(long, value_name = "N", requires = "archive", default_value_t = INTERVAL_SECONDS, value_parser = clap::value_parser!(u64).range(1..=30))]
+    interval_seconds: u64,
 }
 
 #[derive(Debug)]
@@ -62,7 +65,7 @@ impl ArchiveArgs {
         Ok(Archives {
             own: own.map(|store| ArchiveConfig {
                 encryption: encryption.clone(),
-                interval_seconds: INTERVAL_SECONDS,
+                interval_seconds: self.interval_seconds,
                 ..ArchiveConfig::new(store)
             }),
             source: source.map(|store| SourceConfig { store, encryption: self.store.encryption(None), standby: true }),
