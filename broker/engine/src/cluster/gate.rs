@@ -243,3 +243,20 @@ impl Cluster {
         (led, groups)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn neither_a_barrier_nor_a_point_opens_the_gate_for_the_other() {
+        let (mut gate, now, limit) = (Gate::default(), Instant(0), Duration::from_millis(25));
+        assert!(gate.pause(1, Vec::new(), limit, now) && !gate.pause(2, Vec::new(), limit, now));
+        assert_eq!(gate.engage(MemberId(2), 7, now), Engagement::Taken);
+        assert!(gate.is_closed(now) && gate.close(now) && gate.end(7) && gate.is_closed(now));
+        assert_eq!(gate.engage(MemberId(2), 8, now), Engagement::Taken);
+        assert!(gate.close(now) && gate.end_pause(now + limit).is_some() && gate.is_closed(now + limit));
+        assert!(!gate.cut_pause_short(1, now + limit), "it had ended by itself");
+        assert!(gate.end(8) && !gate.is_closed(now + limit));
+    }
+}

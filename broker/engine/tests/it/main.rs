@@ -36,6 +36,7 @@ mod monitoring;
 mod next_incarnation;
 mod paged_out;
 mod patterns;
+mod points;
 mod policies;
 mod queue_limits;
 mod rebalance;
