@@ -111,6 +111,8 @@ pub enum Mutant {
     LateAnswerCounted,
     /// The last notes of a member that was not asked still count, so that the groups that it led are not behind.
     SilentLeaderNotBehind,
+    /// After a forced recovery, the points of the archive go on in the group's earlier incarnation.
+    IncarnationIgnored,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

@@ -128,7 +128,15 @@ impl Campaign {
     #[must_use]
     pub fn go(&self, run: &Run) -> bool {
         let outcome = self.play(|seed| Run { seed, ..run.clone() }.play(None), true);
-        report(&outcome, if run.profile == Profile::Clients { "sim-clients" } else { "sim" });
+        let name = match run.profile {
+            Profile::Clients => "sim-clients",
+            Profile::Archive => "sim-archive",
+            _ => "sim",
+        };
+        report(&outcome, name);
+        if run.profile == Profile::Archive {
+            println!("{name}: {} points were checked", outcome.sum(|summary| summary.points));
+        }
         let Some(failure) = outcome.failures.first() else {
             if let Some(mutation) = run.mutation {
                 println!("sim: {} was NOT found", mutation.name());

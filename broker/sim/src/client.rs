@@ -8,6 +8,7 @@ mod mortal;
 mod mover;
 mod poison;
 mod publishing;
+mod relay;
 mod settling;
 
 use std::cell::RefCell;
@@ -26,6 +27,7 @@ use crate::rng::Rng;
 
 pub use mortal::MORTAL;
 pub use poison::{DELIVERY_LIMIT, Fate, GRAVEYARD, POISONED};
+pub use relay::Relay;
 
 const CHANNEL: u16 = 1;
 /// After this virtual time without a reply, a client gives up its connection.
@@ -72,6 +74,10 @@ pub enum Role {
         /// The queue that it publishes to.
         to: &'static str,
     },
+    /// Consumes messages, and acknowledges each once the [`Role::Giver`] has the confirm of its successor.
+    Taker,
+    /// Publishes a successor of each message that the [`Role::Taker`] has received.
+    Giver,
     /// Takes messages one by one with `basic.get`, and acks them.
     Getter,
     /// Declares queues, publishes a little into them, and deletes them again.
@@ -140,6 +146,7 @@ pub struct Client {
     pub notes: Vec<String>,
     /// The program of a client without a ledger. Most of the fields above are then unused.
     exact: Option<Exact>,
+    board: Rc<RefCell<Board>>,
 }
 
 struct Partial {
@@ -158,6 +165,7 @@ impl Client {
         };
         Self {
             exact,
+            board: board.clone(),
             id,
             queue: queue.to_owned(),
             role,
@@ -208,9 +216,10 @@ impl Client {
         match self.role {
             Role::Exact(_) => self.exact.as_ref().is_none_or(Exact::is_done),
             Role::Producer { total, .. } => (self.draining || self.confirmed >= total) && self.unconfirmed.is_empty(),
-            Role::Consumer { .. } | Role::Keeper | Role::Getter | Role::Mover { .. } => {
+            Role::Consumer { .. } | Role::Keeper | Role::Getter | Role::Mover { .. } | Role::Taker => {
                 self.held.is_empty() && self.acked.is_empty() && self.awaiting_sync.is_empty()
             }
+            Role::Giver => self.unconfirmed.is_empty(),
             Role::Churner { .. } => self.draining && self.waiting_since.is_none(),
         }
     }
@@ -355,6 +364,8 @@ impl Client {
             Role::Consumer { .. } | Role::Keeper => self.settle_some(now_us, ledger),
             Role::Getter => self.get_one(now_us, ledger),
             Role::Churner { .. } => self.churn(now_us),
+            Role::Taker => self.take_some(now_us, ledger),
+            Role::Giver => self.give_some(now_us, ledger),
             Role::Mover { to } => self.move_some(now_us, to),
             Role::Exact(_) => {}
         }
@@ -517,7 +528,8 @@ impl Client {
             Role::Producer { .. } | Role::Getter => self.ready(),
             Role::Consumer { prefetch } => self.qos(prefetch),
             Role::Keeper => self.qos(1),
-            Role::Mover { .. } => self.send(&Method::ConfirmSelect { no_wait: false }),
+            Role::Taker => self.qos(mover::PREFETCH),
+            Role::Mover { .. } | Role::Giver => self.send(&Method::ConfirmSelect { no_wait: false }),
             Role::Churner { .. } => {
                 if messages > 0 && self.deleted {
                     self.complaint = Some(format!("a queue was made again and held {messages} messages"));

@@ -45,6 +45,7 @@ pub enum How {
 }
 
 pub use clients::client_strikes;
+pub use clocks::wrong_clock;
 pub use mixed::{mixed_strikes, rot_while_running};
 pub use storm::storm_strikes;
 
@@ -249,6 +250,7 @@ pub fn plan(number: u8, rng: &mut Rng) -> Plan {
         quiet_us: SECOND_US,
         least_us: if draft.rolls_from.is_some() { draft.faults_us + RISES_WITHIN_US } else { 0 },
         rolls_from: draft.rolls_from,
+        archive: None,
         promises: draft.promises,
     };
     if plan.has_exact_clients() {

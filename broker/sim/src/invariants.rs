@@ -16,6 +16,8 @@ pub use converged::{apart, converged, differences};
 pub use space::space_is_bounded;
 pub use visible::changes_are_visible;
 
+use holdfast_journal::GroupKey;
+
 use crate::process::Process;
 
 #[derive(Default)]
@@ -39,6 +41,12 @@ impl Invariants {
         self.one_leader.check(member, process)?;
         self.sound.check(member, process)?;
         self.committed.check(member, process)
+    }
+
+    /// The digest that the replicas of a group had at an index, if it was recorded.
+    #[must_use]
+    pub fn digest_at(&self, key: GroupKey, index: u64) -> Option<u64> {
+        self.committed.digest_at(key, index)
     }
 
     /// Records what other members know of a member's disk, before its process ends.

@@ -19,6 +19,7 @@
 //! | `drawn` | runs whose faults are drawn while they run: those of `membership`, `backups` and `replicas` |
 //! | `membership` | members that come, go, are replaced and have damaged disks, under load and other faults |
 //! | `backups` | backups under load and other faults, with slow copies of the held files |
+//! | `archive` | an archive in a store that fails: every point is checked; standbys, switchovers, failovers |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `panics` | which panics a run expects, and does not print |
@@ -27,6 +28,7 @@
 //! Invariant: no code of a run reads a clock, or depends on threads or on the order of a hash map. The same seed and
 //! the same code give the same run, event by event. `tests/regressions.rs` names the bugs that were found.
 
+pub mod archive;
 pub mod backups;
 pub mod campaign;
 pub mod client;

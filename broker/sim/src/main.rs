@@ -33,6 +33,8 @@ enum Named {
     Clients,
     /// Backups under load and faults. The clients' ledger judges the copies.
     Backups,
+    /// An archive in a store that fails, with standbys. The clients' ledger judges every point.
+    Archive,
     /// Whole members whose replication policies change while they die and are cut off.
     Policies,
     /// A member that joins three busy ones and takes its share.
@@ -121,6 +123,7 @@ impl Arguments {
             (None, Some(Named::Rot)) => Profile::Rot,
             (None, Some(Named::Storm)) => Profile::Storm,
             (None, Some(Named::Clients)) => Profile::Clients,
+            (None, Some(Named::Archive)) => Profile::Archive,
             (None, _) => Profile::Mixed,
         };
         Run { profile, seed, cut: self.cut(), mutation }
@@ -148,7 +151,7 @@ impl Arguments {
             Named::Halves => Some(Drawn::Members(Kind::Halves)),
             Named::Backups => Some(Drawn::Backups),
             Named::Replicas => Some(Drawn::Replicas),
-            Named::Small | Named::Mixed | Named::Rot | Named::Storm | Named::Clients => {
+            Named::Small | Named::Mixed | Named::Rot | Named::Storm | Named::Clients | Named::Archive => {
                 fault.filter(|fault| matches!(fault.how, How::OfMembership(_))).map(|_| Drawn::Members(Kind::Members))
             }
         }

@@ -11,6 +11,8 @@ mod growth;
 mod halves;
 mod policies;
 
+pub(crate) use halves::halves;
+
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{GroupInfo, MetaMachine, Standing};

@@ -4,6 +4,7 @@
 //! Bugs between member, journal and disk are planted in the simulator's own code that connects them, so that production
 //! code stays clean. The others need a hook in a production crate, which is compiled only with the feature `mutants`.
 
+use holdfast_engine::{ArchiveSettings, MaxBacklog};
 use holdfast_journal::{Batch, Op, Recovered, RecoveredGroup};
 
 use crate::disk::SimDisk;
@@ -50,6 +51,12 @@ pub enum Mutation {
     TornTailCalledCorruption,
     /// A write that installs a Raft snapshot is called durable without an fdatasync.
     SnapshotCountedEarly,
+    /// A page of the archive is called stored before it is, so logs are compacted that no page has.
+    ArchivedBeforePage,
+    /// Members keep all that the archive lacks, however much that is.
+    BacklogWithoutLimit,
+    /// The write of a page replaces another page of the same number.
+    PageOverwritten,
     /// A replica that has voted votes again in the same term (Raft §5.2).
     #[cfg(feature = "mutants")]
     VoteReused,
@@ -194,6 +201,18 @@ pub enum Mutation {
     /// An unroutable mandatory message comes back only on a channel with confirms.
     #[cfg(feature = "mutants")]
     ReturnNeedsConfirms,
+    /// Effects leave a member whose gate is closed for a point of the archive.
+    #[cfg(feature = "mutants")]
+    GateIgnored,
+    /// A point counts although a gate had opened by itself before the last answer.
+    #[cfg(feature = "mutants")]
+    LateAnswerCounted,
+    /// The groups that a silent member has led are not behind in a point.
+    #[cfg(feature = "mutants")]
+    SilentLeaderNotBehind,
+    /// After a forced recovery, the points of the archive go on in the group's earlier incarnation.
+    #[cfg(feature = "mutants")]
+    IncarnationIgnored,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -217,6 +236,9 @@ impl Mutation {
         Self::CorruptionCutAsTornTail,
         Self::TornTailCalledCorruption,
         Self::SnapshotCountedEarly,
+        Self::ArchivedBeforePage,
+        Self::BacklogWithoutLimit,
+        Self::PageOverwritten,
         #[cfg(feature = "mutants")]
         Self::VoteReused,
         #[cfg(feature = "mutants")]
@@ -313,6 +335,14 @@ impl Mutation {
         Self::DuplicateRefused,
         #[cfg(feature = "mutants")]
         Self::ReturnNeedsConfirms,
+        #[cfg(feature = "mutants")]
+        Self::GateIgnored,
+        #[cfg(feature = "mutants")]
+        Self::LateAnswerCounted,
+        #[cfg(feature = "mutants")]
+        Self::SilentLeaderNotBehind,
+        #[cfg(feature = "mutants")]
+        Self::IncarnationIgnored,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -351,6 +381,11 @@ impl Mutation {
             Self::CorruptionCutAsTornTail => Profile::Fault(17),
             Self::FailedSyncRetried => Profile::Fault(21),
             Self::SnapshotCountedEarly => Profile::Fault(27),
+            Self::ArchivedBeforePage | Self::BacklogWithoutLimit | Self::PageOverwritten => Profile::Archive,
+            #[cfg(feature = "mutants")]
+            Self::GateIgnored | Self::LateAnswerCounted | Self::SilentLeaderNotBehind | Self::IncarnationIgnored => {
+                Profile::Archive
+            }
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
             #[cfg(feature = "mutants")]
@@ -463,6 +498,10 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::DroppedStillKnown) => Some(Mutant::DroppedStillKnown),
             Some(Mutation::DuplicateRefused) => Some(Mutant::DuplicateRefused),
             Some(Mutation::ReturnNeedsConfirms) => Some(Mutant::ReturnNeedsConfirms),
+            Some(Mutation::GateIgnored) => Some(Mutant::GateIgnored),
+            Some(Mutation::LateAnswerCounted) => Some(Mutant::LateAnswerCounted),
+            Some(Mutation::SilentLeaderNotBehind) => Some(Mutant::SilentLeaderNotBehind),
+            Some(Mutation::IncarnationIgnored) => Some(Mutant::IncarnationIgnored),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });
@@ -474,6 +513,15 @@ pub fn plant(mutation: Option<Mutation>) {
 pub fn at_disk(mutation: Option<Mutation>, disk: &SimDisk) {
     if mutation == Some(Mutation::FailedSyncRetried) {
         disk.retry_syncs();
+    }
+}
+
+/// Plants a bug in what a member is told of its archive. The other bugs of an archive are in its store.
+#[must_use]
+pub fn at_archive(mutation: Option<Mutation>, settings: ArchiveSettings) -> ArchiveSettings {
+    match mutation {
+        Some(Mutation::BacklogWithoutLimit) => ArchiveSettings { max_backlog: MaxBacklog::Bytes(1 << 50), ..settings },
+        _ => settings,
     }
 }
 

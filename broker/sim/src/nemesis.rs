@@ -5,6 +5,7 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 
+use crate::archive::{self, ArchiveStrike};
 use crate::client::Role;
 use crate::disk::Damage;
 use crate::network::{Slowness, UNTIL_HEALED};
@@ -78,6 +79,10 @@ pub enum Strike {
     Policy { member: usize, choice: u64 },
     /// A policy confines a queue to one member.
     Confine { queue: &'static str, member: usize },
+    /// A policy gives every queue two replicas, and lets it continue from one.
+    Halve,
+    /// Something happens to the archive's store or its standbys, or is asked of the archive.
+    Archive(ArchiveStrike),
     /// A consumer begins on a queue that had none.
     Open { queue: &'static str },
     /// All faults end that would not end by themselves.
@@ -125,6 +130,7 @@ pub fn strike(world: &mut World, strike: &Strike) -> Result<(), String> {
         Strike::Clock { member, offset_ms } => {
             world.note(format!("m{member}'s clock jumps to {offset_ms} ms beside the others'"));
             world.wall_offset_ms[*member] = *offset_ms;
+            world.archive.iter_mut().for_each(|archived| archived.audit.clock_jumps());
         }
         Strike::CutClient { client } => world.cut_client(*client),
         Strike::Memory { who, for_us } => return world.press_memory(who.find(world), *for_us),
@@ -137,6 +143,11 @@ pub fn strike(world: &mut World, strike: &Strike) -> Result<(), String> {
             world.note(format!("somebody comes for queue {queue}"));
             world.add_client(queue, Role::Consumer { prefetch: 50 });
         }
+        Strike::Halve => {
+            let action = Box::new(crate::membership::halves("exactly", Value::I64(2)));
+            world.schedule(world.now_us, Event::Admin { member: 0, action });
+        }
+        Strike::Archive(strike) => archive::strike(world, *strike),
         Strike::Heal => heal(world),
         _ => strike_disk(world, strike),
     }
@@ -235,6 +246,7 @@ fn strike_disk(world: &mut World, strike: &Strike) {
 /// Ends all faults that would not end by themselves.
 pub fn heal(world: &mut World) {
     world.conditions.heal();
+    archive::heal(world);
     for process in &mut world.processes {
         process.stall = (0, 0);
     }

@@ -3,6 +3,7 @@
 
 use holdfast_queue::MachineVersion;
 
+use crate::archive::{self, ArchivePlan};
 use crate::client::Role;
 use crate::exact::Program;
 use crate::faults;
@@ -25,6 +26,8 @@ pub enum Profile {
     Storm,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
+    /// The cluster writes an archive, which standbys follow.
+    Archive,
     /// One fault of the fault list, by its number.
     Fault(u8),
 }
@@ -107,6 +110,7 @@ pub struct Plan {
     /// If set, the members begin with builds that support no newer machine version than this, and get the present build
     /// at their first restart.
     pub rolls_from: Option<MachineVersion>,
+    pub archive: Option<ArchivePlan>,
     pub promises: Promises,
 }
 
@@ -132,6 +136,7 @@ impl Profile {
             Self::Rot => rot(&mut rng),
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng),
+            Self::Archive => archive::plan(seed, &mut rng),
             Self::Fault(number) => faults::plan(number, &mut rng),
         };
         if plan.min_in_sync > 1 {
@@ -151,6 +156,7 @@ impl Profile {
             Self::Rot => "--profile rot".to_owned(),
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
+            Self::Archive => "--profile archive".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),
         }
     }
@@ -233,6 +239,7 @@ fn small(rng: &mut Rng) -> Plan {
         quiet_us: SECOND_US,
         least_us: 0,
         rolls_from: None,
+        archive: None,
         promises: Promises::default(),
     }
 }
@@ -266,6 +273,7 @@ fn mixed(rng: &mut Rng) -> Plan {
         quiet_us: 3 * SECOND_US,
         least_us: 60 * SECOND_US,
         rolls_from: None,
+        archive: None,
         promises: Promises {
             replicas_stay: !has_policies,
             serves_within_us: if has_policies { MOVES_WITHIN_US } else { SERVES_WITHIN_US },
@@ -303,6 +311,7 @@ fn rot(rng: &mut Rng) -> Plan {
         quiet_us: SECOND_US,
         least_us: 0,
         rolls_from: None,
+        archive: None,
         promises: Promises::default(),
     }
 }
@@ -352,6 +361,7 @@ fn clients(rng: &mut Rng) -> Plan {
         quiet_us: SECOND_US,
         least_us: 0,
         rolls_from: None,
+        archive: None,
         promises: Promises {
             // In a run with dead letters, a policy moves one of the dead-letter queues to a single member.
             replicas_stay: !has_dead_letters,

@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::identity::MemberUuid;
-use holdfast_engine::{Budgets, Crew, Input, LinkId, Member, MemberConfig, Start, Worker};
+use holdfast_engine::{
+    ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Crew, Input, LinkId, Member, MemberConfig, Start, Worker,
+};
 use holdfast_journal::{
     Batch, Chore, EntryReader, Journal, JournalConfig, JournalReader, Op, Recovered, Upkeep, Written,
 };
@@ -111,6 +113,8 @@ pub struct Running {
     pub written: u64,
     /// Orders about holds. Each waits until this number of batches is durable.
     pub holds: VecDeque<(u64, HoldOrder)>,
+    /// The lanes that have a job for the archive under way, each with the jobs that have not begun.
+    pub archive_jobs: BTreeMap<ArchiveLane, VecDeque<ArchiveJob>>,
     /// Batches in the present write.
     pub writing: Vec<Batch>,
     /// When the earliest scheduled tick fires.
@@ -130,6 +134,7 @@ pub struct Process {
     /// The newest machine version that the member's build knows.
     pub supports: MachineVersion,
     pub limits: HostConfig,
+    pub archive: Option<ArchiveSettings>,
     /// Size of a new segment of the journal.
     pub segment_bytes: u64,
     pub running: Option<Running>,
@@ -160,6 +165,7 @@ impl Process {
             disk: SimDisk::default(),
             supports: MachineVersion::NEWEST,
             limits: HostConfig::default(),
+            archive: None,
             segment_bytes: 256 << 10,
             running: None,
             life: 0,
@@ -218,6 +224,7 @@ impl Process {
             budgets: budgets_for(start.seed),
             workers: workers_for(start.seed),
             recover_after: Some(RECOVERS_AFTER),
+            archive: self.archive.clone().map(|settings| crate::mutants::at_archive(mutation, settings)),
             ..MemberConfig::default()
         };
         self.disk.set_cold(has_cold_disk(start.seed));
@@ -234,6 +241,7 @@ impl Process {
             handed: 0,
             written: 0,
             holds: VecDeque::new(),
+            archive_jobs: BTreeMap::new(),
             writing: Vec::new(),
             tick_at_us: 0,
             dials: BTreeMap::new(),

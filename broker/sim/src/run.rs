@@ -2,6 +2,7 @@
 
 use holdfast_queue::MachineVersion;
 
+use crate::archive;
 use crate::client::{DELIVERY_LIMIT, POISONED};
 use crate::invariants::{apart, converged, differences, space_is_bounded};
 use crate::ledger::Verdict;
@@ -41,6 +42,8 @@ pub struct Summary {
     pub service_gaps_us: Vec<u64>,
     pub repairs: Repairs,
     pub transfers_cut: u64,
+    /// The points of an archive that were checked.
+    pub points: u64,
 }
 
 #[derive(Clone, Debug)]
@@ -130,6 +133,9 @@ fn play(world: &mut World, plan: &Plan) -> Result<Summary, String> {
     if let Some(most) = plan.promises.term_climb {
         terms_climbed(world, &terms_before, most)?;
     }
+    if archive::has_successor(world) {
+        return archive::succeed(world, plan);
+    }
     recover(world, plan)?;
     let served_until = world.now_us.max(plan.least_us.saturating_sub(TAIL_US));
     while world.step(served_until)? {}
@@ -141,7 +147,9 @@ fn play(world: &mut World, plan: &Plan) -> Result<Summary, String> {
     if plan.has_small_limits && plan.has_exact_clients() {
         free_space(world)?;
     }
-    judge(world, plan)
+    let summary = judge(world, plan)?;
+    let points = if plan.archive.is_some() { archive::restore(world, plan)? } else { 0 };
+    Ok(Summary { points, ..summary })
 }
 
 fn free_space(world: &mut World) -> Result<(), String> {

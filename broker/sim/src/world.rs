@@ -1,5 +1,6 @@
 //! The world of one run: three machines, a network, clients, and an agenda of events in virtual time.
 
+mod archive;
 mod checks;
 mod clients;
 mod disks;
@@ -21,6 +22,7 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::Instant;
 
+use crate::archive::Archived;
 use crate::client::Client;
 use crate::disk::SimDisk;
 use crate::exact::board::Board;
@@ -35,6 +37,8 @@ use crate::rng::Rng;
 pub use rot::{Repairs, RotIn};
 
 pub const MEMBERS: usize = 3;
+/// What a right wall clock shows at the virtual time 0.
+pub const EPOCH_MS: u64 = 1_700_000_000_000;
 /// The virtual time between two ticks of a client.
 const CLIENT_TICK_US: u64 = 10_000;
 /// A link that could not deliver for this long breaks.
@@ -86,6 +90,8 @@ pub enum Event {
     HoldRead { member: usize, life: u64, described: Box<holds::Described> },
     /// A process that took too much memory takes less.
     MemoryFreed { member: usize },
+    /// A step of the archive.
+    Archive(archive::ArchiveEvent),
     /// A member scrubs its sealed segments. `again` is the number of later scrubs.
     Scrub { member: usize, life: u64, again: u8 },
 }
@@ -120,6 +126,7 @@ pub struct World {
     /// What clients know of routes.
     pub board: Rc<RefCell<Board>>,
     pub invariants: Invariants,
+    pub archive: Option<Box<Archived>>,
     /// The difference of each member's wall clock from virtual time, in milliseconds.
     pub wall_offset_ms: Vec<i64>,
     /// Number of copies that clients may rely on after a confirm; 0 for a majority, as Raft guarantees.
@@ -202,6 +209,7 @@ impl World {
             ledgers: BTreeMap::new(),
             board: Rc::default(),
             invariants: Invariants::default(),
+            archive: None,
             wall_offset_ms: vec![0; MEMBERS],
             min_in_sync: plan.min_in_sync,
             copies_sought: plan.copies_sought(),
@@ -233,6 +241,9 @@ impl World {
         for (process, disk) in world.processes.iter_mut().zip(disks) {
             process.disk = disk;
         }
+        if let Some(archive) = &plan.archive {
+            world.begin_archive(archive, rng.split(5));
+        }
         for member in 0..MEMBERS {
             if plan.has_small_limits {
                 world.processes[member].limits = small_limits();
@@ -253,7 +264,7 @@ impl World {
     }
 
     fn wall_ms(&self, member: usize) -> u64 {
-        let virtual_ms = 1_700_000_000_000 + self.now_us / 1000;
+        let virtual_ms = EPOCH_MS + self.now_us / 1000;
         virtual_ms.saturating_add_signed(self.wall_offset_ms[member])
     }
 
@@ -291,6 +302,7 @@ impl World {
             Err(why) => return Err(why),
         }
         self.trace.note(now, format!("m{member} starts"));
+        self.archive.iter_mut().for_each(|archived| archived.audit.member_starts());
         self.look_at_holds(member, true);
         self.schedule(now + disks::IDLE_US, Event::IdleJournal { member, life: self.processes[member].life });
         self.touched[member] = true;
@@ -430,6 +442,7 @@ impl World {
                 Ok(())
             }
             Event::HoldRead { member, life, described } => self.hold_read(member, life, &described),
+            Event::Archive(event) => self.archive_event(event),
             Event::MemoryFreed { member } => self.see_memory(member, 0),
             Event::Scrub { member, life, again } => {
                 self.scrub(member, life, again);
@@ -534,13 +547,16 @@ impl World {
             }
             Output::Journal(batch) => {
                 let batch = crate::mutants::at_journal(self.mutation, batch);
+                if let Some(archived) = self.archive.as_ref().filter(|_| !self.has_bad_disk(member)) {
+                    archived.check_compaction(&batch).map_err(|why| format!("m{member}: {why}"))?;
+                }
                 if let Some(running) = &mut self.processes[member].running {
                     running.queued.push_back(batch);
                     running.handed += 1;
                 }
             }
             Output::Hold(order) => return self.hold(member, order),
-            Output::Archive(job) => return Err(format!("m{member} has no archive, and asks for {job:?}")),
+            Output::Archive(job) => return self.archive_job(member, job),
             Output::Encode(encoding) => {
                 let (life, encoded) = (self.processes[member].life, Box::new(encoding.run()));
                 let takes_us = ENCODING_US[self.steps as usize % ENCODING_US.len()].min(self.longest_encoding_us);

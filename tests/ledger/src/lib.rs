@@ -74,6 +74,15 @@ struct Entry {
     acks_durable: u32,
 }
 
+/// A step in the life of a message, as clients see it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Step {
+    Sent,
+    Confirmed,
+    Settling,
+    AckDurable,
+}
+
 /// The ledger of one queue.
 #[derive(Clone, Debug, Default)]
 pub struct Ledger {
@@ -84,6 +93,8 @@ pub struct Ledger {
     unsettled: u64,
     holdings: Holdings,
     has_no_order: bool,
+    /// `None` unless somebody takes them.
+    steps: Option<Vec<(MessageId, Step)>>,
 }
 
 /// The verdict over a whole run.
@@ -116,13 +127,26 @@ impl Ledger {
         self.has_no_order = true;
     }
 
+    /// The steps since the last call, for a test that wants to know their times. The first call returns none.
+    pub fn take_steps(&mut self) -> Vec<(MessageId, Step)> {
+        self.steps.replace(Vec::new()).unwrap_or_default()
+    }
+
+    fn step(&mut self, id: MessageId, step: Step) {
+        if let Some(steps) = &mut self.steps {
+            steps.push((id, step));
+        }
+    }
+
     /// Call this just before the message is written to a socket.
     pub fn sent(&mut self, id: MessageId) {
+        self.step(id, Step::Sent);
         self.entries.entry(id).or_default().sent += 1;
     }
 
     /// Call this when the confirm of the message was read.
     pub fn confirmed(&mut self, id: MessageId) {
+        self.step(id, Step::Confirmed);
         let entry = self.entries.entry(id).or_default();
         if !entry.confirmed {
             entry.confirmed = true;
@@ -190,6 +214,7 @@ impl Ledger {
     /// Call this just before a consumer acknowledges the message, or rejects it for good. The broker may never receive
     /// the frame, so the message may be delivered again, but need not be.
     pub fn settling(&mut self, id: MessageId) {
+        self.step(id, Step::Settling);
         let entry = self.entries.entry(id).or_default();
         if !std::mem::replace(&mut entry.settled, true) {
             self.unsettled -= u64::from(entry.confirmed);
@@ -198,6 +223,7 @@ impl Ledger {
 
     pub fn acks_durable(&mut self, ids: &[MessageId]) {
         for id in ids {
+            self.step(*id, Step::AckDurable);
             self.entries.entry(*id).or_default().acks_durable += 1;
         }
     }
@@ -212,6 +238,11 @@ impl Ledger {
     #[must_use]
     pub fn was_delivered(&self, id: MessageId) -> bool {
         self.entries.get(&id).is_some_and(|entry| entry.delivered > 0)
+    }
+
+    #[must_use]
+    pub fn was_confirmed(&self, id: MessageId) -> bool {
+        self.entries.get(&id).is_some_and(|entry| entry.confirmed)
     }
 
     #[must_use]

@@ -21,16 +21,21 @@ impl Client {
                 }
                 return;
             }
-            let id = self.message(self.next_number);
-            self.unconfirmed.insert(self.next_number, now_us);
-            self.next_number += 1;
-            ledger.sent(id);
-            self.sends.push(id);
-            self.publish(&self.queue.clone(), id);
-            if self.has_confirms {
-                self.waiting_since.get_or_insert(now_us);
-            }
+            self.publish_next(now_us, ledger);
         }
+    }
+
+    pub(super) fn publish_next(&mut self, now_us: u64, ledger: &mut Ledger) -> MessageId {
+        let id = self.message(self.next_number);
+        self.unconfirmed.insert(self.next_number, now_us);
+        self.next_number += 1;
+        ledger.sent(id);
+        self.sends.push(id);
+        self.publish(&self.queue.clone(), id);
+        if self.has_confirms {
+            self.waiting_since.get_or_insert(now_us);
+        }
+        id
     }
 
     /// The ledger treats each publishing channel as a producer of its own, because order is promised per channel.

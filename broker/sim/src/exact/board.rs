@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::client::Relay;
 use crate::ledger::MessageId;
 
 /// A route: an exchange, empty for the default one, and a routing key.
@@ -45,6 +46,7 @@ pub struct Board {
     /// The clients that may still ask.
     askers: BTreeSet<u32>,
     has_answerer: bool,
+    pub relay: Relay,
 }
 
 impl Board {

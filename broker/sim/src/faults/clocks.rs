@@ -18,11 +18,16 @@ pub(super) fn clocks(rng: &mut Rng, draft: &mut Draft) {
         among_restarts(rng, draft);
     }
     for at in times(rng, draft, SECOND_US) {
-        let member = rng.index(MEMBERS);
-        // Each member is wrong by minutes of its own, and by more than a message of `MORTAL` lives.
-        let wrong_ms = ((30 + 15 * member as u64) * MINUTE_MS + rng.range(0, 10 * MINUTE_MS)) as i64;
-        draft.at(at, Strike::Clock { member, offset_ms: [0, wrong_ms, -wrong_ms][rng.index(3)] });
+        draft.at(at, wrong_clock(rng));
     }
+}
+
+/// Returns a jump of one member's clock.
+pub fn wrong_clock(rng: &mut Rng) -> Strike {
+    let member = rng.index(MEMBERS);
+    // Each member is wrong by minutes of its own, and by more than a message of `MORTAL` lives.
+    let wrong_ms = ((30 + 15 * member as u64) * MINUTE_MS + rng.range(0, 10 * MINUTE_MS)) as i64;
+    Strike::Clock { member, offset_ms: [0, wrong_ms, -wrong_ms][rng.index(3)] }
 }
 
 /// The consumer is slow, so messages wait in the queue. The ledger misses each one that expires.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_journal::GroupKey;
+
 use crate::process::Process;
 
 /// Only every eighth index is checked, because a digest of a large state takes time.
@@ -21,6 +23,11 @@ pub struct Committed {
 }
 
 impl Committed {
+    pub fn digest_at(&self, key: GroupKey, index: u64) -> Option<u64> {
+        let place = (key.group, (key.incarnation.counter, key.incarnation.nonce), index);
+        self.digests.get(&place).map(|(digest, _)| *digest)
+    }
+
     /// Compares a member's machines with the digests that were recorded at the same indexes.
     ///
     /// # Errors

@@ -74,7 +74,7 @@ impl Play<'_> {
 }
 
 /// The request for a policy that gives every queue two replicas, and lets it continue from one.
-fn halves(mode: &str, params: Value) -> AdminAction {
+pub(crate) fn halves(mode: &str, params: Value) -> AdminAction {
     let definition = Arguments::from([
         ("ha-mode", Value::string(mode)),
         ("ha-params", params),

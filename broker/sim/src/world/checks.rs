@@ -48,6 +48,9 @@ impl World {
 
     /// Compares what a client has received with what it was promised.
     pub(super) fn check_client(&mut self, client: usize) -> Result<(), String> {
+        if let Some(archived) = &mut self.archive {
+            archived.history.note(&mut self.ledgers, self.now_us);
+        }
         let state = &mut self.clients[client];
         if let Some(complaint) = state.complaint.take() {
             return Err(format!("client {} of queue {}: {complaint}", state.id, state.queue));

@@ -138,6 +138,11 @@ impl Table {
         let noted = self.running(group).map(|(_, note)| note.applied).max().unwrap_or(0);
         let index = if is_exact { noted.max(Note::AT_BIRTH) } else { noted };
         let before = self.cut.places.get(&group).filter(|place| place.incarnation == incarnation);
+        #[cfg(feature = "mutants")]
+        let (before, incarnation) = match self.cut.places.get(&group) {
+            Some(place) if is_planted(Mutant::IncarnationIgnored) => (Some(place), place.incarnation),
+            _ => (before, incarnation),
+        };
         let moves = index > before.map_or(0, |place| place.index);
         if moves {
             self.cut.places.insert(group, Place { incarnation, index });

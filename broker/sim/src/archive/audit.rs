@@ -1,0 +1,242 @@
+//! Rebuilds every point as soon as its page is stored. Each group must equal its source at the same index, and the
+//! messages must be those of the point's time.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+use bytes::Bytes;
+use holdfast_archive::{Archive, Error, Head, Item, Mark, Piece, Plan, Reader, Target};
+use holdfast_journal::GroupKey;
+use holdfast_queue::codec::message_at;
+use holdfast_queue::ids::{GroupId, MessageRef};
+use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
+use holdfast_replica::{group_key, is_machine_payload};
+
+use super::history::{Contents, History};
+use crate::invariants::Invariants;
+use crate::ledger::{MessageId, decode_body};
+use crate::world::EPOCH_MS;
+
+/// What a point holds.
+pub struct Audited {
+    pub mark: Mark,
+    pub is_exact: bool,
+    pub digests: BTreeMap<GroupId, u64>,
+    pub contents: Contents,
+    /// The messages of `contents` that have left their queue as dead letters, or do so when their consumer ends.
+    pub letters: BTreeSet<MessageId>,
+}
+
+#[derive(Default)]
+struct Group {
+    machine: Option<AnyMachine>,
+    payloads: BTreeMap<u64, Bytes>,
+    ids: BTreeMap<MessageRef, MessageId>,
+}
+
+/// What the time of a point says about the virtual time at which it was made.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+enum Clocks {
+    #[default]
+    Right,
+    /// Some are wrong, but all members knew the agreed time before.
+    SomeWrong,
+    /// A member has started among wrong clocks, and may know no agreed time.
+    Adrift,
+}
+
+#[derive(Default)]
+pub struct Audit {
+    pub head: Head,
+    pub points: BTreeMap<u64, Audited>,
+    clocks: Clocks,
+    /// The highest index that a page has had of each group.
+    archived: BTreeMap<GroupKey, u64>,
+    reader: Reader,
+    groups: BTreeMap<GroupKey, Group>,
+}
+
+/// An error in words.
+struct Wrong(String);
+
+impl From<Error> for Wrong {
+    fn from(error: Error) -> Self {
+        Self(error.to_string())
+    }
+}
+
+impl Audit {
+    /// Reads the new pages. Returns a line for the trace for each.
+    ///
+    /// # Errors
+    /// A page or a point is wrong.
+    pub fn follow(
+        &mut self,
+        archive: &Archive,
+        history: &History,
+        sources: &Invariants,
+        now_us: u64,
+    ) -> Result<Vec<String>, String> {
+        let mut lines = Vec::new();
+        let unreadable = |error: Error| format!("the archive cannot be read: {error}");
+        while archive.follow_some(&mut self.head, 1).map_err(unreadable)? {
+            for (group, incarnation, index) in self.head.all_archived() {
+                self.archived.insert(group_key(group, incarnation), index);
+            }
+            let mut line = format!("page {} is stored, {:?}", self.head.page, self.head.standing);
+            for number in self.points.len() as u64 + 1..=self.head.newest.map_or(0, |newest| newest.point) {
+                let plan = archive.plan(&self.head, &Target::Point(number), true).map_err(unreadable)?;
+                let audited = self.audit(archive, &plan, history, sources, now_us);
+                self.points.insert(number, audited.map_err(|Wrong(why)| format!("point {number}: {why}"))?);
+                let at_ms = plan.point.time_ms.saturating_sub(EPOCH_MS);
+                line += &format!("; point {number} of {at_ms} ms, behind {:?}", plan.behind);
+            }
+            lines.push(line);
+        }
+        Ok(lines)
+    }
+
+    pub fn clock_jumps(&mut self) {
+        self.clocks = self.clocks.max(Clocks::SomeWrong);
+    }
+
+    pub fn member_starts(&mut self) {
+        if self.clocks != Clocks::Right {
+            self.clocks = Clocks::Adrift;
+        }
+    }
+
+    pub fn archived(&self, key: GroupKey) -> u64 {
+        self.archived.get(&key).copied().unwrap_or(0)
+    }
+
+    pub fn newest(&self) -> Option<&Audited> {
+        self.points.values().next_back()
+    }
+
+    /// Checks that a reader has the machines of this point.
+    ///
+    /// # Errors
+    /// They differ.
+    pub fn compare<'a>(
+        &self,
+        point: u64,
+        machines: impl Iterator<Item = (GroupId, &'a AnyMachine)>,
+    ) -> Result<(), String> {
+        let read: BTreeMap<GroupId, u64> = machines.map(|(group, machine)| (group, machine.digest())).collect();
+        match self.points.get(&point).map(|audited| &audited.digests) {
+            Some(digests) if *digests == read => Ok(()),
+            digests => Err(format!("a reader has {read:?} at point {point}, which is {digests:?}")),
+        }
+    }
+
+    fn audit(
+        &mut self,
+        archive: &Archive,
+        plan: &Plan,
+        history: &History,
+        sources: &Invariants,
+        now_us: u64,
+    ) -> Result<Audited, Wrong> {
+        let keys: BTreeSet<GroupKey> =
+            plan.places.iter().map(|(id, place)| group_key(*id, place.incarnation)).collect();
+        self.groups.retain(|key, _| keys.contains(key));
+        let groups = &mut self.groups;
+        self.reader.advance(archive, plan, |Item { group, incarnation, piece }| {
+            let key = group_key(group, incarnation);
+            groups.entry(key).or_default().take(key, piece, sources).map_err(|why| Wrong(format!("{key}: {why}")))
+        })?;
+        let (digests, contents, letters) = Default::default();
+        let mut audited = Audited { mark: plan.point, is_exact: plan.behind.is_empty(), digests, contents, letters };
+        for (key, group) in &mut self.groups {
+            group.add_to(GroupId(key.group), &mut audited).map_err(|why| Wrong(format!("{key}: {why}")))?;
+        }
+        let current = self.current_queues(plan).map_err(Wrong)?;
+        let is_behind = |queue: &str| current.get(queue).map_or(plan.behind.contains(&GroupId::META), |is| !is);
+        history.check(&audited.contents, is_behind, self.moments_of(plan.point, now_us)).map_err(Wrong)?;
+        Ok(audited)
+    }
+
+    /// Tells for each queue of the point's metadata whether it is not behind. Checks that the point has their groups.
+    fn current_queues(&self, plan: &Plan) -> Result<BTreeMap<String, bool>, String> {
+        let meta = self.groups.values().next().and_then(|group| group.machine.as_ref()?.meta());
+        let (meta, mut current) = (meta.ok_or("it has no metadata")?, BTreeMap::new());
+        for (group, info) in meta.groups().filter(|(group, _)| *group != GroupId::META) {
+            let is_behind = plan.behind.contains(&group);
+            let is_placed = plan.places.get(&group).is_some_and(|place| place.incarnation == info.incarnation);
+            if !is_placed && !is_behind && !plan.behind.contains(&GroupId::META) {
+                return Err(format!("group {group} is not behind, and not in the incarnation of the metadata"));
+            }
+            let queues = info.queues.iter().filter_map(|queue| meta.queue(*queue));
+            current.extend(queues.map(|queue| (queue.name.to_string(), !is_behind)));
+        }
+        match plan.places.keys().find(|group| meta.group(**group).is_none()) {
+            Some(group) if plan.behind.is_empty() => Err(format!("group {group} is not in its metadata")),
+            _ => Ok(current),
+        }
+    }
+
+    /// The virtual times at which a point with this time may have been made.
+    fn moments_of(&self, point: Mark, now_us: u64) -> RangeInclusive<u64> {
+        let at_us = point.time_ms.saturating_sub(EPOCH_MS) * 1000;
+        match self.clocks {
+            Clocks::Right => at_us..=at_us + 999,
+            Clocks::SomeWrong => at_us.saturating_sub(500_000)..=at_us + 500_000,
+            Clocks::Adrift => 1..=now_us,
+        }
+    }
+}
+
+impl Group {
+    fn take(&mut self, key: GroupKey, piece: Piece, sources: &Invariants) -> Result<(), String> {
+        let (index, machine) = match piece {
+            Piece::Payload { index, payload } => {
+                self.payloads.insert(index, payload);
+                return Ok(());
+            }
+            Piece::Machine { index, snapshot, .. } => {
+                (index, self.machine.insert(AnyMachine::restore(&snapshot).map_err(|error| error.to_string())?))
+            }
+            Piece::Entry { index, term, payload } => {
+                let machine = self.machine.as_mut().ok_or("an entry comes before any state")?;
+                if is_machine_payload(&payload) {
+                    let applied = machine.apply(&ApplyMeta { index, term }, &payload, &mut Vec::new());
+                    applied.map_err(|error| format!("entry {index}: {error}"))?;
+                    self.payloads.insert(index, payload);
+                }
+                (index, machine)
+            }
+        };
+        match sources.digest_at(key, index) {
+            Some(source) if source != machine.digest() => Err(format!("it differs from its source at index {index}")),
+            _ => Ok(()),
+        }
+    }
+
+    fn add_to(&mut self, group: GroupId, audited: &mut Audited) -> Result<(), String> {
+        let machine = self.machine.as_mut().ok_or("it has no machine")?;
+        machine.take_dead();
+        audited.digests.insert(group, machine.digest());
+        let live = machine.live_indexes();
+        self.payloads.retain(|index, _| live.binary_search(index).is_ok());
+        let Some(mut machine) = machine.queue().cloned() else { return Ok(()) };
+        machine.forget_gateways();
+        for (queue, _) in machine.queues() {
+            let messages = machine.messages(queue).unwrap_or_default();
+            let ids = messages.into_iter().map(|(at, _)| self.id_of(at)).collect::<Result<_, _>>()?;
+            audited.contents.insert(machine.queue_name(queue).map_or("", |(_, name)| name).to_owned(), ids);
+        }
+        for letter in machine.dead_letters().chain(machine.parked_dead_letters(0)) {
+            audited.letters.insert(self.id_of(letter.message)?);
+        }
+        Ok(())
+    }
+
+    fn id_of(&mut self, at: MessageRef) -> Result<MessageId, String> {
+        let payload = self.payloads.get(&at.index).ok_or_else(|| format!("the contents of {at:?} are not there"))?;
+        let read = || decode_body(&message_at(payload, at.sub).ok()?.body);
+        let id = self.ids.get(&at).copied().or_else(read).ok_or_else(|| format!("{at:?} is damaged"))?;
+        self.ids.insert(at, id);
+        Ok(id)
+    }
+}

@@ -1,0 +1,181 @@
+//! Does what an operator does for an archive: repeats requests for backups and hand-overs until they are done, lets the
+//! standbys work, and watches what the members report and keep.
+
+use std::collections::BTreeSet;
+
+use holdfast_engine::MaxBacklog;
+use holdfast_engine::admin::{AdminAction, ArchiveState};
+use holdfast_journal::{Batch, Op};
+use holdfast_queue::ids::GroupId;
+
+use super::plan::{AMPLE_BYTES, SMALL_BYTES};
+use super::{ArchiveStrike, Archived, Caller};
+use crate::plan::SECOND_US;
+use crate::process::Process;
+use crate::world::World;
+
+const ASK_EVERY_US: u64 = SECOND_US / 2;
+/// What a journal may take besides the backlog, with small limits: logs, checkpoints, and what is written until the
+/// member has noticed that the backlog is used up.
+const USUAL_JOURNAL_BYTES: u64 = 12 << 20;
+/// Members report within this time that the store is away.
+const REPORTED_WITHIN_US: u64 = 16_500_000;
+
+#[derive(Default)]
+pub(super) struct Wishes {
+    /// The names of the backups that the store must keep, and of those that it must not.
+    pub backups: BTreeSet<String>,
+    pub released: BTreeSet<String>,
+    /// The id of the hand-over that is wanted.
+    pub hand_over: Option<String>,
+    made: u64,
+    ask_at_us: u64,
+    /// Since when no member can reach the store.
+    away_since_us: Option<u64>,
+}
+
+impl Wishes {
+    fn name(&mut self, kind: &str) -> String {
+        self.made += 1;
+        format!("{kind}-{:02}", self.made)
+    }
+
+    pub fn back_up(&mut self) -> String {
+        let name = self.name("backup");
+        self.backups.insert(name.clone());
+        name
+    }
+
+    pub fn hand_over(&mut self) {
+        self.hand_over = Some(self.name("hand-over"));
+    }
+}
+
+pub(crate) fn strike(world: &mut World, strike: ArchiveStrike) {
+    world.note(format!("{strike:?}"));
+    let Some(Archived { store, wishes, standbys, rng, .. }) = world.archive.as_deref_mut() else { return };
+    match strike {
+        ArchiveStrike::Store { weather, hits, for_us } => store.set_weather(weather, hits, world.now_us + for_us),
+        ArchiveStrike::BackUp => drop(wishes.back_up()),
+        ArchiveStrike::Release => wishes.released.extend(wishes.backups.pop_first()),
+        ArchiveStrike::HandOver => wishes.hand_over(),
+        ArchiveStrike::TakeBack => wishes.hand_over = None,
+        ArchiveStrike::Promote { standby, promotion } => standbys[standby].wish = Some(promotion),
+        ArchiveStrike::StandbyLosesPower { standby } => standbys[standby].lose_power_soon(rng),
+    }
+}
+
+/// Ends the faults of the store.
+pub(crate) fn heal(world: &World) {
+    world.archive.iter().for_each(|archived| archived.store.heal());
+}
+
+/// Called several times a second.
+///
+/// # Errors
+/// A promise is broken.
+pub(crate) fn look(world: &mut World) -> Result<(), String> {
+    let now = world.now_us;
+    world.archive.iter().for_each(|archived| archived.store.land(now));
+    world.audit()?;
+    let Some(archived) = world.archive.as_deref_mut() else { return Ok(()) };
+    for standby in &mut archived.standbys {
+        let before = standby.running.as_ref().and_then(|running| running.restore.point());
+        if let Some(line) = standby.turn(&archived.store, now, &mut archived.rng)? {
+            world.trace.note(now, line);
+        }
+        let Some(restore) = standby.running.as_ref().map(|running| &running.restore) else { continue };
+        if let Some(mark) = restore.point().filter(|mark| Some(*mark) != before) {
+            archived.audit.compare(mark.point, restore.machines()).map_err(|why| format!("{}: {why}", standby.name))?;
+        }
+    }
+    if archived.standbys.iter().filter(|standby| standby.won.is_some()).count() > 1 {
+        return Err("two standbys have claimed the archive".to_owned());
+    }
+    if archived.plan.is_calm {
+        archived.check_calm(&world.processes, now)?;
+    }
+    let leads = |process: &Process| {
+        process
+            .running
+            .as_ref()
+            .and_then(|running| running.member.host())
+            .is_some_and(|it| it.is_leading(GroupId::META))
+    };
+    let Some(coordinator) = world.processes.iter().position(leads) else { return Ok(()) };
+    for action in archived.requests(&world.processes[coordinator], now) {
+        world.ask(coordinator, action)?;
+    }
+    Ok(())
+}
+
+impl Archived {
+    /// The requests that are not done yet.
+    fn requests(&mut self, coordinator: &Process, now_us: u64) -> Vec<AdminAction> {
+        let (wishes, head) = (&mut self.wishes, &self.audit.head);
+        let meta = coordinator.running.as_ref().and_then(|it| it.member.host()?.machine(GroupId::META)?.meta());
+        let Some(record) = meta.map(|meta| meta.archive()).filter(|it| it.superseded.is_none()) else {
+            return Vec::new();
+        };
+        if now_us < wishes.ask_at_us {
+            return Vec::new();
+        }
+        wishes.ask_at_us = now_us + ASK_EVERY_US;
+        let lacking = wishes.backups.iter().filter(|name| head.backup(name).is_none());
+        let mut requests: Vec<AdminAction> =
+            lacking.map(|name| AdminAction::ArchiveBackup { name: name.clone(), allow_partial: false }).collect();
+        let kept = wishes.released.iter().filter(|name| head.backup(name).is_some());
+        requests.extend(kept.map(|name| AdminAction::ReleaseArchiveBackup { name: name.clone() }));
+        if record.handing_over().map(|hand_over| &hand_over.id) != wishes.hand_over.as_ref() {
+            requests.push(AdminAction::HandOver { id: wishes.hand_over.clone() });
+        }
+        requests
+    }
+
+    /// If nothing but the store fails, no disk fills, there is no alarm, and members say that something is wrong.
+    fn check_calm(&mut self, processes: &[Process], now_us: u64) -> Result<(), String> {
+        let is_away = self.store.weather(Caller::Cluster, now_us).is_some();
+        self.wishes.away_since_us = is_away.then(|| self.wishes.away_since_us.unwrap_or(now_us));
+        let must_know = self.wishes.away_since_us.is_some_and(|since| now_us >= since + REPORTED_WITHIN_US);
+        for (name, running) in processes.iter().filter_map(|it| Some((&it.name, it.running.as_ref()?))) {
+            let (health, used) = (running.member.health(), running.journal.used_bytes());
+            if !health.alarms.is_empty() {
+                return Err(format!("only the store fails, and there are alarms: {:?}", health.alarms));
+            }
+            if self.plan.settings.max_backlog == MaxBacklog::Bytes(SMALL_BYTES)
+                && used > SMALL_BYTES + USUAL_JOURNAL_BYTES
+            {
+                return Err(format!("{name}'s journal takes {used} bytes with a backlog of {SMALL_BYTES}"));
+            }
+            if must_know && health.archive.is_none_or(|status| status.state == ArchiveState::Healthy) {
+                return Err(format!("{name} does not report that the store is away"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether members have no reason to give up what the archive lacks.
+    pub(super) fn has_ample_backlog(&self) -> bool {
+        self.plan.settings.max_backlog == MaxBacklog::Bytes(AMPLE_BYTES) && !self.plan.has_small_disks
+    }
+
+    /// Checks that a batch of a sound disk compacts no entry that is in no page yet.
+    ///
+    /// # Errors
+    /// It does.
+    pub(crate) fn check_compaction(&self, batch: &Batch) -> Result<(), String> {
+        let must_keep = self.has_ample_backlog() && self.plan.settings.continuous;
+        for op in batch.ops.iter().filter(|_| must_keep && self.audit.head.standing.claim().is_none()) {
+            // A compaction from 0 on belongs to a Raft snapshot.
+            if let Op::Compact { key, above: 1.., up_to, .. } = op
+                && *up_to > self.audit.archived(*key)
+            {
+                return Err(format!(
+                    "{key} is compacted up to {up_to}, and archived up to {}",
+                    self.audit.archived(*key)
+                ));
+            }
+        }
+        Ok(())
+    }
+}
