@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use holdfast_archive::{Head, Promotion, Standing, TOLERANCE_MS, Target};
 use holdfast_engine::restore::ArchiveRestore;
 use holdfast_queue::Machine;
-use holdfast_queue::ids::GroupId;
 
 use super::Archived;
 use super::audit::Audited;
@@ -62,10 +61,11 @@ pub(crate) fn has_successor(world: &mut World) -> bool {
 /// # Errors
 /// What does not hold.
 pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, String> {
-    if !archived(world)?.plan.settings.continuous {
+    if archived(world)?.plan.settings.continuous {
+        until(world, ARCHIVED_WITHIN_US, "the archive does not have what the cluster has", has_caught_up)?;
+    } else {
         archived(world)?.wishes.back_up();
     }
-    until(world, ARCHIVED_WITHIN_US, "the archive does not have what the cluster has", has_caught_up)?;
     until(world, ARCHIVED_WITHIN_US, "the backups are not as they were asked for", |_, archived| {
         let is_kept = |name: &String| archived.audit.head.backup(name).is_some();
         archived.wishes.backups.iter().all(is_kept) && !archived.wishes.released.iter().any(is_kept)
@@ -102,13 +102,7 @@ fn has_caught_up(world: &World, archived: &Archived) -> bool {
         let led = host.groups().filter(|group| host.is_leading(*group));
         led.filter_map(|group| Some((group, host.machine(group)?.digest())))
     });
-    let mut led: BTreeMap<GroupId, u64> = led.collect();
-    let Some(point) = archived.audit.newest().filter(|point| point.is_exact) else { return false };
-    if !archived.plan.settings.continuous {
-        // The metadata have gone on since the last backup.
-        led.extend(point.digests.first_key_value());
-    }
-    point.digests == led
+    archived.audit.newest().is_some_and(|point| point.is_exact && point.digests == led.collect())
 }
 
 fn has_reported_gaps(world: &World, archived: &Archived) -> bool {

@@ -40,10 +40,9 @@ impl Wishes {
         format!("{kind}-{:02}", self.made)
     }
 
-    pub fn back_up(&mut self) -> String {
+    pub fn back_up(&mut self) {
         let name = self.name("backup");
-        self.backups.insert(name.clone());
-        name
+        self.backups.insert(name);
     }
 
     pub fn hand_over(&mut self) {
@@ -56,7 +55,7 @@ pub(crate) fn strike(world: &mut World, strike: ArchiveStrike) {
     let Some(Archived { store, wishes, standbys, rng, .. }) = world.archive.as_deref_mut() else { return };
     match strike {
         ArchiveStrike::Store { weather, hits, for_us } => store.set_weather(weather, hits, world.now_us + for_us),
-        ArchiveStrike::BackUp => drop(wishes.back_up()),
+        ArchiveStrike::BackUp => wishes.back_up(),
         ArchiveStrike::Release => wishes.released.extend(wishes.backups.pop_first()),
         ArchiveStrike::HandOver => wishes.hand_over(),
         ArchiveStrike::TakeBack => wishes.hand_over = None,
