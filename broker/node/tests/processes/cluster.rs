@@ -166,9 +166,28 @@ impl Cluster {
         holdfast_e2e::load::fixed_endpoints(uris)
     }
 
-    /// The client certificate and the authority for the admin API.
-    pub fn admin_files(&self) -> &TlsFiles {
-        &self.admin
+    /// The program with these arguments, and those with which it reaches the admin API of all members.
+    pub fn command(&self, args: &[&str]) -> Command {
+        let mut command = program();
+        command.args(args);
+        for member in self.members() {
+            command.arg("--to").arg(format!("https://{}", member.admin));
+        }
+        let tls = &self.admin;
+        command.arg("--ca").arg(&tls.ca).arg("--cert").arg(&tls.cert).arg("--key").arg(&tls.key);
+        command.args(["--patience", "90"]);
+        command
+    }
+
+    /// The commands that `dev` has printed for pasting, once the last of them, which contains `last`, is there.
+    pub async fn printed_commands(&self, last: &str) -> Vec<String> {
+        eventually("the commands of dev", || async {
+            let printed = std::fs::read_to_string(self.dir.with_extension("out")).unwrap();
+            let commands: Vec<String> =
+                printed.lines().filter_map(|line| Some(line.strip_prefix("    ")?.into())).collect();
+            commands.last()?.contains(last).then_some(commands)
+        })
+        .await
     }
 
     /// Kills a member as in a crash. `dev` starts it again.
@@ -278,7 +297,8 @@ impl Drop for Cluster {
 /// Starts `dev` on `dir`. `command` has to run the program.
 fn spawn_dev(mut command: Command, dir: &Path, args: &[&str]) -> Child {
     command.args(["dev", "--respawn", "--port", "0", "--data-dir"]).arg(dir).args(args);
-    command.stdin(Stdio::null()).stdout(Stdio::null()).spawn().unwrap()
+    let printed = std::fs::File::create(dir.with_extension("out")).unwrap();
+    command.stdin(Stdio::null()).stdout(printed).spawn().unwrap()
 }
 
 fn signal(pid: i32, signal: Signal) {

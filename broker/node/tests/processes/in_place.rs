@@ -108,22 +108,14 @@ fn restore(cluster: &Cluster, from: &Path, manifest: &Path, args: &[&str]) -> Co
 }
 
 fn towards(cluster: &Cluster, args: &[&str]) -> Command {
-    let mut command = program();
-    command.arg("restore").args(args);
-    for member in cluster.members() {
-        command.arg("--to").arg(format!("https://{}", member.admin));
-    }
-    let tls = cluster.admin_files();
-    command.arg("--ca").arg(&tls.ca).arg("--cert").arg(&tls.cert).arg("--key").arg(&tls.key);
-    command.args(["--patience", "90"]);
-    command
+    cluster.command(&[&["restore"], args].concat())
 }
 
-fn told(output: &Output) -> String {
+pub fn told(output: &Output) -> String {
     format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr))
 }
 
-fn ended(output: &Output, code: i32, words: &[&str]) {
+pub fn ended(output: &Output, code: i32, words: &[&str]) {
     assert_eq!(output.status.code(), Some(code), "{}", told(output));
     for word in words {
         assert!(told(output).contains(word), "`{word}` in: {}", told(output));

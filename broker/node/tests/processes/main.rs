@@ -2,6 +2,7 @@
 //!
 //! Every wait has a limit and polls a condition. `-- --nocapture` shows the progress.
 
+mod archive;
 mod backup;
 mod bad_input;
 mod certificates;
@@ -32,6 +33,7 @@ mod restore_api;
 mod restored_deadlines;
 mod scrubbing;
 mod single;
+mod standby;
 mod starting;
 mod stopping;
 mod survival;

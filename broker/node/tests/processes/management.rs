@@ -142,6 +142,8 @@ async fn users_and_their_tags(at: &[SocketAddr]) {
             assert_eq!(answer.status, status, "{name} {password} {path}: {}", answer.body);
         }
     }
+    assert_eq!(of("imported", "test12").call("GET", "archive", NONE).await.status, 401);
+    assert_eq!(of("monitor", "pw").get("archive").await, json!({"enabled": false}));
     assert_eq!(of("imported", "test12").get("vhosts?columns=name").await, json!([{"name": "a/b"}]));
     root.steps(&[("PUT", "user-limits/monitor/max-channels", json!({"value": 50}), 204)]).await;
     let limits = json!({"max-channels": 50});

@@ -9,6 +9,7 @@ use holdfast_e2e::pika;
 #[derive(Clone, Copy)]
 pub enum Need {
     Pika,
+    Curl,
     /// `unshare` can make a user namespace, and mount in it.
     Namespaces,
     /// strace can inject faults into system calls.
@@ -19,6 +20,7 @@ impl Need {
     fn is_met(self) -> bool {
         let (program, arguments): (_, &[&str]) = match self {
             Self::Pika => (pika::python(), &["-c", "import pika"]),
+            Self::Curl => ("curl".into(), &["--version"]),
             Self::Namespaces => {
                 ("unshare".into(), &["--map-root-user", "--mount", "mount", "-t", "tmpfs", "x", "/tmp"])
             }
@@ -33,6 +35,7 @@ impl Need {
     fn words(self) -> &'static str {
         match self {
             Self::Pika => "pika, which `make install` installs",
+            Self::Curl => "curl",
             Self::Namespaces => "user namespaces",
             Self::Strace => "strace, allowed to trace",
         }

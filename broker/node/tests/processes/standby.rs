@@ -1,0 +1,99 @@
+//! A region is lost, and comes back: a failover, the messages that it has lost, and a switchover back.
+
+use std::os::unix::fs::symlink;
+use std::process::{Command, Output};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use holdfast_e2e::ledger::Ledger;
+use holdfast_e2e::load::{connect, declare_durable_queue, fixed_endpoints, wait_until_drained};
+use serde_json::json;
+
+use crate::archive::{QUEUE, archived, assert_holds, consume_slowly, json_of, produce, publish, run, text};
+use crate::cluster::{Cluster, PATIENCE, eventually, program, uri};
+use crate::in_place::{ended, told};
+use crate::management::guest;
+
+/// Runs `standby status` or `standby promote` as `dev` has printed it, with more options.
+async fn pasted(standby: &Cluster, command: &str, more: &str) -> Output {
+    let commands = standby.printed_commands("standby promote").await;
+    let line = commands.iter().find(|line| line.contains(command)).unwrap();
+    run(Command::new("sh").arg("-c").arg(format!("{line} {more}")))
+}
+
+async fn follows(standby: &Cluster) {
+    eventually("the standby follows", || async {
+        told(&pasted(standby, "standby status", "").await).starts_with("following").then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let [west, link, east] = ["west", "link", "east"].map(|name| dir.path().join(name));
+    // The first primary reaches its store through a link, which the test can take away.
+    std::fs::create_dir(&west).unwrap();
+    symlink(&west, &link).unwrap();
+    let first = Cluster::start_with(&["--members", "1", "--archive", text(&link)]).await;
+    let second = Cluster::start_with(&["--standby-of", text(&west), "--archive", text(&east)]).await;
+    let ledger = Arc::new(Ledger::default());
+    for queue in [QUEUE, "handled"] {
+        declare_durable_queue(&first.endpoints(), queue, PATIENCE).await.unwrap();
+    }
+    publish(&first, &ledger, (1, QUEUE, 100)).await;
+    assert_holds(first.endpoints(), QUEUE, &ledger).await;
+    publish(&first, &ledger, (2, QUEUE, 100)).await;
+    archived(&first).await;
+    follows(&second).await;
+
+    // Without its store the primary still confirms. Of these messages, only those that nobody has consumed are lost.
+    std::fs::remove_file(&link).unwrap();
+    publish(&first, &ledger, (3, QUEUE, 40)).await;
+    let handled = Arc::new(Ledger::default());
+    publish(&first, &handled, (1, "handled", 10)).await;
+    assert_holds(first.endpoints(), "handled", &handled).await;
+    let lost =
+        |args: &[&str]| second.command(&[&["restore"], args, &["--after-failover", "--archive", text(&west)]].concat());
+    let lost_orders = || lost(&["queue", "--queue", QUEUE, "--new-name", "lost"]);
+    ended(
+        &pasted(&second, "standby promote", "--failover").await,
+        0,
+        &["promoted to cluster", "2 queues with 100 messages"],
+    );
+    second.ready().await;
+    ended(&run(&mut lost_orders()), 75, &["has not archived all", "--allow-partial"]);
+
+    symlink(&west, &link).unwrap();
+    let list = || json_of(program().args(["archive", "list", text(&west)]));
+    eventually("the tail", || async { (list()["superseded"]["tailArchived"] == true).then_some(()) }).await;
+    assert!(connect(&first.endpoints(), 0).await.is_err(), "the former primary is fenced");
+    ended(&run(&mut first.command(&["archive", "hand-over", "--take-back"])), 78, &["never serves again"]);
+    let all = json_of(&mut lost(&["vhost", "--vhost", "/", "--new-name", "lost"]));
+    assert_eq!((&all["queues"], &all["messages"]), (&json!(1), &json!(40)), "{all}");
+    ended(&run(&mut lost_orders()), 0, &["1 queues with 40 messages"]);
+    let api = guest(second.members()[0].management);
+    api.steps(&[("POST", "holdfast/queues/%2F/lost/move", json!({ "to_queue": QUEUE }), 200)]).await;
+    drop(first);
+
+    // The way back is a switchover to a new standby, under load. Clients know the addresses of both.
+    let third = Cluster::start_with(&["--members", "1", "--standby-of", text(&east)]).await;
+    let both = fixed_endpoints(second.members().iter().chain(&third.members()).map(|it| uri(it.amqp)).collect());
+    let (load, stop) = (Arc::default(), Arc::new(AtomicBool::new(false)));
+    let producer = produce((4, QUEUE, 1 << 20), &both, &ledger, Some(&load));
+    let consumer = consume_slowly(&both, &ledger, &stop);
+    follows(&third).await;
+    eventually("durable acks", || async { (ledger.acked_count() >= 200).then_some(()) }).await;
+    ended(&run(&mut second.command(&["archive", "hand-over"])), 0, &["handed over at"]);
+    let confirmed = ledger.confirmed_count();
+    ended(&pasted(&third, "standby promote", "").await, 0, &["nothing was lost"]);
+    eventually("confirms of the successor", || async { (ledger.confirmed_count() > confirmed).then_some(()) }).await;
+    load.send_no_more();
+    producer.await.unwrap().unwrap();
+    wait_until_drained(&ledger, PATIENCE, PATIENCE).await;
+    stop.store(true, Ordering::Relaxed);
+    consumer.await.unwrap();
+    let verdict = ledger.verdict();
+    assert!(verdict.is_clean(), "{verdict:?}, lost {:?}", ledger.some_lost());
+    assert!(connect(&second.endpoints(), 0).await.is_err(), "the former primary serves no more");
+}
