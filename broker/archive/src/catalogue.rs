@@ -11,7 +11,7 @@ pub struct Catalogue {
     pub last: Option<Mark>,
     /// The newest exact point of the window, which may be in the tail behind a claim.
     pub last_exact: Option<Mark>,
-    /// Oldest first.
+    /// Oldest first, and none of the tail behind a claim.
     pub gaps: Vec<Gap>,
     pub backups: Vec<Backup>,
 }
@@ -20,11 +20,12 @@ impl Head {
     pub fn catalogue(&self) -> Catalogue {
         let first = self.bases.first().map(|base| base.complete);
         let lasting = self.newest.and_then(|newest| self.gap_at(newest.time_ms));
+        let gaps = self.gaps.iter().copied().chain(lasting.map(|from_ms| Gap { from_ms, to_ms: None }));
         Catalogue {
             first,
             last: self.last(),
             last_exact: self.exact.filter(|exact| first.is_some_and(|first| first.point <= exact.point)),
-            gaps: self.gaps.iter().copied().chain(lasting.map(|from_ms| Gap { from_ms, to_ms: None })).collect(),
+            gaps: gaps.filter(|gap| self.standing.claim().is_none_or(|it| gap.from_ms < it.point.time_ms)).collect(),
             backups: self.backups.clone(),
         }
     }

@@ -59,6 +59,19 @@ fn a_failover_fences_the_writer_which_then_archives_its_tail() {
 }
 
 #[test]
+fn the_time_until_the_tail_is_no_gap() {
+    let mut source = Source::new(keys());
+    source.run(2);
+    let mut head = source.head.clone();
+    assert_eq!(claim(&mut source, &mut head, "b", Promotion::Failover), Ok(Commit::Stored));
+    source.head = head;
+    source.now_ms += 10_000;
+    source.second(4);
+    source.flush(turn(Turn::Tail { is_last: true }));
+    assert_eq!(source.head.catalogue().gaps, []);
+}
+
+#[test]
 fn only_a_forced_failover_claims_an_earlier_point() {
     let mut source = Source::new(keys());
     source.run(1);
