@@ -6,7 +6,7 @@ use holdfast_member::failure::{ExitKind, Failure};
 use serde_json::{Value, json};
 
 use super::options::{StoreArgs, failure};
-use super::point_text;
+use super::{point_text, print};
 use crate::backup::restore::Format;
 
 /// Arguments of both commands.
@@ -24,8 +24,8 @@ pub struct ListArgs {
 pub fn list(args: &ListArgs) -> Result<(), Failure> {
     let (_, head) = args.store.open(&args.url)?;
     match args.output {
-        Format::Json => println!("{:#}", as_json(&head)),
-        Format::Text => in_words(&head).iter().for_each(|(label, text)| println!("{label:<12}{text}")),
+        Format::Json => print([as_json(&head)]),
+        Format::Text => print(in_words(&head).iter().map(|(label, text)| format!("{label:<12}{text}"))),
     }
     Ok(())
 }
@@ -39,7 +39,7 @@ pub fn verify(args: &ListArgs) -> Result<(), Failure> {
         Format::Text if problems.is_empty() => {
             println!("{} pages and their parts are whole: {} bytes before compression", found.pages, found.bytes);
         }
-        Format::Text => problems.iter().for_each(|problem| println!("{problem}")),
+        Format::Text => print(&problems),
     }
     let Some(first) = found.problems.into_iter().next() else { return Ok(()) };
     let Failure { problem, remedy, .. } = failure(first);

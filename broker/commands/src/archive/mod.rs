@@ -18,6 +18,9 @@ pub mod standby;
 mod work_dir;
 mod writer;
 
+use std::fmt::Display;
+use std::io::Write;
+
 use clap::Subcommand;
 use holdfast_admin::{ArchivePoint, NamedQueues};
 use holdfast_archive::time_text;
@@ -52,6 +55,11 @@ pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
         ArchiveCommand::Release(args) => small_runtime()?.block_on(writer::release(args)),
         ArchiveCommand::HandOver(args) => small_runtime()?.block_on(writer::hand_over(args)),
     }
+}
+
+/// Prints lines. It is no error if their reader has ended, as `head` does.
+fn print(lines: impl IntoIterator<Item = impl Display>) {
+    let _ = lines.into_iter().try_for_each(|line| writeln!(std::io::stdout(), "{line:#}"));
 }
 
 /// A point with its time, as `--time` and `--point` take them.

@@ -13,7 +13,7 @@ use holdfast_queue::meta;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::{queues_text, reported_point_text};
+use super::{print, queues_text, reported_point_text};
 use crate::backup::push::AccessArgs;
 use crate::backup::restore::{Format, parse_member};
 use crate::members::{Members, small_runtime};
@@ -104,8 +104,8 @@ pub fn standby(command: &StandbyCommand) -> Result<(), Failure> {
         }
     })?;
     match standby.output {
-        Format::Json => println!("{:#}", json!(progress)),
-        Format::Text => in_words(&progress).iter().for_each(|line| println!("{line}")),
+        Format::Json => print([json!(progress)]),
+        Format::Text => print(in_words(&progress)),
     }
     Ok(())
 }

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
 use holdfast_admin::{ArchiveBackupRequest, HandOver, HandOverRequest, HandOverStage, Superseded, calls};
 use holdfast_member::clock::wall_ms;
 use holdfast_member::failure::{ExitKind, Failure};
@@ -19,6 +20,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(200);
 #[command(after_help = "Only the member that leads the metadata answers, so give --to for each member.")]
 pub struct BackupArgs {
     /// The name of the backup. If the archive has one of this name, it stays as it is.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
     /// Accept a point at which some queues are behind, instead of waiting for them.
     #[arg(long)]
@@ -32,6 +34,7 @@ pub struct BackupArgs {
 #[command(after_help = "Only the member that leads the metadata answers, so give --to for each member.")]
 pub struct ReleaseArgs {
     /// The name of the backup.
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
     name: String,
     #[command(flatten)]
     cluster: ClusterArgs,

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::{ArgGroup, Args};
 use holdfast_engine::backup::Manifest;
 use holdfast_member::backup::hold_dirs::read_manifest;
 use holdfast_member::failure::Failure;
@@ -10,17 +10,17 @@ use holdfast_member::failure::Failure;
 use crate::archive::options::{StoreArgs, TargetArgs};
 
 #[derive(Debug, Args)]
+#[command(group = ArgGroup::new("origin").args(["manifest", "archive"]).required(true))]
 pub struct OriginArgs {
     /// The backup's manifest.json.
-    #[arg(long, value_name = "FILE", required_unless_present = "archive")]
-    #[arg(conflicts_with_all = ["archive", "StoreArgs", "TargetArgs"])]
+    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = ["StoreArgs", "TargetArgs"])]
     manifest: Option<PathBuf>,
     /// The SHA-256 of the manifest, as returned with the barrier.
     #[arg(long, value_name = "HEX", conflicts_with = "archive")]
     manifest_sha256: Option<String>,
     /// A copy of a member's data directory, or of its hold. Give copies that together have every queue that is
     /// restored. If the cluster had three members, and each queue three replicas, any two copies do.
-    #[arg(long = "from", value_name = "DIR", required_unless_present = "archive", conflicts_with = "archive")]
+    #[arg(long = "from", value_name = "DIR", conflicts_with = "archive")]
     pub from: Vec<PathBuf>,
     /// Read this archive instead of copies: s3://BUCKET/PREFIX, or a directory. Nothing is written to it.
     #[arg(long, value_name = "URL")]

@@ -5,8 +5,8 @@ use std::process::{ExitStatus, Stdio};
 use std::time::Duration;
 
 use holdfast_admin::{
-    AdminClient, ArchiveState, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, Health, MemberState,
-    calls,
+    AdminClient, ArchiveState, Bootstrap, CallError, Credentials, ExpectedMember, ExpectedMembers, HandOverStage,
+    Health, MemberState, calls,
 };
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::security::tls::Certificates;
@@ -111,12 +111,12 @@ impl Supervisor {
         if self.layout.archives.source.is_some() {
             self.stand_by().await?;
         }
-        tokio::select! {
+        let health = tokio::select! {
             up = bring_up(&self.layout, &self.clients) => up?,
             Some(exit) = self.exits.recv() => return Err(self.early_end(&exit)),
-        }
+        };
         self.layout.write_description(&self.pids)?;
-        self.banner();
+        self.banner(&health);
         self.watch().await
     }
 
@@ -236,7 +236,11 @@ impl Supervisor {
         }
     }
 
-    fn banner(&self) {
+    fn banner(&self, health: &Health) {
+        if let Some(why) = left_off(health) {
+            println!("Holdfast cluster {} refuses clients: {why}", self.layout.cluster_id);
+            return self.list_members();
+        }
         let users = match self.layout.archives.source {
             Some(_) => "it has the users of the former primary",
             None => "user guest, password guest",
@@ -276,16 +280,18 @@ async fn answers(layout: &Layout, clients: &[AdminClient], until: Instant) -> Re
     Ok(first)
 }
 
-/// Waits until every member answers, bootstraps the cluster, and waits until every member is ready.
-async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failure> {
+/// Waits until every member answers, bootstraps the cluster, and waits until every member is ready. Returns the health
+/// of one.
+async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<Health, Failure> {
     let until = Instant::now() + START;
     let is_blank = answers(layout, clients, until).await?.state == MemberState::Blank;
     bootstrap(layout, clients, is_blank, until).await?;
+    let mut last = Health::default();
     for (member, client) in layout.members.iter().zip(clients) {
-        poll(until, &format!("member {} to be ready", member.name), || async {
+        last = poll(until, &format!("member {} to be ready", member.name), || async {
             match client.ask(calls::GetHealth {}, CALL).await {
                 Ok(health) if is_blank && awaits_first_point(&health) => Err("its archive has no point".into()),
-                Ok(health) if health.ready || has_left_off(&health) => Ok(()),
+                Ok(health) if health.ready || left_off(&health).is_some() => Ok(health),
                 Ok(health) => Err(format!("its state is {}", json!(health.state))),
                 Err(error) => Err(error.to_string()),
             }
@@ -295,16 +301,24 @@ async fn bring_up(layout: &Layout, clients: &[AdminClient]) -> Result<(), Failur
     poll(until, "the cluster to store the members' addresses", || async {
         store_addresses(layout, &clients[0]).await.map_err(|error| error.to_string())
     })
-    .await
+    .await?;
+    Ok(last)
 }
 
 fn awaits_first_point(health: &Health) -> bool {
     health.archive.as_ref().is_some_and(|archive| archive.state == ArchiveState::Starting)
 }
 
-/// A cluster that has handed over or is superseded refuses clients, however long one waits.
-fn has_left_off(health: &Health) -> bool {
-    health.quorum && health.archive.as_ref().is_some_and(|it| it.hand_over.is_some() || it.superseded.is_some())
+/// Why the cluster refuses clients, however long one waits.
+fn left_off(health: &Health) -> Option<String> {
+    let archive = health.archive.as_ref().filter(|_| health.quorum)?;
+    match (&archive.superseded, archive.hand_over.as_ref().map(|it| it.stage)) {
+        (Some(superseded), _) => Some(format!("{} has taken over", superseded.by)),
+        (_, Some(HandOverStage::HandedOver)) => {
+            Some("it is handed over; `archive hand-over --take-back` undoes that".into())
+        }
+        _ => None,
+    }
 }
 
 /// Corrects the addresses in the metadata, if an earlier run had others.

@@ -79,7 +79,7 @@ function hint() {
  *
  * @param {number} ms since 1970
  */
-const time = (ms) => h("time", {}, new Date(ms).toISOString());
+const time = (ms) => h("time", { class: "whole" }, new Date(ms).toISOString());
 
 /** @param {{ point: number, time_ms: number } | null} it */
 const point = (it) => (it ? [time(it.time_ms), ` (point ${it.point})`] : "–");
@@ -111,7 +111,7 @@ function restores({ first_point: first, last_point: last, last_exact_point: exac
   if (!continuous) return card(title, h("p", { class: "none" }, "Only of the backups: the archive is not continuous."));
   if (!first || !last) return card(title, h("p", { class: "none" }, "Not yet: the archive has no point."));
   const facts = [fact("from", point(first)), fact("to", point(last))];
-  if (exact?.point !== last.point) facts.push(fact("with all queues, to", point(exact)));
+  if (!exact || exact.point < last.point) facts.push(fact("with all queues, to", point(exact)));
   return card(
     title,
     h("dl", {}, facts, fact("age of the last point", duration(Math.max(0, Date.now() - last.time_ms)))),
@@ -125,7 +125,7 @@ function state(archive) {
   return card(
     "State",
     h("p", { class: level }, h("b", {}, `The archive ${what}.`)),
-    [archive.message, archive.hand_over?.message].map((message) => message && h("p", {}, message)),
+    [...new Set([archive.message, archive.hand_over?.message])].map((message) => message && h("p", {}, message)),
     h(
       "dl",
       {},
