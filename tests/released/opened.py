@@ -7,6 +7,11 @@ Each release has a folder here, named after its commit. To add one, use the brok
 4. Write `manifests.yaml` with what the release added to the kinds.
 5. Record its answers with broker/admin/tests/released/record.py, and add them to released.rs beside that folder.
 
+Each format of the archive has a folder too. To add one:
+1. Start `holdfast-broker dev --archive archive --keys-path keys`, and run the folder's `fill.py`.
+2. Run `holdfast-broker archive backup` meanwhile, so that the archive has both states and entries.
+3. Stop the broker some seconds after `fill.py` has ended, and pack with `tar -cJf archive.tar.xz archive`.
+
 usage: PYTHONPATH=tests/released python tests/released/COMMIT/read.py HOLDFAST-BROKER DATA-DIR
 
 The data contain the broker's ports, so run this in a network namespace.

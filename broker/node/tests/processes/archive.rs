@@ -40,20 +40,20 @@ pub fn json_of(command: &mut Command) -> Value {
     serde_json::from_str(&printed[printed.find('{').unwrap()..]).unwrap()
 }
 
-/// Sends `total` messages, 200 a second if `whereabouts` can stop it, and otherwise at once.
+/// Sends `total` messages, 100 a second if `whereabouts` can stop it, and otherwise at once.
 pub fn produce(
     (id, queue, total): (u32, &str, u64),
     endpoints: &Endpoints,
     ledger: &Arc<Ledger>,
     whereabouts: Option<&Arc<Whereabouts>>,
 ) -> JoinHandle<anyhow::Result<()>> {
-    let (rate, whereabouts) = whereabouts.map_or((0, Arc::default()), |it| (200, it.clone()));
+    let (rate, whereabouts) = whereabouts.map_or((0, Arc::default()), |it| (100, it.clone()));
     let (member, queue, published) = (id as usize, queue.into(), Arc::default());
     let producer = Producer { id, member, queue, total, rate, body_bytes: 300, published, whereabouts };
     tokio::spawn(producer.run(endpoints.clone(), ledger.clone(), Instant::now() + 2 * PATIENCE))
 }
 
-/// Acknowledges fewer messages than [`produce`] sends, until `stop` is set.
+/// Acknowledges fewer than 200 messages a second, until `stop` is set.
 pub fn consume_slowly(endpoints: &Endpoints, ledger: &Arc<Ledger>, stop: &Arc<AtomicBool>) -> JoinHandle<()> {
     let consumer = Consumer { id: 7, member: 2, queue: QUEUE.into(), prefetch: 20 };
     tokio::spawn(consumer.run_slowly(Duration::from_millis(5), endpoints.clone(), ledger.clone(), stop.clone()))

@@ -3,17 +3,20 @@
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
+use std::time::Duration;
 
 use holdfast_e2e::pika;
+use holdfast_member::storage::data_dir::{DEV_CLUSTER_ID, DataDir};
 use serde_json::Value;
 
 use crate::cluster::program;
 use crate::needs::{Need, lacks};
 
-fn formats() -> Vec<PathBuf> {
+/// The directories that have this file.
+fn formats(with: &str) -> Vec<PathBuf> {
     let all = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/released");
     let entries = std::fs::read_dir(all).unwrap().map(|entry| entry.unwrap().path());
-    let mut formats: Vec<PathBuf> = entries.filter(|path| path.join("expected.json").exists()).collect();
+    let mut formats: Vec<PathBuf> = entries.filter(|path| path.join(with).exists()).collect();
     formats.sort();
     formats
 }
@@ -42,25 +45,48 @@ fn read(format: &Path, data: &Path) -> Value {
     serde_json::from_str(&said(output)).unwrap()
 }
 
+fn unpacked(file: &Path) -> tempfile::TempDir {
+    let dir = tempfile::tempdir().unwrap();
+    said(Command::new(pika::python()).args(["-m", "tarfile", "-e"]).arg(file).arg(dir.path()).output().unwrap());
+    dir
+}
+
+fn expected(format: &Path) -> Value {
+    serde_json::from_slice(&std::fs::read(format.join("expected.json")).unwrap()).unwrap()
+}
+
 #[test]
 fn queues_written_by_released_versions_hold_the_same_messages() {
     if lacks(&[Need::Pika, Need::Namespaces]) {
         return;
     }
-    let formats = formats();
+    let formats = formats("dev-data.tar.xz");
     assert!(formats.len() >= 2, "{formats:?}");
     for format in formats {
-        let dir = tempfile::tempdir().unwrap();
-        let unpack = ["-m", "tarfile", "-e"];
-        said(
-            Command::new(pika::python())
-                .args(unpack)
-                .arg(format.join("dev-data.tar.xz"))
-                .arg(dir.path())
-                .output()
-                .unwrap(),
-        );
-        let expected: Value = serde_json::from_slice(&std::fs::read(format.join("expected.json")).unwrap()).unwrap();
-        assert_eq!(read(&format, &dir.path().join("data")), expected, "{}", format.display());
+        let dir = unpacked(&format.join("dev-data.tar.xz"));
+        assert_eq!(read(&format, &dir.path().join("data")), expected(&format), "{}", format.display());
+    }
+}
+
+#[test]
+fn archives_written_by_released_versions_restore_the_same_messages() {
+    if lacks(&[Need::Pika, Need::Namespaces]) {
+        return;
+    }
+    let formats = formats("archive.tar.xz");
+    assert!(!formats.is_empty());
+    for format in formats {
+        let dir = unpacked(&format.join("archive.tar.xz"));
+        let (archive, keys, data) = (dir.path().join("archive"), format.join("keys"), dir.path().join("data"));
+        said(program().args(["archive", "verify"]).arg(&archive).arg("--keys-path").arg(&keys).output().unwrap());
+        // The new cluster is one that `dev` starts. It corrects the addresses.
+        DataDir::open_for_dev(&data, Duration::ZERO).unwrap();
+        let mut build = program();
+        build.args(["restore", "build", "--cluster-id", "restored", "--name", "dev-0", "--address", "127.0.0.1:1"]);
+        build.args(["--member", "dev-1=127.0.0.1:2", "--member", "dev-2=127.0.0.1:3"]);
+        build.arg("--archive").arg(archive).arg("--keys-path").arg(keys).arg("--data-dir").arg(data.join("dev-0"));
+        said(build.output().unwrap());
+        std::fs::write(data.join(DEV_CLUSTER_ID), "restored").unwrap();
+        assert_eq!(read(&format, &data), expected(&format), "{}", format.display());
     }
 }

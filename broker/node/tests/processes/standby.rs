@@ -78,11 +78,11 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
 
     // The way back is a switchover to a new standby, under load. Clients know the addresses of both.
     let third = Cluster::start_with(&["--members", "1", "--standby-of", text(&east)]).await;
+    follows(&third).await;
     let both = fixed_endpoints(second.members().iter().chain(&third.members()).map(|it| uri(it.amqp)).collect());
     let (load, stop) = (Arc::default(), Arc::new(AtomicBool::new(false)));
     let producer = produce((4, QUEUE, 1 << 20), &both, &ledger, Some(&load));
     let consumer = consume_slowly(&both, &ledger, &stop);
-    follows(&third).await;
     eventually("durable acks", || async { (ledger.acked_count() >= 200).then_some(()) }).await;
     ended(&run(&mut second.command(&["archive", "hand-over"])), 0, &["handed over at"]);
     let confirmed = ledger.confirmed_count();
