@@ -164,6 +164,16 @@ async fn what_an_archive_lacks_is_named_and_no_member_restarts() {
 }
 
 #[tokio::test]
+async fn a_cluster_whose_archive_has_lost_its_secret_still_gets_members() {
+    let world = primary().await;
+    put_secret(&world, "s3", &[]);
+    world.set_spec("members", json!(5));
+    run(&world, 3).await;
+    assert_eq!(world.stalled().as_deref(), Some("SecretMissing"));
+    assert!(world.api.get(&format!("{SETS}demo-4")).is_some());
+}
+
+#[tokio::test]
 async fn a_new_cluster_with_an_old_broker_says_so_and_is_not_founded() {
     let source = json!({ "store": store("s3://dr/other") });
     let table = [

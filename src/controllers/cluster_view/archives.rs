@@ -115,7 +115,7 @@ impl Archives {
     ) -> (Self, bool) {
         let status = mqc.status_or_default();
         let (is_founded, was_standby) = (observed.is_founded(&status), was_standby(mqc, observed));
-        let mut problems = observed.archive_problems.clone();
+        let mut problems = observed.archive_problems.claims.clone();
         problems.extend(mqc.spec.archive.as_ref().and_then(|archive| check_backlog(archive, &mqc.spec.storage.size)));
         let beginning = match (&mqc.spec.standby, observed.archive_recovery()) {
             _ if is_founded => Beginning::Other,
@@ -142,7 +142,12 @@ impl Archives {
                 place(&own.store)
             )));
         }
-        let frozen = !problems.is_empty() && !mqc.spec.hibernate;
+        // Once the archive has worked, a Secret that goes must not keep the cluster from healing.
+        let begun = status.archive.as_ref().and_then(|archive| archive.store.as_ref());
+        let has_begun = mqc.spec.archive.as_ref().is_some_and(|own| begun == Some(&place(&own.store)));
+        let of_secrets = &observed.archive_problems.secrets;
+        let frozen = !(problems.is_empty() && (has_begun || of_secrets.is_empty())) && !mqc.spec.hibernate;
+        blockers.extend(of_secrets.iter().cloned());
         blockers.extend(problems);
         if mqc.spec.standby.is_some() && is_founded && !was_standby {
             blockers.push(invalid("standby has no effect, since this cluster has data; nothing is deleted. Remove the field, and create the standby as a new cluster with another name".into()));

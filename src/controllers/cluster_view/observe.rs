@@ -75,7 +75,7 @@ pub struct ObservedCluster {
     /// Which Secrets and ConfigMaps that the pods need are missing; None if all are there.
     pub missing_reference: Option<String>,
     /// What is wrong with the Secrets and claims of archives.
-    pub archive_problems: Vec<Blocker>,
+    pub archive_problems: archives::ArchiveProblems,
     /// Objects of a deleted cluster with this name, and objects that are being deleted, as `PersistentVolumeClaim
     /// data-demo-0-0`.
     pub leftovers: Vec<String>,

@@ -41,13 +41,21 @@ impl ObservedCluster {
     }
 }
 
+/// What is wrong with the objects that the spec's archives name.
+#[derive(Clone, Debug, Default)]
+pub struct ArchiveProblems {
+    /// A member starts without these.
+    pub secrets: Vec<Blocker>,
+    pub claims: Vec<Blocker>,
+}
+
 /// Says what is wrong with the Secrets and claims. Those of a source count only until the cluster is founded.
 pub(super) async fn problems(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     observed: &ObservedCluster,
-) -> Result<Vec<Blocker>, Error> {
-    let mut problems = Vec::new();
+) -> Result<ArchiveProblems, Error> {
+    let mut problems = ArchiveProblems::default();
     if mqc.spec.hibernate {
         return Ok(problems);
     }
@@ -55,10 +63,10 @@ pub(super) async fn problems(
     for (field, archive) in own_archive(mqc).into_iter().chain(source) {
         if !references::secrets_come_with_pods(&mqc.spec) {
             for secret in archive.secrets() {
-                problems.extend(secret_problem(ctx, mqc, field, &archive, secret).await?);
+                problems.secrets.extend(secret_problem(ctx, mqc, field, &archive, secret).await?);
             }
         }
-        problems.extend(claim_problem(ctx, mqc, field, &archive).await?);
+        problems.claims.extend(claim_problem(ctx, mqc, field, &archive).await?);
     }
     Ok(problems)
 }
@@ -85,7 +93,7 @@ async fn secret_problem(
         },
     };
     let message = format!(
-        "Secret {name} ({of}.{field}) {lack}, so no member is created or restarted: create what is missing in namespace {namespace}, or correct the spec"
+        "Secret {name} ({of}.{field}) {lack}: create what is missing in namespace {namespace}, or correct the spec"
     );
     Ok(Some(Blocker { reason: Reason::SecretMissing, message }))
 }
