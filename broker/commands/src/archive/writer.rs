@@ -73,7 +73,7 @@ pub async fn backup(args: &BackupArgs) -> Result<(), Failure> {
         }
         if since.elapsed() >= members.attempts.patience {
             let problem = format!("backup {name:?} still waits for {}", waits_for.as_deref().unwrap_or("its point"));
-            return Err(Failure::new(ExitKind::Temporary, problem, "run the command again, to wait longer"));
+            return Err(Failure::new(ExitKind::Temporary, problem, "the cluster goes on; repeat to wait longer"));
         }
         sleep(LOOK_EVERY).await;
     }
