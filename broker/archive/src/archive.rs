@@ -204,6 +204,10 @@ impl Archive {
         }
     }
 
+    pub fn has_page(&self, number: u64) -> Result<bool, Error> {
+        Ok(self.store.get(&names::page(number))?.is_some())
+    }
+
     pub fn page(&self, number: u64) -> Result<Page, Error> {
         self.open_page(number, self.store.get(&names::page(number))?)
     }

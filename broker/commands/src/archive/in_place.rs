@@ -25,6 +25,10 @@ use crate::members::small_runtime;
 /// Separates the parts of an id. An argument of a command cannot contain it.
 const SEPARATOR: char = '\0';
 
+/// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
+const NOT_FOR_A_COPY: [&str; 5] =
+    ["x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy"];
+
 /// A queue of the archive.
 struct Wanted<'a> {
     id: QueueId,
@@ -58,6 +62,12 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
         eprintln!("an earlier run of this restore has chosen {source}");
     }
 
+    let lacks_tail = tail.is_some_and(|last| !is_tail_whole(&head) || plan.point.point < last);
+    if lacks_tail && !args.origin.target.allow_partial {
+        let problem = "an earlier run of this restore began before the former primary had archived all that it had";
+        return Err(Failure::new(ExitKind::Data, problem, "restore under another name, which then gets all of it"));
+    }
+
     let meta = metadata_at(&archive, &plan).map_err(failure)?;
     // That a queue is not there says little about a point that is not the one asked for.
     let allow_partial = args.origin.target.allow_partial;
@@ -78,6 +88,10 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     let (mut result, mut in_words) = loader.result(&backup, &source);
     chosen.add_to(&mut result, &mut in_words);
     match (loader.messages, claimed) {
+        _ if lacks_tail => {
+            result["tailIncomplete"] = true.into();
+            in_words += "\nthe former primary may have more: once it has archived all, repeat under another name"
+        }
         (0, Some(_)) => in_words += "\nthe failover has lost none of these messages",
         (0, None) => {
             in_words += "\nfor what was purged before that point, restore an earlier --time under another name"
@@ -103,13 +117,19 @@ async fn point_of_earlier_run(loader: &mut Loader, scope: &Scope<'_>, id_begins:
     Ok(id.and_then(|id| id.strip_prefix(id_begins)?.parse().ok()))
 }
 
+/// After a switchover the former primary has nothing to add.
+fn is_tail_whole(head: &Head) -> bool {
+    matches!(&head.standing, Standing::Claimed { claim, tail_archived }
+        if *tail_archived || claim.promotion == Promotion::Switchover)
+}
+
 /// The point from which the successor went on, and the number of the former primary's last one.
 fn failover_in(archive: &Archive, head: &Head, args: &SourceArgs) -> Result<(Plan, u64), Failure> {
-    let Standing::Claimed { claim, tail_archived } = &head.standing else {
+    let Standing::Claimed { claim, .. } = &head.standing else {
         let problem = "no standby has taken over from the cluster that writes this archive";
         return Err(Failure::new(ExitKind::Data, problem, "--after-failover needs the archive of the former primary"));
     };
-    if !tail_archived && claim.promotion != Promotion::Switchover && !args.origin.target.allow_partial {
+    if !is_tail_whole(head) && !args.origin.target.allow_partial {
         return Err(Failure::new(
             ExitKind::Temporary,
             format!("the former primary has not archived all that it had after {}", time_text(claim.point.time_ms)),
@@ -190,7 +210,9 @@ async fn send(
         loader.step(RestoreStep::BeginVhost { target: scope.target(id), content: content.clone() }).await?;
     }
     for (info, _) in &queues {
-        loader.begin(&scope.target_of(&info.name, id), info).await?;
+        let mut info = QueueInfo::clone(info);
+        info.arguments.0.retain(|(name, _)| scope.queue.is_none() || !NOT_FOR_A_COPY.contains(&name.as_str()));
+        loader.begin(&scope.target_of(&info.name, id), &info).await?;
     }
     for (info, messages) in queues {
         loader.fill(&scope.target_of(&info.name, id), messages).await?;

@@ -67,7 +67,14 @@ impl StoreArgs {
     pub fn open(&self, url: &str) -> Result<(Archive, Head), Failure> {
         let keys = self.encryption(None).map_or(Ok(Keys::default()), |it| it.read()).map_err(unusable)?;
         let archive = Archive::new(self.settings(url)?.open().map_err(unusable)?, keys);
-        match archive.head().map_err(failure)? {
+        let unreadable = |error| match error {
+            holdfast_archive::Error::Damaged { .. } | holdfast_archive::Error::Missing { .. } => {
+                let remedy = "put it back, or move this page and all later ones aside: the archive then ends earlier";
+                Failure { remedy: remedy.into(), ..failure(error) }
+            }
+            _ => failure(error),
+        };
+        match archive.head().map_err(unreadable)? {
             head if head.page > 0 => Ok((archive, head)),
             _ => Err(Failure::new(
                 ExitKind::Data,

@@ -53,6 +53,10 @@ pub struct HandOverArgs {
 pub async fn backup(args: &BackupArgs) -> Result<(), Failure> {
     let mut members = args.cluster.members()?;
     let (name, body) = (&args.name, ArchiveBackupRequest { allow_partial: args.allow_partial });
+    let kept = members.ask(|| calls::GetArchive {}).await?.backups;
+    if kept.iter().any(|backup| backup.name == *name && backup.point.is_some()) {
+        eprintln!("backup {name:?} exists already, and stays as it is; for a new one, release it or use another name");
+    }
     let (mut since, mut waits_for) = (Instant::now(), None);
     loop {
         let backup = members.ask(|| calls::PutArchiveBackup { name: name.clone(), body: body.clone() }).await?;

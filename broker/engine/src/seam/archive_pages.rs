@@ -31,6 +31,8 @@ pub(crate) enum PageOutcome {
     Read(Arc<Head>),
     Probed,
     Committed(Commit),
+    /// The page was not written, since the store no longer has the one before it.
+    Uprooted,
     /// The number of deleted objects.
     Pruned(usize),
 }
@@ -41,6 +43,9 @@ impl PageJob {
             PageTask::Load => archive.head().map(|head| PageOutcome::Read(Arc::new(head))),
             PageTask::Follow(mut head) => archive.follow(Arc::make_mut(&mut head)).map(|_| PageOutcome::Read(head)),
             PageTask::Probe => archive.probe().map(|()| PageOutcome::Probed),
+            PageTask::Commit(page) if page.number > 1 && !archive.has_page(page.number - 1)? => {
+                Ok(PageOutcome::Uprooted)
+            }
             PageTask::Commit(page) => archive.commit(&page, salts()).map(PageOutcome::Committed),
             PageTask::Prune(head) => archive.prune(&head).map(PageOutcome::Pruned),
         });

@@ -73,7 +73,7 @@ fn the_newest_point_is_young_and_idle_queues_cost_one_page_an_interval() {
     assert_eq!(cluster.archived_messages(QUEUE, &Target::Latest), Some(20));
     let (head, requests) = (cluster.head(), cluster.archive.store.requests());
     cluster.run_s(20);
-    assert_eq!(cluster.archive.store.requests() - requests, 4);
+    assert_eq!(cluster.archive.store.requests() - requests, 8, "a look at the last page, and the next one");
     let later = cluster.head();
     assert_eq!((later.page - head.page, later.newest.unwrap().point - head.newest.unwrap().point), (4, 20));
     assert_eq!((&later.places, later.author.token), (&head.places, head.author.token));
@@ -198,6 +198,18 @@ fn an_archive_of_another_cluster_or_of_a_copy_is_taken_but_not_one_of_an_earlier
         cluster.wait_for_state(ArchiveState::Healthy);
         assert_eq!(cluster.archived_messages(QUEUE, &Target::Latest), Some(3));
     }
+}
+
+#[test]
+fn an_archive_that_is_emptied_is_reported_and_begins_anew() {
+    let mut cluster = healthy(archive_settings(), 5);
+    back_up(&mut cluster, "monday", false);
+    cluster.archive.store.with_objects(|objects| objects.clear());
+    cluster.fill(0, "q", 2);
+    cluster.run_s(6);
+    let at = cluster.coordinator();
+    assert_eq!(cluster.archived_messages(QUEUE, &Target::Latest), Some(7));
+    assert_eq!((cluster.archive_status(at).backups, cluster.member(at).metrics().archive_gaps), (Vec::new(), 1));
 }
 
 #[test]

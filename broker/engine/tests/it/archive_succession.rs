@@ -183,6 +183,21 @@ fn a_hand_over_is_taken_back_only_by_winning_a_page() {
 }
 
 #[test]
+fn a_cluster_that_has_handed_over_does_not_serve_by_itself_when_its_archive_is_gone() {
+    let mut cluster = primary(archive_settings(), 2);
+    hand_over(&mut cluster, Some("1")).unwrap();
+    wait_for_stage(&mut cluster, HandOverStage::HandedOver);
+    cluster.archive.store.with_objects(|objects| objects.clear());
+    let first = cluster.coordinator();
+    cluster.kill(first);
+    cluster.wait_for_state(ArchiveState::ArchiveDamaged);
+    cluster.run_s(70);
+    assert_refused(&mut cluster, "handed over");
+    hand_over(&mut cluster, None).unwrap();
+    wait_for_stage(&mut cluster, HandOverStage::TakenBack);
+}
+
+#[test]
 fn a_hand_over_is_given_up_after_a_minute_also_by_the_next_leader() {
     let mut cluster = primary(archive_settings(), 2);
     cluster.archive.is_away = true;

@@ -9,6 +9,7 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
 use holdfast_engine::Alarms;
+use holdfast_engine::admin::HandOverStage;
 use holdfast_engine::admin::{Vhosts, ask};
 use holdfast_member::network::listen::listener_protocol;
 use holdfast_queue::ids::GroupId;
@@ -32,7 +33,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/health/checks/alarms", get(alarms))
         .route("/health/checks/local-alarms", get(local_alarms))
         .route("/health/checks/is-in-service", get(is_in_service))
-        .route("/health/checks/ready-to-serve-clients", get(is_in_service))
+        .route("/health/checks/ready-to-serve-clients", get(serves_clients))
         .route("/health/checks/node-is-quorum-critical", get(is_quorum_critical))
         .route("/health/checks/virtual-hosts", get(virtual_hosts))
         .route("/health/checks/protocol-listener/{protocol}", get(protocol_listener))
@@ -78,7 +79,19 @@ async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
     }
 }
 
-/// The same for any member, as far as this one knows it from heartbeats.
+/// A member of a cluster that is handed over or superseded is in service, but refuses clients.
+async fn serves_clients(State(management): Shared, caller: Caller) -> Answer {
+    let is_closed = management.health().await?.archive.is_some_and(|archive| {
+        let is_over = |stage| matches!(stage, HandOverStage::TakenBack | HandOverStage::GivenUp);
+        archive.superseded.is_some() || archive.hand_over.is_some_and(|last| !is_over(last.stage))
+    });
+    match is_closed {
+        true => failed("this cluster is handed over or superseded", ("node", json!(management.member))),
+        false => is_in_service(State(management), caller).await,
+    }
+}
+
+/// As [`is_in_service`] for any member, as far as this one knows it from heartbeats.
 async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
     if name == management.member {
         return is_in_service(State(management), caller).await;

@@ -191,6 +191,13 @@ async fn purged_and_deleted_queues_come_back_as_of_a_time() {
     );
     api.steps(&[("POST", "holdfast/queues/%2F/back/move", json!({ "to_queue": QUEUE }), 200)]).await;
     assert_holds(endpoints, QUEUE, &orders).await;
+
+    // The copy of a queue sends no old dead letters.
+    let arguments = json!({ "x-message-ttl": 1000, "x-dead-letter-exchange": "", "x-max-length": 9 });
+    api.steps(&[("PUT", "queues/%2F/retries", json!({ "durable": true, "arguments": arguments }), 201)]).await;
+    archived(&cluster).await;
+    json_of(&mut restore(&["queue", "--queue", "retries", "--new-name", "copy"]));
+    assert_eq!(api.get("queues/%2F/copy").await["arguments"], json!({ "x-max-length": 9 }));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

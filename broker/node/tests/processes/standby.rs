@@ -63,12 +63,18 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     );
     second.ready().await;
     ended(&run(&mut lost_orders()), 75, &["has not archived all", "--allow-partial"]);
+    let early = |more: &[&str]| lost(&[&["queue", "--queue", QUEUE, "--new-name", "early"], more].concat());
+    ended(&run(&mut early(&["--allow-partial"])), 0, &["may have more"]);
 
     symlink(&west, &link).unwrap();
     let list = || json_of(program().args(["archive", "list", text(&west)]));
     eventually("the tail", || async { (list()["superseded"]["tailArchived"] == true).then_some(()) }).await;
     assert!(connect(&first.endpoints(), 0).await.is_err(), "the former primary is fenced");
+    guest(first.members()[0].management)
+        .steps(&[("GET", "health/checks/ready-to-serve-clients", json!(null), 503)])
+        .await;
     ended(&run(&mut first.command(&["archive", "hand-over", "--take-back"])), 78, &["never serves again"]);
+    ended(&run(&mut early(&[])), 65, &["restore under another name"]);
     let all = json_of(&mut lost(&["vhost", "--vhost", "/", "--new-name", "lost"]));
     assert_eq!((&all["queues"], &all["messages"]), (&json!(1), &json!(40)), "{all}");
     ended(&run(&mut lost_orders()), 0, &["1 queues with 40 messages"]);
@@ -86,7 +92,7 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     eventually("durable acks", || async { (ledger.acked_count() >= 200).then_some(()) }).await;
     ended(&run(&mut second.command(&["archive", "hand-over"])), 0, &["handed over at"]);
     let confirmed = ledger.confirmed_count();
-    ended(&pasted(&third, "standby promote", "").await, 0, &["nothing was lost"]);
+    ended(&pasted(&third, "standby promote", "").await, 0, &["nothing durable was lost"]);
     eventually("confirms of the successor", || async { (ledger.confirmed_count() > confirmed).then_some(()) }).await;
     load.send_no_more();
     producer.await.unwrap().unwrap();

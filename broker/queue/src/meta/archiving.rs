@@ -151,7 +151,9 @@ impl ArchiveRecord {
             (ArchiveCommand::TakeBack, Some(hand_over)) => {
                 hand_over.stage = match hand_over.stage {
                     HandOverStage::Closing => HandOverStage::TakenBack,
-                    HandOverStage::Offered | HandOverStage::HandedOver => HandOverStage::TakingBack,
+                    HandOverStage::Offered | HandOverStage::HandedOver | HandOverStage::GivingUp => {
+                        HandOverStage::TakingBack
+                    }
                     stage => stage,
                 }
             }

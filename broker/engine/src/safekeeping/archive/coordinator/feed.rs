@@ -14,7 +14,7 @@ use super::bulletins::{Bulletins, Facts, Kept};
 use super::cuts::Cuts;
 use super::orders::Orders;
 use super::pages::{Pages, Progress, Uses};
-use super::status::Shown;
+use super::status::{Shown, report_lost_pages};
 use super::succession::{Course, Position, course};
 use super::trouble::Trouble;
 use super::writer::Writer;
@@ -339,6 +339,9 @@ impl Feed {
         let (Some(progress), Some(head)) = (progress, self.pages.head().cloned()) else { return };
         match progress {
             Progress::Read => {
+                if let Some(before) = before.filter(|before| before.page > head.page) {
+                    report_lost_pages(&before, &head, parts.cx);
+                }
                 self.cuts.keep_later_than(&head);
                 self.shown.read(&head);
                 self.listed = Listed::default();

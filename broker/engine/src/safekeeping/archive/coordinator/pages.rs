@@ -170,6 +170,7 @@ impl Pages {
             PageOutcome::Probed => (self.is_probed, self.trouble) = (true, None),
             PageOutcome::Read(head) => return self.read(head, now),
             PageOutcome::Committed(Commit::Lost) => (self.unsure, self.is_current, self.trouble) = (None, false, None),
+            PageOutcome::Uprooted => (self.unsure, self.is_current, self.is_probed) = (None, false, false),
             PageOutcome::Committed(Commit::Stored) => return self.stored(now),
         }
         None

@@ -34,6 +34,18 @@ pub(super) fn named_queues(groups: impl Iterator<Item = GroupId>, cluster: &Clus
     queues
 }
 
+/// Somebody has deleted the newest pages, or all. This counts as a gap, so that an alert fires.
+pub(super) fn report_lost_pages(before: &Head, head: &Head, cx: &mut Cx) {
+    cx.metrics.archive_gaps += 1;
+    let text = format!(
+        "archive: the store has lost the pages {} to {}, with their points and backups. Find out what deletes objects \
+         there, and make a new backup",
+        head.next_page(),
+        before.page
+    );
+    cx.event(Severity::Warning, text);
+}
+
 impl NamedQueues {
     pub(super) fn in_words(&self) -> String {
         let shown = &self.names[..self.names.len().min(5)];

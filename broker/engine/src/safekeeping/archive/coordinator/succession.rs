@@ -82,6 +82,10 @@ fn hand_over_course(head: &Head, record: &ArchiveRecord, own: &Position<'_>) -> 
     let advance = |from, to, why: &str| {
         Course::Record(ArchiveCommand::Advance { closing: record.closings, from, to, why: why.to_owned() })
     };
+    let lost = || {
+        let text = "the store has lost the hand-over: take it back only if no standby was promoted";
+        Course::Keep(Trouble::new(ArchiveState::ArchiveDamaged, text))
+    };
     let why = hand_over.map_or("", |hand_over| &hand_over.why);
     match (hand_over.map(|hand_over| hand_over.stage), head.standing == Standing::HandedOver) {
         (Some(Stage::Offered), true) => advance(Stage::Offered, Stage::HandedOver, ""),
@@ -90,9 +94,9 @@ fn hand_over_course(head: &Head, record: &ArchiveRecord, own: &Position<'_>) -> 
         (_, true) => Course::Turn(Turn::TakeBack),
         (Some(Stage::Closing), false) if own.has_last_point => advance(Stage::Closing, Stage::Offered, ""),
         (Some(Stage::Offered), false) if own.has_last_point => Course::Turn(Turn::HandOver),
-        (Some(Stage::HandedOver), false) => {
-            advance(Stage::HandedOver, Stage::GivingUp, "the store no longer says that the archive is handed over")
-        }
+        // A standby may have claimed the pages that are gone, so only a person can let the cluster serve again.
+        (Some(Stage::HandedOver), false) => lost(),
+        (Some(Stage::GivingUp), false) if head.page == 0 => lost(),
         (Some(Stage::TakingBack), false) if own.has_won => advance(Stage::TakingBack, Stage::TakenBack, ""),
         (Some(Stage::GivingUp), false) if own.has_won => advance(Stage::GivingUp, Stage::GivenUp, why),
         (Some(Stage::TakingBack | Stage::GivingUp), false) => Course::Turn(Turn::Stay),
