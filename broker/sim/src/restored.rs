@@ -166,7 +166,10 @@ pub fn consume(world: &mut World, expected: &BTreeMap<String, Vec<MessageId>>) -
         let none_left = world.ledgers.values().all(Ledger::all_confirmed_were_settled);
         none_left && world.clients.iter().all(crate::client::Client::is_done)
     };
-    until(world, end, "not all of it was delivered", consumed)?;
+    until(world, end, "not all of it was delivered", consumed).map_err(|why| {
+        let lacks = world.ledgers.iter().map(|(queue, ledger)| (queue, ledger.unsettled_count(), ledger.some_lost()));
+        format!("{why}; by queue, how many are not settled, and which never came: {:?}", Vec::from_iter(lacks))
+    })?;
     until(world, end, "its groups have not spread", has_spread)?;
     // Goes on for a while, to notice messages that are delivered twice.
     let quiet = world.now_us + SECOND_US;

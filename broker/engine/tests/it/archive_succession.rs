@@ -225,7 +225,7 @@ fn a_hand_over_whose_page_may_be_stored_is_not_given_up_without_the_store() {
         };
         cluster.wait("the page is next", is_offered);
         let first = if is_stored { Fault::AnswerLost } else { Fault::RequestLost };
-        cluster.archive.store.fail([Some(first)].into_iter().chain([Some(Fault::Unreachable); 1_000]));
+        cluster.archive.store.fail([None, Some(first)].into_iter().chain([Some(Fault::Unreachable); 1_000]));
         cluster.run_s(65);
         wait_for_stage(&mut cluster, HandOverStage::TakingBack);
         assert_refused(&mut cluster, "handed over");

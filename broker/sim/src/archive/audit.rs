@@ -13,6 +13,7 @@ use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 use holdfast_replica::{group_key, is_machine_payload};
 
 use super::history::{Contents, History};
+use crate::client::GRAVEYARD;
 use crate::invariants::Invariants;
 use crate::ledger::{MessageId, decode_body};
 use crate::world::EPOCH_MS;
@@ -25,6 +26,8 @@ pub struct Audited {
     pub contents: Contents,
     /// The messages of `contents` that have left their queue as dead letters, or do so when their consumer ends.
     pub letters: BTreeSet<MessageId>,
+    /// Those of them that a consumer has taken from the dead-letter queue, before their source has heard that they arrived.
+    pub taken_letters: BTreeSet<MessageId>,
 }
 
 #[derive(Default)]
@@ -146,14 +149,18 @@ impl Audit {
             let key = group_key(group, incarnation);
             groups.entry(key).or_default().take(key, piece, sources).map_err(|why| Wrong(format!("{key}: {why}")))
         })?;
-        let (digests, contents, letters) = Default::default();
-        let mut audited = Audited { mark: plan.point, is_exact: plan.behind.is_empty(), digests, contents, letters };
+        let (digests, contents, letters, taken_letters) = Default::default();
+        let mut audited =
+            Audited { mark: plan.point, is_exact: plan.behind.is_empty(), digests, contents, letters, taken_letters };
         for (key, group) in &mut self.groups {
             group.add_to(GroupId(key.group), &mut audited).map_err(|why| Wrong(format!("{key}: {why}")))?;
         }
         let current = self.current_queues(plan).map_err(Wrong)?;
         let is_behind = |queue: &str| current.get(queue).map_or(plan.behind.contains(&GroupId::META), |is| !is);
-        history.check(&audited.contents, is_behind, self.moments_of(plan.point, now_us)).map_err(Wrong)?;
+        let moments = self.moments_of(plan.point, now_us);
+        let is_taken = |id: &MessageId| history.was_settling(GRAVEYARD, *id, *moments.end());
+        audited.taken_letters = audited.letters.iter().copied().filter(is_taken).collect();
+        history.check(&audited.contents, is_behind, moments).map_err(Wrong)?;
         Ok(audited)
     }
 

@@ -234,7 +234,7 @@ fn deliveries_of(point: &Audited) -> BTreeMap<String, Vec<MessageId>> {
         poisoned.iter().filter(|id| Fate::of(POISONED, **id) != Fate::Taken).copied().collect();
     poisoned.retain(|id| !point.letters.contains(id));
     let graveyard = expected.entry(GRAVEYARD.to_owned()).or_default();
-    dead.retain(|id| !graveyard.contains(id));
+    dead.retain(|id| !graveyard.contains(id) && !point.taken_letters.contains(id));
     graveyard.extend(dead);
     expected
 }

@@ -62,6 +62,11 @@ impl History {
         self.queues.contains_key(queue)
     }
 
+    /// Whether a consumer had begun to settle the message before this virtual time.
+    pub fn was_settling(&self, queue: &str, id: MessageId, before_us: u64) -> bool {
+        self.queues.get(queue).and_then(|messages| messages.get(&id)).is_some_and(|times| times.settling < before_us)
+    }
+
     /// Checks that `contents` are those of a moment `within` these virtual times.
     ///
     /// # Errors
