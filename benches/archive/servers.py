@@ -118,6 +118,11 @@ class Cluster:
         fields = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids]
         return [(int(of_one[11]) + int(of_one[12])) / os.sysconf("SC_CLK_TCK") for of_one in fields]
 
+    def read_mb(self) -> float:
+        """What all members have read from the disk so far."""
+        lines = [line.split() for pid in self.pids for line in Path(f"/proc/{pid}/io").read_text().splitlines()]
+        return sum(int(value) for name, value in lines if name == "read_bytes:") / 1e6
+
     def memory_mib(self, field: str) -> list[float]:
         return [memory_mib(pid, field) for pid in self.pids]
 
