@@ -90,13 +90,13 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 # The simulator runs, and the programs of the local cluster are built, beside the stages that mostly wait.
 .PHONY: test
 test: ## what CI runs
-	@echo "make test takes about 43 minutes on two cores the first time, and about 22 when everything is compiled."
+	@echo "make test takes about 45 minutes on two cores the first time, and about 25 when everything is compiled."
 	@tests/stages install-console lint compile "cluster-programs&" test-rust "sim&" test-chart test-compat test-console \
 	  "e2e STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
-	@echo "make test-all takes about 40 minutes more than make test."
+	@echo "make test-all takes about 70 minutes more than make test."
 	@tests/stages test test-dashboards test-csi test-image test-store "sim-faults SEEDS=4" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
