@@ -3,6 +3,7 @@
 //! A *link* is a shovel, or the federation of one exchange or queue from one upstream. Each is a consumer that is joined
 //! to a publisher.
 
+pub mod federation;
 pub mod plan;
 pub mod status;
 pub mod uri;
