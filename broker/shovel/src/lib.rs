@@ -4,6 +4,11 @@
 //! to a publisher.
 
 pub mod federation;
+pub mod once;
 pub mod plan;
+pub mod route;
+mod runner;
 pub mod status;
 pub mod uri;
+
+pub use runner::{Action, Event, Setting};

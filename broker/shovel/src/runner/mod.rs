@@ -1,0 +1,5 @@
+//! Runs one link.
+
+mod seam;
+
+pub use seam::{Action, Event, Setting};
