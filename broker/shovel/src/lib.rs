@@ -4,6 +4,7 @@
 //! to a publisher.
 
 pub mod federation;
+pub mod guard;
 pub mod once;
 pub mod plan;
 pub mod route;
