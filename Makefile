@@ -63,9 +63,10 @@ install-console: ## the same, and what checks the console and the alerts
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console benches/archive
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console tests/links benches/archive
 	cd benches/archive && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
+	cd tests/links && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
 	cd tests/compat && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental compare cases && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental start-programs
 	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped tests/reference tests/single-member tests/monitoring/argo-cd
@@ -131,6 +132,11 @@ compat-rabbitmq: ## small cases against RabbitMQ and Holdfast, whose answers mus
 compat: ## first programs with Celery, NestJS and others against three members: all, or PROGRAM="celery nestjs"; FLAGS=--kill-leader ends a member meanwhile; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	$(CACHE)/python/bin/python tests/compat/start-programs --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(FLAGS) $(PROGRAM)
+
+.PHONY: test-links
+test-links: ## shovels, federation and migration with real RabbitMQ at the other end: all, or CASE="shovels migration.Moving"; RABBITMQ=3.13 or 4.2; KEEP=1 keeps RabbitMQ running for the next time; BROKER=program, FLAGS=--help
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	$(CACHE)/python/bin/python tests/links/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(RABBITMQ:%=--rabbitmq %) $(if $(KEEP),--keep) $(FLAGS) $(CASE)
 
 .PHONY: test-chart
 test-chart: ## helm lint, charts/install.yaml against what the chart renders, the chart's alerts, the check for Argo CD, and docs/reference.md

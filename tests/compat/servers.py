@@ -16,7 +16,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import IO
 
@@ -158,14 +158,17 @@ def tools(folder: Path, management: list[str], node: str) -> dict[str, str]:
     return {**urls, "RABBITMQ_NODE": node, "PATH": f"{folder}:{os.environ['PATH']}"}
 
 
-def start_rabbitmq(version: str, folder: Path) -> tuple[Server, list[int]]:
-    """Returns the server and its process ids. It writes only to `folder`, and listens only on loopback."""
+def start_rabbitmq(version: str, folder: Path, plugins: Sequence[str] = (), settings: str = "") -> tuple[Server, list[int]]:
+    """Returns the server and its process ids. It writes only to `folder`, and listens only on loopback.
+
+    It has `plugins` besides the management plugin, and `settings` at the end of its rabbitmq.conf.
+    """
     home = install(version)
     port, distribution, mapper, management = (free_port() for _ in range(4))
     (folder / "definitions.json").write_text(json.dumps(DEFINITIONS))
-    (folder / "rabbitmq.conf").write_text(CONFIGURATION.format(folder=folder, port=management))
+    (folder / "rabbitmq.conf").write_text(CONFIGURATION.format(folder=folder, port=management) + settings)
     (folder / "advanced.config").write_text(ADVANCED)
-    (folder / "plugins").write_text("[rabbitmq_management].")
+    (folder / "plugins").write_text(f"[{','.join(['rabbitmq_management', *plugins])}].")
     environment = {
         "PATH": f"{home}/bin:{os.environ['PATH']}",
         "HOME": str(folder),
@@ -196,8 +199,8 @@ def start_rabbitmq(version: str, folder: Path) -> tuple[Server, list[int]]:
     def ctl() -> dict[str, str]:
         (folder / "tools").mkdir()
         program = folder / "tools/rabbitmqctl"
-        settings = "".join(f"export {name}={shlex.quote(value)}\n" for name, value in environment.items())
-        program.write_text(f'#!/bin/sh\n{settings}exec {home}/lib/rabbitmq/sbin/rabbitmqctl "$@"\n')
+        exports = "".join(f"export {name}={shlex.quote(value)}\n" for name, value in environment.items())
+        program.write_text(f'#!/bin/sh\n{exports}exec {home}/lib/rabbitmq/sbin/rabbitmqctl "$@"\n')
         program.chmod(0o755)
         return tools(program.parent, [f"127.0.0.1:{management}"], environment["RABBITMQ_NODENAME"])
 
@@ -256,8 +259,8 @@ def rabbitmq(version: str, *, keep: bool, new: bool = False) -> Iterator[Server]
 
 
 @contextlib.contextmanager
-def holdfast(broker: str, members: int = 1) -> Iterator[Server]:
-    """A cluster that `holdfast-broker dev` starts."""
+def holdfast(broker: str, members: int = 1, options: Sequence[str] = (), environment: dict[str, str] | None = None) -> Iterator[Server]:
+    """A cluster that `holdfast-broker dev` starts, with more `options` and variables."""
     with tempfile.TemporaryDirectory(prefix="holdfast-compat-") as name:
         folder = Path(name)
         log, described = folder / "log", folder / "data/dev.json"
@@ -283,8 +286,9 @@ def holdfast(broker: str, members: int = 1) -> Iterator[Server]:
             return {**found, "HOLDFAST_CONFIG": members[0]["config"]}
 
         with open(log, "wb") as output:
-            command = [broker, "dev", "--members", str(members), "--port", "0", "--data-dir", str(folder / "data")]
-            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
+            command = [broker, "dev", "--members", str(members), "--port", "0", "--data-dir", str(folder / "data"), *options]
+            variables = {**os.environ, **(environment or {})}
+            process = subprocess.Popen(command, env=variables, stdin=subprocess.DEVNULL, stdout=output, stderr=output, start_new_session=True)
         try:
             yield Server("Holdfast", process, log, ports, management, prepare, described, ctl)
         finally:
