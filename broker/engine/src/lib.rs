@@ -68,6 +68,7 @@ pub use seam::archive_pages::{PageJob, PageNews};
 pub use seam::archive_parts::{ShipJob, ShipNews};
 pub use seam::certificates::{CertificateUsers, CertifiedUser};
 pub use seam::reading::{PayloadsRead, Reading};
+pub use seam::remote::{RemoteId, RemoteNews, RemoteOrder};
 pub use seam::{
     AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,

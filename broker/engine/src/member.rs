@@ -154,6 +154,7 @@ impl Member {
             Input::LinkUp { link, origin } => self.cluster.link_up(link, origin, &mut self.cx),
             Input::LinkFrame { link, bytes } => self.link_frame(link, bytes),
             Input::LinkDown { link, .. } => self.cluster.link_down(link, &self.cx),
+            Input::Remote(_) => {}
             Input::Written(written) => {
                 let batch = written.batch;
                 if let Some(host) = self.cluster.host.as_mut() {

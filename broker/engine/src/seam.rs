@@ -16,6 +16,7 @@ pub(crate) mod archive_parts;
 pub(crate) mod certificates;
 pub(crate) mod holds;
 pub(crate) mod reading;
+pub(crate) mod remote;
 
 use std::fmt;
 use std::time::Duration;
@@ -31,6 +32,7 @@ use archive::{ArchiveJob, ArchiveNews};
 use certificates::CertifiedUser;
 use holds::{HoldNews, HoldOrder};
 use reading::{PayloadsRead, Reading};
+use remote::{RemoteNews, RemoteOrder};
 
 /// A frame to another member may be this much longer than the largest message body. The room is for the names and
 /// properties of the message, and for smaller messages in the same frame.
@@ -90,6 +92,9 @@ pub enum Input {
     /// A link broke. Every `LinkUp` is followed by exactly one `LinkDown`.
     LinkDown { link: LinkId, reason: String },
 
+    /// The news of a connection to another broker, after an [`Output::Remote`].
+    Remote(RemoteNews),
+
     /// A batch is durable. Batches are reported in the order of their [`Output::Journal`].
     Written(Written),
     /// The report of [`holdfast_journal::Journal::upkeep`], for example on the disk's free room or on damaged records.
@@ -139,6 +144,9 @@ pub enum Output {
     LinkSend { link: LinkId, bytes: Bytes },
     /// Close a link. The reason is for the log.
     LinkClose { link: LinkId, reason: String },
+
+    /// Carry out this order about a connection to another broker. Orders about one connection must stay in order.
+    Remote(RemoteOrder),
 
     /// Write the batch. Batches must stay in order.
     Journal(Batch),

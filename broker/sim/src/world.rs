@@ -555,6 +555,7 @@ impl World {
                     running.handed += 1;
                 }
             }
+            Output::Remote(_) => {}
             Output::Hold(order) => return self.hold(member, order),
             Output::Archive(job) => return self.archive_job(member, job),
             Output::Encode(encoding) => {

@@ -162,6 +162,7 @@ impl Member {
                 self.gather(Question::Clients, Wanted::Clients { request });
                 return Ok(None);
             }
+            ManagementAction::Links { .. } => return now(ManagementReply::Links(Vec::new())),
             ManagementAction::Paths(end) => {
                 self.gather(Question::Paths(end), Wanted::Paths { request });
                 return Ok(None);

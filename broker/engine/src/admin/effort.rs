@@ -48,6 +48,7 @@ impl ManagementAction {
             | Self::Messages { .. }
             | Self::Reach { .. }
             | Self::Clients
+            | Self::Links { .. }
             | Self::Consumers { .. }
             | Self::Paths(_) => Effort::Long,
             _ => Effort::Short,

@@ -9,8 +9,8 @@ use holdfast_queue::meta::{
 
 use crate::api::QueueReport;
 use crate::figures::{
-    ArchiveStatus, ClientReport, ExchangeFigures, MemberCounters, MemberFigures, MessagePaths, PathEnd, QueueFigures,
-    QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, PathEnd,
+    QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -185,6 +185,11 @@ pub enum ManagementAction {
     Paths(PathEnd),
     /// Returns the status of the cluster's archive, if it has one.
     ArchiveStatus,
+    /// Returns the shovels and federation links that the metadata ask for, ordered by their names. All members are
+    /// asked for those that they run.
+    Links {
+        vhosts: Vhosts,
+    },
     /// Closes one client's connection to the member of this name.
     CloseClient {
         member: String,
@@ -276,6 +281,7 @@ pub enum ManagementReply {
     /// Each member's name, and the counts of the messages that its clients have published and received.
     Paths(Vec<(String, MessagePaths)>),
     GlobalParameters(GlobalParametersReport),
+    Links(Vec<LinkReport>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -18,6 +18,8 @@ pub struct MemberConfig {
     /// The addresses of other members by their names, if they may differ from those in the metadata. The latter are
     /// then not dialled: the cluster of which this one is a copy may run there.
     pub advertise_others: BTreeMap<String, String>,
+    /// The port of AMQP without TLS. A link whose URI names `localhost` with this port needs no socket.
+    pub amqp_port: u16,
     /// The newest machine version that this member supports. Tests set an older one to imitate an older build.
     pub supports: MachineVersion,
     /// The server version that clients see.
@@ -82,6 +84,7 @@ impl Default for MemberConfig {
             zone: String::new(),
             advertise_peer: String::new(),
             advertise_others: BTreeMap::new(),
+            amqp_port: 5672,
             supports: MachineVersion::NEWEST,
             version: env!("CARGO_PKG_VERSION").into(),
             max_message_bytes: 128 << 20,

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `queues`, `clients`, `members`, `paths` | the figures of each of these |
+//! | `queues`, `clients`, `members`, `paths`, `links` | the figures of each of these |
 //! | `details` | the figures that members of machine version 8 do not know |
 //! | `archive` | the status of the archive |
 //! | `rate` | a count, and how fast it grows |
@@ -10,6 +10,7 @@
 mod archive;
 mod clients;
 mod details;
+mod links;
 mod members;
 mod paths;
 mod queues;
@@ -25,6 +26,7 @@ pub use details::{
     CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
     SocketDetails, TlsDetails,
 };
+pub use links::LinkReport;
 pub use members::{MemberFigures, RepairReport, ZoneRisk};
 pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};

@@ -293,6 +293,7 @@ impl Core {
                 self.services.peers.dial(address);
             }
             Output::Undial { address } => self.services.peers.undial(&address),
+            Output::Remote(_) => {}
             Output::Journal(batch) => self.batches.push(batch),
             Output::Hold(order) => self.holds.push(order),
             Output::Archive(job) => self.services.archive.perform(job),

@@ -421,6 +421,7 @@ impl Cluster {
                     }
                 }
             }
+            Output::Remote(_) => {}
             Output::Hold(order) => self.hold(at, order),
             Output::Archive(job) => self.archive_job(at, job),
             Output::Encode(encoding) => self.inputs.push_back((at, Input::Encoded(encoding.run()))),
