@@ -55,6 +55,8 @@ impl MachineVersion {
     pub const CONFIRMED_REPLIES: MachineVersion = MachineVersion(9);
     /// Members make points and ship their logs to an archive.
     pub const ARCHIVE: MachineVersion = MachineVersion(9);
+    /// Shovels and federation: their parameters, policy keys and exchange type, and what members and queues do for them.
+    pub const LINKS: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

@@ -6,6 +6,7 @@
 pub mod federation;
 pub mod guard;
 pub mod once;
+pub mod parameters;
 pub mod plan;
 pub mod route;
 mod runner;

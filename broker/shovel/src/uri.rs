@@ -1,6 +1,20 @@
 //! The address of a broker as users write it: `amqp[s]://user:password@host:port/vhost?options`.
 
 use std::fmt;
+use std::net::Ipv6Addr;
+use std::str::FromStr;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
+use crate::parameters::Invalid;
+
+/// What must be percent-encoded in a part of a URI.
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+/// The limit of AMQP's short strings, and of host names.
+const MOST_NAME_BYTES: usize = 255;
+/// AMQP 0-9-1 §1.2, `frame-min-size`.
+const LEAST_FRAME_MAX: u32 = 4096;
+const ENCODE: &str = "percent-encode `@`, `/`, `?` and `#` in the user, the password and the virtual host";
 
 /// A password. It is never shown.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -41,4 +55,169 @@ pub struct Tls {
     pub server_name: Option<String>,
     /// `verify=verify_none`.
     pub trusts_anybody: bool,
+}
+
+impl Uri {
+    /// # Errors
+    /// The text is no such URI, or has an option that is not supported. The error quotes no part of the text except the
+    /// name of an option, since any part of a wrong URI may be a password.
+    pub fn parse(text: &str) -> Result<Uri, Invalid> {
+        let mut uri = Uri::default();
+        let rest = match text.split_once("://") {
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("amqp") => rest,
+            Some((scheme, rest)) if scheme.eq_ignore_ascii_case("amqps") => {
+                uri.tls = Some(Tls::default());
+                rest
+            }
+            _ => return Err(Invalid::new("a URI must begin with amqp:// or amqps://")),
+        };
+        let (authority, rest) = rest.split_at(rest.find(['/', '?']).unwrap_or(rest.len()));
+        // A password with `/` or `?` would otherwise be taken for port and virtual host, and be shown.
+        if rest.contains(['@', '#']) {
+            return Err(Invalid::new(format!("the URI has `@` or `#` after its host: {ENCODE}")));
+        }
+        let (login, address) = authority.rsplit_once('@').unwrap_or(("", authority));
+        let (user, password) = login.split_once(':').map_or((login, None), |(user, password)| (user, Some(password)));
+        uri.user = name("user", user)?;
+        uri.password = password.map(|password| Password(percent_decode_str(password).collect()));
+        uri.read_address(address)?;
+        let (path, options) = rest.split_once('?').unwrap_or((rest, ""));
+        let vhost = path.strip_prefix('/').unwrap_or(path);
+        if vhost.contains('/') {
+            return Err(Invalid::new(format!("the URI's virtual host has a `/`: {ENCODE}")));
+        }
+        uri.vhost = name("virtual host", vhost)?;
+        for option in options.split('&').filter(|option| !option.is_empty()) {
+            let missing = || Invalid::new("each option of a URI must have the form NAME=VALUE");
+            let (key, value) = option.split_once('=').ok_or_else(missing)?;
+            uri.read_option(key, name("option", value)?.ok_or_else(missing)?)?;
+        }
+        uri.check().map(|()| uri).map_err(Invalid::new)
+    }
+
+    fn read_address(&mut self, address: &str) -> Result<(), Invalid> {
+        let (host, port) = match address.rsplit_once(':') {
+            Some((host, port)) if !address.ends_with(']') => (host, port),
+            _ => (address, ""),
+        };
+        if !port.is_empty() {
+            let wrong = || Invalid::new(format!("the URI's port is not a number from 1 to 65535: {ENCODE}"));
+            self.port = Some(port.parse().ok().filter(|port| *port > 0).ok_or_else(wrong)?);
+        }
+        let is_plain = |letter: char| letter.is_ascii_alphanumeric() || "-._".contains(letter);
+        self.host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')?.parse::<Ipv6Addr>().ok()) {
+            Some(address) => Some(address.to_string()),
+            // As in RabbitMQ, a port without a host is one of `localhost`.
+            None if host.is_empty() => self.port.map(|_| "localhost".to_owned()),
+            None if host.len() <= MOST_NAME_BYTES && host.chars().all(is_plain) => Some(host.to_ascii_lowercase()),
+            None => return Err(Invalid::new("the URI's host is neither a name nor an address (IPv6 needs brackets)")),
+        };
+        Ok(())
+    }
+
+    fn read_option(&mut self, key: &str, value: String) -> Result<(), Invalid> {
+        let wrong = |expected: &str| Invalid::new(format!("the URI's option `{key}` must be {expected}"));
+        match key {
+            "heartbeat" => self.heartbeat_s = Some(number(key, &value)?),
+            "connection_timeout" => {
+                self.connection_timeout_ms = Some(number::<u32>(key, &value)?.into()).filter(|ms| *ms > 0);
+            }
+            "channel_max" => self.channel_max = Some(number(key, &value)?),
+            "frame_max" => match number(key, &value)? {
+                1..LEAST_FRAME_MAX => return Err(wrong("0, or at least 4096")),
+                bytes => self.frame_max = Some(bytes),
+            },
+            "password_file" => self.password_file = Some(value),
+            "auth_mechanism" => match value.to_ascii_lowercase().as_str() {
+                "external" => self.external = true,
+                // Both send user and password.
+                "plain" | "amqplain" => {}
+                _ => return Err(wrong("plain, amqplain or external")),
+            },
+            "cacertfile" => self.tls_for(key)?.cacertfile = Some(value),
+            "certfile" => self.tls_for(key)?.certfile = Some(value),
+            "keyfile" => self.tls_for(key)?.keyfile = Some(value),
+            "server_name_indication" if value == "disable" => {
+                return Err(wrong(
+                    "a host name: the name in the peer's certificate is checked unless verify=verify_none",
+                ));
+            }
+            "server_name_indication" => self.tls_for(key)?.server_name = Some(value),
+            "verify" => match value.as_str() {
+                "verify_peer" | "verify_none" => self.tls_for(key)?.trusts_anybody = value == "verify_none",
+                _ => return Err(wrong("verify_peer or verify_none")),
+            },
+            // It concerns only servers, but many URIs have it.
+            "fail_if_no_peer_cert" => {}
+            _ => return Err(Invalid::new(format!("the URI's option `{}` is not supported", key.escape_debug()))),
+        }
+        Ok(())
+    }
+
+    fn tls_for(&mut self, key: &str) -> Result<&mut Tls, Invalid> {
+        self.tls.as_mut().ok_or_else(|| Invalid::new(format!("the URI's option `{key}` needs amqps://")))
+    }
+
+    fn check(&self) -> Result<(), &'static str> {
+        let (has_certificate, has_key) =
+            self.tls.as_ref().map_or((false, false), |tls| (tls.certfile.is_some(), tls.keyfile.is_some()));
+        if self.host.is_none() && self.tls.is_some() {
+            Err("a URI with amqps:// needs a host")
+        } else if self.password.is_some() && self.password_file.is_some() {
+            Err("a URI cannot have both a password and `password_file`")
+        } else if has_key && !has_certificate {
+            Err("the URI's option `keyfile` needs `certfile`")
+        } else if self.external && !has_certificate {
+            Err("auth_mechanism=external needs amqps:// and `certfile`")
+        } else {
+            Ok(())
+        }
+    }
+
+    pub fn port(&self) -> u16 {
+        self.port.unwrap_or(if self.tls.is_some() { 5671 } else { 5672 })
+    }
+
+    pub fn vhost(&self) -> &str {
+        self.vhost.as_deref().unwrap_or("/")
+    }
+
+    /// Whether it names the cluster that runs the link: by no host, or by `localhost` with the port for plain AMQP.
+    pub fn is_local(&self, own_amqp_port: u16) -> bool {
+        self.host.as_ref().is_none_or(|host| host == "localhost" && self.tls.is_none() && self.port() == own_amqp_port)
+    }
+}
+
+/// Shows neither user, password nor options, as RabbitMQ does in status and headers.
+impl fmt::Display for Uri {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(if self.tls.is_some() { "amqps://" } else { "amqp://" })?;
+        match self.host.as_deref().unwrap_or_default() {
+            host if host.contains(':') => write!(f, "[{host}]")?,
+            host => f.write_str(host)?,
+        }
+        if let Some(port) = self.port {
+            write!(f, ":{port}")?;
+        }
+        self.vhost.as_ref().map_or(Ok(()), |vhost| write!(f, "/{}", utf8_percent_encode(vhost, RESERVED)))
+    }
+}
+
+/// A URI as it was written, but without its password. Gives an empty text for what is no URI.
+pub(crate) fn without_password(text: &str) -> String {
+    let Some((scheme, rest)) = text.split_once("://") else { return String::new() };
+    let Some((login, rest)) = rest.rsplit_once('@') else { return text.to_owned() };
+    format!("{scheme}://{}@{rest}", login.split_once(':').map_or(login, |(user, _)| user))
+}
+
+/// Decodes a part of a URI. `None` if it is empty.
+fn name(what: &str, encoded: &str) -> Result<Option<String>, Invalid> {
+    match percent_decode_str(encoded).decode_utf8() {
+        Ok(text) if text.len() <= MOST_NAME_BYTES => Ok(Some(text.into_owned()).filter(|text| !text.is_empty())),
+        _ => Err(Invalid::new(format!("the URI's {what} must be UTF-8 of at most {MOST_NAME_BYTES} bytes"))),
+    }
+}
+
+fn number<T: FromStr>(key: &str, value: &str) -> Result<T, Invalid> {
+    value.parse().map_err(|_| Invalid::new(format!("the URI's option `{key}` is no whole number, or is too large")))
 }

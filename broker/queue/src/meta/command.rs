@@ -1,6 +1,7 @@
 //! The commands of the metadata machine.
 
 use super::archiving::ArchiveCommand;
+use super::links::LinkCommand;
 use super::next_incarnation::NextIncarnation;
 use super::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
@@ -337,6 +338,8 @@ pub enum MetaCommand {
     SetTracing { vhost: String, is_on: bool },
     /// Changes what the cluster knows of its archive. Used from [`MachineVersion::ARCHIVE`] on.
     Archive { command: ArchiveCommand },
+    /// Changes the parameters of shovels and federation. Used from [`MachineVersion::LINKS`] on.
+    Links { command: LinkCommand },
 }
 
 // Tag 43 belonged to a command that was removed before the first release. Never reuse it.
@@ -390,6 +393,7 @@ codec_enum!(MetaCommand, "metadata command" {
     97 => ClearGlobalParameter { name },
     98 => SetTracing { vhost, is_on },
     110 => Archive { command },
+    120 => Links { command },
 });
 
 /// A member that the operator wants in the cluster.

@@ -86,6 +86,7 @@ impl MetaMachine {
         self.vhosts.remove(name);
         self.tenants.vhost_deleted(name);
         self.traced.remove(name);
+        self.links.vhost_deleted(name);
         self.restores.remove(name);
         self.router.remove_vhost(name);
         changes.push(Change::Access);

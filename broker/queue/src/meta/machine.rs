@@ -5,6 +5,7 @@ use super::command::MetaCommand;
 use super::effect::{Change, MetaEffect, MetaReply, Refusal};
 use super::first_copies::FirstCopies;
 use super::in_place::Restoring;
+use super::links::Links;
 use super::placement::{self, Chosen, Load};
 use super::policies::EffectivePolicy;
 use super::queues::Declarer;
@@ -36,6 +37,8 @@ const SNAPSHOT_WITH_TRACING: u8 = 6;
 const SNAPSHOT_WITH_ARCHIVE: u8 = 7;
 /// The snapshot format that adds [`FirstCopies`]. It is only written while groups await them.
 const SNAPSHOT_WITH_FIRST_COPIES: u8 = 8;
+/// The snapshot format that adds [`Links`]. It is only written if the cluster has had any, or was restored.
+const SNAPSHOT_WITH_LINKS: u8 = 9;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -68,6 +71,7 @@ pub struct MetaMachine {
     /// The virtual hosts whose messages are traced.
     pub(super) traced: BTreeSet<String>,
     pub(super) archive: ArchiveRecord,
+    pub(super) links: Links,
     time_ms: u64,
     /// Not in snapshots: the queues that held the delayed messages of exchanges which the present command has deleted.
     /// These queues are deleted next.
@@ -241,6 +245,7 @@ impl MetaMachine {
             MetaCommand::ClearGlobalParameter { name } => self.clear_global_parameter(&name),
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
             MetaCommand::Archive { command } => self.run_archive(command),
+            MetaCommand::Links { command } => self.run_links(command),
             restore => self.run_restore(meta, restore, changes),
         }
     }
@@ -298,6 +303,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if self.links != Links::default() => SNAPSHOT_WITH_LINKS,
             true if !self.first_copies.awaited_by.is_empty() => SNAPSHOT_WITH_FIRST_COPIES,
             true if self.archive != ArchiveRecord::default() => SNAPSHOT_WITH_ARCHIVE,
             true if !self.traced.is_empty() => SNAPSHOT_WITH_TRACING,
@@ -325,11 +331,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_FIRST_COPIES {
                 self.first_copies.encode(out);
             }
+            if format >= SNAPSHOT_WITH_LINKS {
+                self.links.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FIRST_COPIES, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_LINKS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { version, outgrown, ..MetaMachine::decode_state(input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -347,6 +356,9 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_FIRST_COPIES {
                 machine.first_copies = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_LINKS {
+                machine.links = Codec::decode(input)?;
             }
             Ok(machine)
         })

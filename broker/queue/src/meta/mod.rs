@@ -14,6 +14,7 @@ mod global_parameters;
 mod in_place;
 mod invariants;
 mod leaders;
+mod links;
 mod machine;
 mod next_incarnation;
 mod pattern;
@@ -41,6 +42,7 @@ pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, 
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};
 pub use global_parameters::CLUSTER_NAME;
 pub use in_place::Restoring;
+pub use links::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
 pub use machine::MetaMachine;
 pub use next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
 pub use pattern::Pattern;

@@ -37,6 +37,8 @@ pub struct Restoration {
     /// The groups to restore, including group 0. Each has the index at which its copy ends; 0 = its queues begin empty.
     /// All other groups are removed together with their queues.
     pub groups: BTreeMap<GroupId, u64>,
+    /// True if the new cluster takes the place of the old one. Otherwise its shovels and upstreams are paused.
+    pub is_successor: bool,
 }
 
 /// The result of [`MetaMachine::refound`].
@@ -78,6 +80,9 @@ impl MetaMachine {
         }
         // The new cluster is neither handed over nor superseded, and has written no page.
         self.archive = Default::default();
+        if !wanted.is_successor {
+            self.pause_links_after_restore();
+        }
         let (dropped, abandoned) = self.end_all_runs(&wanted.groups);
         let founder = self.begin_with(&wanted.founder);
         let incarnations: Vec<(GroupId, Reborn)> = wanted

@@ -95,6 +95,7 @@ fn restoration(groups: &[(GroupId, u64)]) -> Restoration {
         user: None,
         nonce: NONCE,
         groups: groups.iter().copied().collect::<BTreeMap<_, _>>(),
+        is_successor: false,
     }
 }
 

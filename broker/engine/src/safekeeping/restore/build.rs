@@ -299,6 +299,7 @@ impl NewCluster {
             user: self.user.clone(),
             nonce: self.nonce,
             groups,
+            is_successor: false,
         }
     }
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_archive::Promotion;
 use holdfast_journal::{FileSystem, Op, Recovered, Scrutiny, inspect_with_reader};
 use holdfast_queue::ids::{GroupId, ReplicaId};
-use holdfast_queue::meta::{MetaMachine, Refounded, SOURCE_GENERATION};
+use holdfast_queue::meta::{MetaMachine, Refounded, Restoration, SOURCE_GENERATION};
 use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{GroupCopy, group_key, reborn};
 
@@ -47,6 +47,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
             meta.keep_cluster_name();
         }
         let wanted = NewCluster { nonce: self.groups.note.nonce, ..new.clone() }.restoration(groups);
+        let wanted = Restoration { is_successor: promotion.is_some(), ..wanted };
         let refounded = meta.refound(&wanted).map_err(|refusal| SourceError::Invalid(refusal.text))?;
         meta.await_first_copies(promotion == Some(Promotion::Switchover));
         Ok((meta, refounded))
