@@ -1,16 +1,112 @@
-//! No duplicates between two Holdfast clusters.
+//! No duplicates between two Holdfast clusters (docs/decisions.md, "No duplicates").
+//!
+//! The source puts a [`Mark`] on each delivery, and the destination's queues remember it. The runner only carries the
+//! mark, and says whether it has published the message on an earlier channel.
 
-/// Which run of a link this is.
-#[derive(Clone, Debug, PartialEq, Eq)]
+mod mark;
+
+use holdfast_wire::{FieldTable, FieldValue, Properties, ReplyCode};
+
+use crate::plan::{AckMode, LinkKind, LinkName};
+pub use mark::Mark;
+
+/// A broker with this capability writes and reads marks. A client with this property publishes them.
+pub const CAPABILITY: &str = "holdfast_forwarding";
+/// The argument with which a consumer asks for marks. Its value names the link.
+pub const CONSUMER_ARGUMENT: &str = "x-holdfast-link";
+/// A `basic.return` with this code and no content says that a queue had the message already. Its confirm follows.
+pub const DUPLICATE: ReplyCode = ReplyCode::Success;
+
+/// Whether a runner may move messages.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Identity {
     /// The link's local queue does not exist yet. The runner declares it, and moves no message.
     Preparing,
-    Runs {
-        cluster_id: String,
-        group: u64,
-        incarnation: (u64, u64),
-        term: u64,
-        /// Grows with each runner that this member makes.
-        start: u64,
-    },
+    Runs,
+}
+
+/// Carries marks from the source of a link to its destination.
+#[derive(Debug)]
+pub struct Once {
+    /// `None` if the link does not wait for confirms.
+    link: Option<String>,
+    source_marks: bool,
+    destination_reads: bool,
+    frame_max: u32,
+    /// Counts the channels on which the link has published.
+    channel: u64,
+}
+
+/// What the runner keeps with each message until it is acknowledged.
+#[derive(Clone, Debug, Default)]
+pub struct Ticket {
+    mark: Option<Mark>,
+    first_channel: Option<u64>,
+}
+
+impl Once {
+    pub fn new(name: &LinkName, ack_mode: AckMode) -> Once {
+        let resource = match &name.kind {
+            LinkKind::Shovel => "shovel".to_owned(),
+            LinkKind::Exchange { local, .. } => format!("exchange {local}"),
+            LinkKind::Queue { local, .. } => format!("queue {local}"),
+        };
+        let link = (ack_mode == AckMode::OnConfirm).then(|| format!("{} {} {resource}", name.vhost, name.name));
+        Once { link, source_marks: false, destination_reads: false, frame_max: 0, channel: 0 }
+    }
+
+    /// The entry that the client properties of the destination's connection must have.
+    pub fn client_property() -> (&'static str, FieldValue) {
+        (CAPABILITY, FieldValue::Bool(true))
+    }
+
+    /// Call this for each new channel on which the link publishes. `frame_max` is that of the connection.
+    pub fn destination_opened(&mut self, server_properties: &FieldTable, frame_max: u32) {
+        self.destination_reads = has_capability(server_properties);
+        self.frame_max = frame_max;
+        self.channel += 1;
+    }
+
+    /// The arguments of each `basic.consume`, given the source's server properties and the link's own arguments.
+    pub fn consumer_arguments(&mut self, server_properties: &FieldTable, own: &FieldTable) -> FieldTable {
+        let own = own.without(CONSUMER_ARGUMENT);
+        let link = self.link.as_ref().filter(|_| has_capability(server_properties));
+        let asking = link.and_then(|link| own.with(CONSUMER_ARGUMENT, FieldValue::text(link)).ok());
+        self.source_marks = asking.is_some();
+        asking.unwrap_or(own)
+    }
+
+    /// Takes the mark off a delivery, before anything else reads its properties.
+    pub fn delivered(&self, properties: Properties) -> (Ticket, Properties) {
+        match self.source_marks.then(|| Mark::take(&properties)).flatten() {
+            Some((mark, own)) => (Ticket { mark: Some(mark), first_channel: None }, own),
+            None => (Ticket::default(), properties),
+        }
+    }
+
+    /// The properties to send. Call this each time the message is published, with its properties without a mark.
+    pub fn publishing(&self, ticket: &mut Ticket, properties: &Properties) -> Properties {
+        // Publishes of one channel reach a queue in order. That of an earlier channel may still be under way.
+        let is_again = *ticket.first_channel.get_or_insert(self.channel) != self.channel;
+        match ticket.mark {
+            _ if !self.destination_reads => properties.clone(),
+            Some(mark) => Mark { is_repeated: mark.is_repeated || is_again, ..mark }.put(properties, self.frame_max),
+            None => Mark::without_lookalikes(properties),
+        }
+    }
+
+    /// Whether both ends are Holdfast, and the link waits for confirms.
+    pub fn repeats_nothing(&self) -> bool {
+        self.source_marks && self.destination_reads
+    }
+
+    /// Whether a `basic.return` is the notice [`DUPLICATE`], which is counted and says nothing else.
+    pub fn is_duplicate_notice(&self, reply_code: u16) -> bool {
+        self.destination_reads && reply_code == DUPLICATE.number()
+    }
+}
+
+fn has_capability(server_properties: &FieldTable) -> bool {
+    let Some(FieldValue::Table(capabilities)) = server_properties.get("capabilities") else { return false };
+    capabilities.get(CAPABILITY) == Some(FieldValue::Bool(true))
 }
