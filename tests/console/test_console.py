@@ -1034,6 +1034,58 @@ class Others(ConsoleTest):
         self.complaints = [text for text in self.complaints if "400" not in text]
 
 
+class Links(ConsoleTest):
+    def test_a_shovel_says_what_blocks_it_and_moves_once_that_is_gone(self) -> None:
+        with cluster.connect("filler") as connection:
+            channel = connection.channel()
+            channel.confirm_delivery()
+            channel.queue_declare("outbox", durable=True)
+            channel.exchange_declare("outward", "fanout", durable=True)
+            for _ in range(3):
+                channel.basic_publish("", "outbox", b"a letter")
+        for path in ("queues/%2F/outbox", "exchanges/%2F/outward", "queues/%2F/sent"):
+            self.addCleanup(cluster.api, path, method="DELETE")
+        self.go("Links")
+        self.do("New shovel", "Create", name=MARKUP, vhost="/", others='{"src-queue": "outbox", "dest-exchange": "outward"}')
+        row = self.row(MARKUP)
+        expect(row.locator(".state")).to_have_text("blocked")
+        expect(row).to_contain_text("3 under way")
+        expect(row.locator("b.long")).to_contain_text(re.compile("bind", re.IGNORECASE))
+        self.assert_accessible(self.page, "Links")
+        self.picture("links")
+        self.go("Cluster")
+        expect(self.page.get_by_role("heading", level=1)).to_contain_text("attention")
+
+        with cluster.connect("binder") as connection:
+            channel = connection.channel()
+            channel.queue_declare("sent", durable=True)
+            channel.queue_bind("sent", "outward")
+        self.go("Links")
+        expect(row).to_contain_text("3 moved")
+        for button, state in (("Pause", "paused"), ("Resume", "running"), ("Restart", "running")):
+            row.get_by_role("button", name=f"{button} ").click()
+            expect(row.locator(".state")).to_have_text(state)
+        row.get_by_role("button", name="Delete ").click()
+        self.agree("Delete the shovel")
+        expect(row).to_have_count(0)
+
+    def test_an_upstream_that_refuses_the_log_in_is_shown_without_its_password(self) -> None:
+        self.go("Links")
+        address = cluster.members()[0]["amqp"]
+        self.do("New upstream", "Create", name="west", vhost="/", uri=f"amqp://nobody:hush-hush@{address}")
+        policy = {"pattern": "^shop$", "apply-to": "exchanges", "definition": {"federation-upstream": "west"}}
+        cluster.api("policies/%2F/federated", 0, "PUT", **policy)
+        self.addCleanup(cluster.api, "policies/%2F/federated", method="DELETE")
+        row = self.row("federated exchange")
+        expect(row.locator(".state")).to_have_text("down")
+        expect(row).to_contain_text("ACCESS_REFUSED")
+        expect(self.page.get_by_role("main")).not_to_contain_text("hush-hush")
+        self.picture("links-down")
+        row.get_by_role("button", name="Delete west").click()
+        self.agree("Delete the upstream")
+        expect(row).to_have_count(0)
+
+
 class Failures(ConsoleTest):
     def test_another_member_dies_while_the_page_is_open(self) -> None:
         own = DevCluster(BROKER, respawn=False)

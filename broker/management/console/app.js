@@ -9,6 +9,7 @@ import * as cluster from "./pages/cluster.js";
 import * as connections from "./pages/connections.js";
 import * as definitions from "./pages/definitions.js";
 import * as exchanges from "./pages/exchanges.js";
+import * as links from "./pages/links.js";
 import * as policies from "./pages/policies.js";
 import * as queue from "./pages/queue.js";
 import * as queues from "./pages/queues.js";
@@ -43,6 +44,7 @@ const PAGES = [
   { name: "channels", title: "Channels", make: connections.channels },
   { name: "users", title: "Users and virtual hosts", make: access.page, tags: ["administrator"] },
   { name: "policies", title: "Policies", make: policies.page },
+  { name: "links", title: "Links", make: links.page, tags: ["policymaker", "monitoring", "administrator"] },
   { name: "definitions", title: "Definitions", make: definitions.page, tags: ["administrator"] },
   { name: "archive", title: "Archive", make: archive.page, tags: ["monitoring", "administrator"] },
 ];

@@ -58,6 +58,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "pages/access.js" SCRIPT,
     "pages/limits.js" SCRIPT,
     "pages/policies.js" SCRIPT,
+    "pages/links.js" SCRIPT,
     "pages/definitions.js" SCRIPT,
     "pages/archive.js" SCRIPT,
 };

@@ -8,6 +8,7 @@ import { at, count, counted, duration, names, perSecond } from "../format.js";
 import { lostByCluster, stateOf } from "../majority.js";
 import { archiveOfCluster, verdictOf } from "./archive.js";
 import { clientName } from "./connections.js";
+import { troubledLinks } from "./links.js";
 import { trouble, weightOf, zoneCard } from "./members.js";
 
 /** Maximum number of concerns that are shown. */
@@ -16,6 +17,8 @@ const SHOWN = 6;
 const SUMS_STEP_MS = 10_000;
 /** How bad trouble of the archive is, beside that of queues and members. */
 const ARCHIVE_WEIGHTS = { good: 0, warn: 350, bad: 850 };
+/** The same for a link that is down or blocked. */
+const LINK_WEIGHT = 600;
 const BINDING_COLUMNS = "vhost,source,destination,destination_type";
 /** Number of refreshes between two fetches of the bindings. */
 const BINDINGS_EVERY = 30;
@@ -87,15 +90,15 @@ export function page() {
     asked.catch(() => {});
     const cluster = await get("holdfast/cluster");
     if (refreshes === 0) {
-      if (!cluster.has_quorum) drawHeadline(headline, cluster, [], { enabled: false });
+      if (!cluster.has_quorum) drawHeadline(headline, cluster, [], { enabled: false }, []);
       drawMembers(cluster, null);
     }
-    const [queues, archive] = await Promise.all([asked, archiveOfCluster()]);
+    const [queues, archive, links] = await Promise.all([asked, archiveOfCluster(), troubledLinks()]);
     // Bindings are not fetched at each refresh: there can be many, and they change rarely.
     if (refreshes % BINDINGS_EVERY === 0) bindings = await get(`bindings?columns=${BINDING_COLUMNS}`);
     refreshes += 1;
     const found = concerns(queues, bindings);
-    drawHeadline(headline, cluster, found, archive);
+    drawHeadline(headline, cluster, found, archive, links);
     drawMembers(cluster, queues);
     fill(attention, h("h2", {}, "Queues that need you"), concernList(found));
     fill(healing, h("h2", {}, "Repairs under way"), repairs(cluster, shortNames(queues), stoppedOf(queues).length));
@@ -162,8 +165,9 @@ const stoppedOf = (queues) => queues.filter((queue) => ["lost", "leaderless"].in
  * @param {any[]} members those with a problem
  * @param {import("../attention.js").Concern[]} concerns
  * @param {import("./archive.js").Verdict} archive
+ * @param {any[]} links those with a problem
  */
-function worstOf(members, concerns, archive) {
+function worstOf(members, concerns, archive, links) {
   const all = [
     ...concerns.map(({ weight, queue, count: several, what }) => ({
       weight,
@@ -171,6 +175,7 @@ function worstOf(members, concerns, archive) {
       what,
     })),
     ...members.map((it) => ({ weight: weightOf(it), name: it.name, what: trouble(it) })),
+    ...links.map((it) => ({ weight: LINK_WEIGHT, name: `The link ${it.name}`, what: `is ${it.state}` })),
   ];
   if (archive.level !== "good") {
     all.push({ weight: ARCHIVE_WEIGHTS[archive.level], name: "The archive", what: archive.what });
@@ -184,17 +189,18 @@ function worstOf(members, concerns, archive) {
  * @param {any} cluster
  * @param {import("../attention.js").Concern[]} found
  * @param {any} archive
+ * @param {any[]} links those with a problem
  */
-function drawHeadline(headline, cluster, found, archive) {
+function drawHeadline(headline, cluster, found, archive, links) {
   const verdict = verdictOf(archive);
   const lost = lostByCluster(cluster);
   // A member that does not answer is counted once, not again for its copies.
   const isOfSilent = (/** @type {string} */ name) => cluster.silent.includes(name);
   const concerns = found.filter((it) => it.lost || !it.missing?.every(isOfSilent));
   const members = cluster.members.filter(trouble);
-  const sum = members.length + concerns.length + (verdict.level === "good" ? 0 : 1);
+  const sum = members.length + concerns.length + links.length + (verdict.level === "good" ? 0 : 1);
   const words = sum === 0 ? "All is well" : `${counted(sum, "thing")} ${sum === 1 ? "needs" : "need"} attention`;
-  fill(headline, lost || [words, sum > 0 && worstOf(members, concerns, verdict)]);
+  fill(headline, lost || [words, sum > 0 && worstOf(members, concerns, verdict, links)]);
   const isDown = cluster.members.some((/** @type {any} */ it) => it.joined && !it.live);
   const isBad = lost !== "" || isDown || verdict.level === "bad" || found.some((it) => it.level === "bad");
   headline.className = isBad ? "bad" : sum === 0 ? "good" : "warn";
