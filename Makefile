@@ -63,8 +63,9 @@ install-console: ## the same, and what checks the console and the alerts
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console tests/links benches/archive
-	cd benches/archive && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console tests/links benches/archive benches/modules
+	cd benches/archive && MYPYPATH=../modules $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
+	cd benches/links && MYPYPATH=../modules:../../tests/links:../../tests/compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/links && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
@@ -189,7 +190,7 @@ programs:
 	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: about 10 minutes on two cores the first time."
 	$(COMPILE) $(PROGRAMS:%=--bin %)
 
-build image release test-release bench bench-queues bench-features bench-archive bench-restart bench-memory: BUILD = release
+build image release test-release bench bench-queues bench-features bench-archive bench-links bench-restart bench-memory: BUILD = release
 
 .PHONY: build
 build: programs ## the release programs, the end-to-end tests and the test storage's driver
@@ -326,7 +327,12 @@ bench-features: build ## what time to live, priorities and limits cost a queue, 
 .PHONY: bench-archive
 bench-archive: $(if $(filter directory,$(STORE)),,minio) ## what an archive and a standby cost, and how fast they are: all, or PARTS="cost points idle failover size"; STORE=directory instead of MinIO; BROKER=program, FLAGS=--help
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python benches/archive/measure $(or $(BROKER),$(BIN)/holdfast-broker) $(if $(STORE),--store $(STORE)) $(FLAGS) $(PARTS)
+	PYTHONPATH=benches/modules $(CACHE)/python/bin/python benches/archive/measure $(or $(BROKER),$(BIN)/holdfast-broker) $(if $(STORE),--store $(STORE)) $(FLAGS) $(PARTS)
+
+.PHONY: bench-links
+bench-links: ## how fast shovels are beside RabbitMQ's, and what they cost: all, or PARTS="rate distance gap idle"; BROKER=program, FLAGS=--help
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	PYTHONPATH=benches/modules:tests/links:tests/compat $(CACHE)/python/bin/python benches/links/measure $(or $(BROKER),$(BIN)/holdfast-broker) $(FLAGS) $(PARTS)
 
 .PHONY: bench-restart
 bench-restart: ## seconds until a killed member with ten million queued messages serves again
