@@ -3,6 +3,7 @@
 //! A *link* is a shovel, or the federation of one exchange or queue from one upstream. Each is a consumer that is joined
 //! to a publisher.
 
+pub mod client;
 pub mod federation;
 pub mod guard;
 pub mod once;
@@ -10,7 +11,8 @@ pub mod parameters;
 pub mod plan;
 pub mod route;
 mod runner;
+mod shovel;
 pub mod status;
 pub mod uri;
 
-pub use runner::{Action, Event, Setting};
+pub use runner::{Action, Event, Runner, Setting};

@@ -7,7 +7,7 @@ use crate::federation::Local;
 use crate::status::{Side, Trouble};
 use crate::uri::Uri;
 
-/// The runner asks `calls` and `consumer` again after each `connected`, `answered`, `local` and `stop`.
+/// The runner asks `calls` and `consumer` again after each `connected`, `answered`, `local`, `check` and `stop`.
 pub trait Route: Send {
     /// A connection is open. Calls on an earlier connection of this side get no answer any more. The source is connected
     /// only after the destination was prepared once.
@@ -31,12 +31,25 @@ pub trait Route: Send {
         false
     }
 
+    /// Whether the source delivers again what a lost connection has not acknowledged. If not, the runner keeps it.
+    fn redelivers(&self) -> bool {
+        true
+    }
+
     /// What a delivery becomes. `None` acknowledges it, and counts it as dropped.
     fn forward(&mut self, delivery: Delivery, wall_ms: u64) -> Option<Publish>;
 
     fn unroutable(&self) -> Unroutable;
 
     fn local(&mut self, _local: Local) {}
+
+    /// Called about every 30 s while a federation link is connected to its source.
+    fn check(&mut self) {}
+
+    /// What the user should know although the link goes on. It is logged, and shown as the last trouble.
+    fn warning(&mut self) -> Option<Trouble> {
+        None
+    }
 
     /// The link ends. Its consumer is cancelled, and `calls` are made on the connections that are open, until there are
     /// none or a few seconds have passed.
@@ -101,4 +114,17 @@ pub enum Ending {
     Moved,
     /// A federation link removes what it has made at the upstream.
     Deleted,
+}
+
+/// The call that asks whether a queue exists, and how long it is.
+pub fn look_at_queue(queue: ShortStr) -> Method {
+    Method::QueueDeclare {
+        queue,
+        passive: true,
+        durable: false,
+        exclusive: false,
+        auto_delete: false,
+        no_wait: false,
+        arguments: FieldTable::default(),
+    }
 }

@@ -1,5 +1,283 @@
-//! Runs one link.
+//! Runs one link: a consumer at its source, joined to a publisher at its destination.
+//!
+//! [`Runner::handle`] only takes note of what has happened. [`Runner::poll`] then does all that follows from it, so that
+//! many messages share one write and one acknowledgement.
+//!
+//! - `seam`: events and actions
+//! - `end`, `connections`: the two connections, and what is done on both alike
+//! - `source`, `quota`: the consumer, and how much it is to take
+//! - `held`: the messages in between
+//! - `destination`: the publisher
+//! - `ending`: the orderly end
+//! - `troubles`: causes and advice
 
+mod connections;
+mod destination;
+mod end;
+mod ending;
+mod held;
+mod quota;
 mod seam;
+mod source;
+mod troubles;
 
-pub use seam::{Action, Event, Setting};
+use std::collections::VecDeque;
+
+use self::connections::Loss;
+use self::destination::Destination;
+use self::end::{Connection, End};
+use self::ending::Farewell;
+use self::held::Held;
+use self::quota::Quota;
+pub use self::seam::{Action, Event, Setting};
+use self::source::Source;
+use crate::once::Once;
+use crate::plan::{Plan, Transfer};
+use crate::route::{Consumer, Ending, Route};
+use crate::shovel::ShovelRoute;
+use crate::status::{Counts, Side, State, Status, Trouble};
+use crate::uri::Uri;
+
+const SIDES: [Side; 2] = [Side::Destination, Side::Source];
+/// The same trouble is not logged again within this time.
+const QUIET_US: u64 = 60_000_000;
+
+pub struct Runner {
+    setting: Setting,
+    transfer: Transfer,
+    route: Box<dyn Route>,
+    /// What the route has last wanted to consume, and on which side it must be asked for calls.
+    wanted: Option<Consumer>,
+    may_have_calls: [bool; 2],
+    /// By `Side`.
+    ends: [End; 2],
+    source: Source,
+    quota: Quota,
+    held: Held,
+    once: Once,
+    destination: Destination,
+    is_crowded: bool,
+    ending: Option<Farewell>,
+    /// What the route is told once the last message has left.
+    last_word: Option<Ending>,
+    counts: Counts,
+    last_trouble: Option<Trouble>,
+    logged_us: u64,
+    /// Whether the log's last line about this link is a trouble.
+    owes_good_news: bool,
+    now_us: u64,
+    wall_ms: u64,
+    /// Whether an event has come since the last look at everything.
+    has_news: bool,
+    actions: VecDeque<Action>,
+}
+
+impl Runner {
+    pub fn new(plan: Plan, setting: Setting, now_us: u64) -> Self {
+        let (route, transfer, uris, quota): (Box<dyn Route>, _, _, _) = match plan {
+            Plan::Shovel(shovel) => {
+                let (transfer, uris) = (shovel.transfer, [shovel.source.uris.clone(), shovel.destination.uris.clone()]);
+                let quota = Quota::new(shovel.delete_after, shovel.delete_after_duration);
+                (Box::new(ShovelRoute::new(*shovel, &setting.name, &setting.cluster_name)), transfer, uris, quota)
+            }
+            Plan::Federation(upstream) => {
+                let here = Uri { vhost: Some(setting.name.vhost.clone()), ..Uri::default() };
+                let route = Box::new(Idle);
+                (route, upstream.transfer, [upstream.uris, vec![here]], Quota::default())
+            }
+        };
+        let [sources, destinations] = uris;
+        Self {
+            ends: [
+                End::new(Side::Source, sources, setting.seed),
+                End::new(Side::Destination, destinations, setting.seed),
+            ],
+            once: Once::new(&setting.name, transfer.ack_mode),
+            setting,
+            transfer,
+            route,
+            wanted: None,
+            may_have_calls: [false; 2],
+            source: Source::default(),
+            quota,
+            held: Held::default(),
+            destination: Destination::default(),
+            is_crowded: false,
+            ending: None,
+            last_word: None,
+            counts: Counts::default(),
+            last_trouble: None,
+            logged_us: 0,
+            owes_good_news: false,
+            now_us,
+            wall_ms: 0,
+            has_news: true,
+            actions: VecDeque::new(),
+        }
+    }
+
+    pub fn handle(&mut self, now_us: u64, wall_ms: u64, event: Event) {
+        (self.now_us, self.wall_ms, self.has_news) = (now_us, wall_ms, true);
+        match event {
+            Event::Connected { side, password } => self.ends[side as usize].connected(now_us, password, &self.setting),
+            Event::Bytes { side, bytes } => self.read(side, bytes),
+            Event::Written { side, total } => {
+                self.end(side).session.written = total;
+                if side == Side::Destination {
+                    self.destination_written();
+                }
+            }
+            Event::Closed { side, trouble } => {
+                let cause = format!("{}: {}", self.end(side).name(), trouble.cause);
+                self.lose(side, Trouble { cause, ..trouble }, Loss::Gone);
+            }
+            Event::Local(local) => {
+                self.route.local(local);
+                self.route_changed();
+            }
+            Event::Crowded(is_crowded) => self.is_crowded = is_crowded,
+            Event::Stop(ending) => self.stop(ending),
+        }
+    }
+
+    /// The next action. This also does what is due.
+    pub fn poll(&mut self, now_us: u64) -> Option<Action> {
+        if self.actions.is_empty() && (self.has_news || self.next_deadline().is_some_and(|at_us| at_us <= now_us)) {
+            (self.now_us, self.has_news) = (now_us, false);
+            self.advance();
+        }
+        self.actions.pop_front()
+    }
+
+    fn advance(&mut self) {
+        SIDES.into_iter().for_each(|side| self.watch_time(side));
+        if !self.is_closing() {
+            SIDES.into_iter().for_each(|side| self.make_calls(side));
+            self.publish();
+            self.acknowledge();
+            self.watch_quota();
+            self.steer_consumer();
+            // The route may have been checked.
+            self.make_calls(Side::Source);
+        }
+        self.steer_reading();
+        self.go_on_ending();
+        for side in SIDES {
+            if self.may_dial(side) {
+                self.ends[side as usize].dial_if_due(self.now_us, &mut self.actions);
+            }
+            self.ends[side as usize].flush(self.now_us, &mut self.actions);
+        }
+        if self.owes_good_news && self.ending.is_none() && self.state() == State::Running {
+            self.owes_good_news = false;
+            self.actions.push_back(Action::Log { is_warning: false, text: "runs".to_owned() });
+        }
+    }
+
+    /// The source is not connected while there is no place for its messages.
+    fn may_dial(&self, side: Side) -> bool {
+        self.ending.is_none() && (side == Side::Destination || self.is_destination_ready())
+    }
+
+    /// When [`Runner::poll`] has something to do without an event. An idle link between local ends has no such time.
+    pub fn next_deadline(&self) -> Option<u64> {
+        if self.has_news || !self.actions.is_empty() {
+            return Some(self.now_us);
+        }
+        let of_ends = SIDES.into_iter().flat_map(|side| {
+            let end = &self.ends[side as usize];
+            let own = match &end.connection {
+                Connection::None { until_us } => self.may_dial(side).then_some(*until_us),
+                Connection::Dialling => None,
+                Connection::Made(client) => client.next_deadline(),
+            };
+            [own, end.late_at_us()]
+        });
+        let of_work =
+            [self.destination.next_deadline(), self.source.check_at_us, self.quota.count_at_us, self.quota.ends_at_us];
+        let of_work = of_work.into_iter().filter(|_| !self.is_closing());
+        of_ends.chain(of_work).chain(self.ending.map(|farewell| farewell.next_deadline())).flatten().min()
+    }
+
+    pub fn state(&self) -> State {
+        if self.ending.is_some_and(|farewell| farewell.has_ended()) {
+            State::Ended
+        } else if self.ends.iter().any(|end| end.trouble.is_some()) {
+            State::Down
+        } else if self.obstacle().is_some() {
+            State::Blocked
+        } else if self.ends.iter().all(|end| end.session.works_since_us.is_some()) {
+            State::Running
+        } else {
+            State::Starting
+        }
+    }
+
+    pub fn counts(&self) -> Counts {
+        self.counts
+    }
+
+    /// The memory of messages that are held, arriving, or not written yet.
+    pub fn held_bytes(&self) -> u64 {
+        self.held.bytes() + self.ends.iter().map(|end| end.input_bytes() + end.unwritten_bytes()).sum::<u64>()
+    }
+
+    pub fn status(&self) -> Status {
+        let [source, destination] = &self.ends;
+        let present = destination.trouble.as_ref().or(source.trouble.as_ref()).or(self.obstacle());
+        let state = self.state();
+        Status {
+            state,
+            trouble: present.filter(|_| state != State::Ended).or(self.last_trouble.as_ref()).cloned(),
+            source_uri: source.uri().to_string(),
+            destination_uri: destination.uri().to_string(),
+            counts: self.counts,
+            pending: self.held.len() as u64,
+            backlog: self.quota.backlog,
+            remaining: self.quota.remaining,
+            repeats_nothing: self.once.repeats_nothing(),
+        }
+    }
+
+    fn end(&mut self, side: Side) -> &mut End {
+        &mut self.ends[side as usize]
+    }
+
+    /// Keeps a trouble for the status, and logs it unless it is the same as shortly before.
+    fn report(&mut self, trouble: Trouble) {
+        let is_repeated = self.last_trouble.as_ref() == Some(&trouble) && self.now_us < self.logged_us + QUIET_US;
+        // A peer can cause many troubles with the bytes of one read.
+        if !is_repeated && self.actions.len() < 16 {
+            (self.logged_us, self.owes_good_news) = (self.now_us, true);
+            let text = format!("{}. {}", trouble.cause, trouble.advice);
+            self.actions.push_back(Action::Log { is_warning: true, text });
+        }
+        self.last_trouble = Some(trouble);
+    }
+}
+
+/// The route of a federation link, which moves nothing so far.
+struct Idle;
+
+impl Route for Idle {
+    fn connected(&mut self, _: Side, _: &crate::route::Peer<'_>) {}
+    fn calls(&mut self, _: Side) -> Vec<holdfast_wire::Method> {
+        Vec::new()
+    }
+    fn answered(
+        &mut self,
+        _: Side,
+        _: Result<Vec<holdfast_wire::Method>, crate::route::Refusal>,
+    ) -> Result<(), Trouble> {
+        Ok(())
+    }
+    fn consumer(&self) -> Option<Consumer> {
+        None
+    }
+    fn forward(&mut self, _: crate::route::Delivery, _: u64) -> Option<crate::route::Publish> {
+        None
+    }
+    fn unroutable(&self) -> crate::route::Unroutable {
+        crate::route::Unroutable::IsDropped
+    }
+}

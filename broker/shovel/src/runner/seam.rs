@@ -44,6 +44,8 @@ pub enum Event {
         trouble: Trouble,
     },
     Local(Local),
+    /// While the links of the member hold too much together, the runner does not read from its source.
+    Crowded(bool),
     /// Ends the link in order, within a few seconds.
     Stop(Ending),
 }

@@ -1,0 +1,117 @@
+//! What a link says when it cannot move messages. `end` is as in "the source amqp://host".
+
+use super::held::Address;
+use crate::client::Failure;
+use crate::status::Trouble;
+
+const SEE_ITS_LOG: &str = "Look into the log of that broker.";
+
+fn trouble(cause: String, advice: &str) -> Trouble {
+    Trouble { cause, advice: advice.to_owned() }
+}
+
+pub(super) fn of_failure(end: &str, failure: &Failure) -> Trouble {
+    let advice = match failure {
+        Failure::NotAmqp => "Check host and port of the URI. A port with TLS needs amqps://.",
+        Failure::NoMechanism(_) => "Enable the mechanism at that broker, or change `auth_mechanism` in the URI.",
+        Failure::Malformed(_) | Failure::Unexpected(_) => "Check that the URI names an AMQP 0-9-1 broker.",
+        Failure::Closed { code: 403, .. } => "Check the user and the password of the URI.",
+        Failure::Closed { code: 530, .. } => "Check that the URI's virtual host exists, and that its user may use it.",
+        Failure::Closed { code: 320, .. } => "Nothing, if that broker was stopped or restarted on purpose.",
+        Failure::Closed { .. } => SEE_ITS_LOG,
+        Failure::Silent(_) => "Check that broker and the network. On a slow one, raise `heartbeat` in the URI.",
+    };
+    trouble(format!("{end} {failure}"), advice)
+}
+
+pub(super) fn late(end: &str, is_open: bool, limit_us: u64) -> Trouble {
+    let seconds = limit_us as f64 / 1e6;
+    if is_open {
+        let advice = "Check that the broker is healthy, and that the queue has a majority of its replicas.";
+        trouble(format!("{end} has not answered a call in {seconds} s"), advice)
+    } else {
+        let advice = "Check host and port of the URI, and the firewalls on the way.";
+        trouble(format!("{end} has not accepted the connection in {seconds} s"), advice)
+    }
+}
+
+pub(super) fn does_not_read(end: &str) -> Trouble {
+    trouble(format!("{end} sends, but does not read"), "Check that the URI names an AMQP 0-9-1 broker.")
+}
+
+pub(super) fn for_good(Trouble { cause, advice }: Trouble) -> Trouble {
+    Trouble {
+        cause,
+        advice: format!("{advice} Then restart the link: with `reconnect-delay` 0 it does not try again."),
+    }
+}
+
+pub(super) fn cancelled(end: &str) -> Trouble {
+    let advice = "Its queue was deleted, or has lost its node. If it is to stay deleted, delete the link too.";
+    trouble(format!("{end} has cancelled the consumer"), advice)
+}
+
+pub(super) fn consumer_refused(end: &str, code: u16, text: &str) -> Trouble {
+    let advice = match code {
+        403 => "Let the URI's user read the queue, and end its exclusive consumer if it has one.",
+        404 => "Make sure that the queue exists, and that its node runs.",
+        406 => {
+            "Check the consumer's arguments and prefetch. After a consumer timeout, see why the destination was slow."
+        }
+        _ => SEE_ITS_LOG,
+    };
+    trouble(format!("{end} refuses the consumer: {code} {text}"), advice)
+}
+
+pub(super) fn too_large(end: &str, bytes: u64, most_bytes: u64, is_lost: bool) -> Trouble {
+    let fate = if is_lost { "with `no-ack` it is lost" } else { "it stays unacknowledged" };
+    let advice = "Raise this cluster's limit on the size of messages, or pause the link and take the message away.";
+    trouble(format!("{end} has sent a message of {bytes} bytes, and the limit is {most_bytes}: {fate}"), advice)
+}
+
+pub(super) fn alarm(end: &str, reason: &str) -> Trouble {
+    trouble(format!("{end} blocks publishers: {reason}"), "Free memory or disk there. The link then goes on by itself.")
+}
+
+pub(super) fn stalled(end: &str, limit_us: u64) -> Trouble {
+    let advice = "Check that the broker is healthy, and that its queues have a majority of their replicas.";
+    trouble(format!("{end} has taken no message for {} s", limit_us / 1_000_000), advice)
+}
+
+fn target(Address { exchange, routing_key }: &Address) -> String {
+    if exchange.is_empty() {
+        format!("queue '{routing_key}'")
+    } else {
+        format!("exchange '{exchange}' with routing key '{routing_key}'")
+    }
+}
+
+pub(super) fn nacked(end: &str, address: &Address) -> Trouble {
+    let advice = "A queue there is full or has too few replicas. Consume from it, or raise its limit.";
+    trouble(format!("{end} has refused a message for {}", target(address)), advice)
+}
+
+pub(super) fn unroutable(end: &str, address: &Address) -> Trouble {
+    let advice = if address.exchange.is_empty() {
+        "Declare the queue there."
+    } else {
+        "Bind a queue for that routing key, or give the exchange an alternate exchange."
+    };
+    trouble(format!("{end} cannot route a message for {}", target(address)), advice)
+}
+
+pub(super) fn properties_too_long(end: &str, address: &Address) -> Trouble {
+    let cause = format!("{end} has too small frames for the headers of a message for {}", target(address));
+    trouble(cause, "Raise `frame_max` at that broker and in the URI, or pause the link and take the message away.")
+}
+
+pub(super) fn publish_refused(end: &str, code: u16, text: &str) -> Trouble {
+    let advice = match code {
+        403 => "Let the URI's user write to the exchange.",
+        404 => "Declare the exchange there.",
+        406 if text.contains("user_id") => "Give the URI's user the tag `impersonator`, or replace the `user_id`.",
+        406 => "Raise the limit that is named, or pause the link and take the message away.",
+        _ => SEE_ITS_LOG,
+    };
+    trouble(format!("{end} has refused a message: {code} {text}"), advice)
+}
