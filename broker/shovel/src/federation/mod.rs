@@ -1,25 +1,48 @@
-//! Federation: an exchange or a queue of this cluster gets the messages of one in another cluster, its *upstream*.
+//! Federation: an exchange or a queue of this cluster gets the messages of one in another cluster, its *upstream*. The
+//! names, arguments and headers are RabbitMQ's, so that either broker can be at either end.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `exchange` | an exchange's link: what it keeps at the upstream, and in which order it makes that |
+//! | `mirror` | the local bindings as the upstream gets them |
+//! | `queue` | a queue's link |
+//! | `trail` | the headers and arguments that say where a message or a binding has been |
 
-use holdfast_wire::{FieldTable, ShortStr};
+mod exchange;
+mod mirror;
+mod queue;
+mod trail;
 
-/// What a federation link knows of its local exchange or queue. It is told each at its start, and whenever it changes.
+use holdfast_wire::{FieldTable, FieldValue, Method, ShortStr};
+
+use crate::plan::{LinkKind, LinkName, Upstream};
+use crate::route::{Refusal, Route};
+use crate::status::Trouble;
+
+const NOT_FOUND: u16 = 404;
+
+/// What a federation link knows of its local exchange or queue. It is told at its start, and after each change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Local {
-    /// How the exchange or queue was declared. If the upstream's is missing, it is declared in the same way.
-    Declared(Declaration),
-    /// All bindings that have the local exchange as their source.
-    Bindings(Vec<Binding>),
-    /// Whether the local queue is empty, and a consumer of priority 0 or more has room.
-    Wanted(bool),
+    Exchange {
+        declared: Declaration,
+        /// All that have the exchange as their source.
+        bindings: Vec<Binding>,
+    },
+    Queue {
+        declared: Declaration,
+        /// Whether the queue is empty, and a consumer of priority 0 or more has room.
+        is_wanted: bool,
+    },
 }
 
+/// How the local exchange or queue was declared. If the upstream's is missing, it is declared in the same way.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Declaration {
     /// The type of an exchange. Empty for a queue.
-    pub kind: String,
+    pub kind: &'static str,
     pub durable: bool,
     pub auto_delete: bool,
-    pub internal: bool,
     pub arguments: FieldTable,
 }
 
@@ -28,4 +51,65 @@ pub struct Declaration {
 pub struct Binding {
     pub key: ShortStr,
     pub arguments: FieldTable,
+}
+
+/// The route of a federation link in the cluster `cluster_name`.
+pub fn route(name: &LinkName, upstream: &Upstream, cluster_name: &str) -> Box<dyn Route> {
+    match &name.kind {
+        LinkKind::Exchange { local, upstream: remote } => {
+            let here = trail::Site { cluster_name: Some(cluster_name.to_owned()), vhost: name.vhost.clone() };
+            Box::new(exchange::ExchangeLink::new(here, local, remote, upstream, consumer_tag(name, upstream)))
+        }
+        LinkKind::Queue { local, upstream: remote } => {
+            Box::new(queue::QueueLink::new(local, remote, upstream, consumer_tag(name, upstream)))
+        }
+        // No such link exists. It is never told of a queue, and so does nothing.
+        LinkKind::Shovel => Box::new(queue::QueueLink::new("", "", upstream, ShortStr::EMPTY)),
+    }
+}
+
+fn consumer_tag(name: &LinkName, upstream: &Upstream) -> ShortStr {
+    let tag = upstream.consumer_tag.clone().unwrap_or_else(|| format!("federation-link-{}", name.name));
+    ShortStr::truncated(&tag)
+}
+
+/// A table whose keys are literals, and so short enough.
+fn table(entries: impl IntoIterator<Item = (&'static str, FieldValue)>) -> FieldTable {
+    FieldTable::from_entries(entries).unwrap_or_default()
+}
+
+impl Declaration {
+    fn of_queue(&self, queue: &ShortStr, passive: bool) -> Method {
+        Method::QueueDeclare {
+            queue: queue.clone(),
+            passive,
+            durable: self.durable,
+            exclusive: false,
+            auto_delete: self.auto_delete,
+            no_wait: false,
+            arguments: self.arguments.clone(),
+        }
+    }
+
+    fn of_exchange(&self, exchange: &ShortStr, passive: bool, internal: bool) -> Method {
+        Method::ExchangeDeclare {
+            exchange: exchange.clone(),
+            kind: ShortStr::from_static(self.kind),
+            passive,
+            durable: self.durable,
+            auto_delete: self.auto_delete,
+            internal,
+            no_wait: false,
+            arguments: self.arguments.clone(),
+        }
+    }
+}
+
+/// `attempt` continues the sentence "the upstream refused to".
+fn refused(attempt: &str, refusal: &Refusal) -> Trouble {
+    let advice = match refusal.code {
+        403 => "give the upstream's user the permissions to configure, write and read what the error names",
+        _ => "correct at the upstream what the error names; the link tries again by itself",
+    };
+    Trouble { cause: format!("the upstream refused to {attempt}: {}", refusal.text), advice: advice.to_owned() }
 }

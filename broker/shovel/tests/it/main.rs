@@ -1,0 +1,5 @@
+//! The client, the runner and the routes of links.
+//!
+//! All tests are one program, since each further one would be linked again.
+
+mod federation;
