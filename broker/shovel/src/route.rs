@@ -23,14 +23,6 @@ pub trait Route: Send {
     /// with its refusal and this returns `Ok`, the connection is made again soon.
     fn answered(&mut self, side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Trouble>;
 
-    /// Called about every 30 s while the source is connected, before `calls`.
-    fn check(&mut self) {}
-
-    /// Taken after `connected` and `answered`. It is logged and shown, and the link goes on.
-    fn warning(&mut self) -> Option<Trouble> {
-        None
-    }
-
     /// What to consume now. When this changes, the old consumer is cancelled; what it has got is still forwarded.
     fn consumer(&self) -> Option<Consumer>;
 

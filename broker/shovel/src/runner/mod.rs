@@ -31,6 +31,7 @@ use self::held::Held;
 use self::quota::Quota;
 pub use self::seam::{Action, Event, Setting};
 use self::source::Source;
+use crate::federation;
 use crate::once::Once;
 use crate::plan::{Plan, Transfer};
 use crate::route::{Consumer, Ending, Route};
@@ -82,7 +83,7 @@ impl Runner {
             }
             Plan::Federation(upstream) => {
                 let here = Uri { vhost: Some(setting.name.vhost.clone()), ..Uri::default() };
-                let route = Box::new(Idle);
+                let route = federation::route(&setting.name, &upstream, &setting.cluster_name);
                 (route, upstream.transfer, [upstream.uris, vec![here]], Quota::default())
             }
         };
@@ -253,31 +254,5 @@ impl Runner {
             self.actions.push_back(Action::Log { is_warning: true, text });
         }
         self.last_trouble = Some(trouble);
-    }
-}
-
-/// The route of a federation link, which moves nothing so far.
-struct Idle;
-
-impl Route for Idle {
-    fn connected(&mut self, _: Side, _: &crate::route::Peer<'_>) {}
-    fn calls(&mut self, _: Side) -> Vec<holdfast_wire::Method> {
-        Vec::new()
-    }
-    fn answered(
-        &mut self,
-        _: Side,
-        _: Result<Vec<holdfast_wire::Method>, crate::route::Refusal>,
-    ) -> Result<(), Trouble> {
-        Ok(())
-    }
-    fn consumer(&self) -> Option<Consumer> {
-        None
-    }
-    fn forward(&mut self, _: crate::route::Delivery, _: u64) -> Option<crate::route::Publish> {
-        None
-    }
-    fn unroutable(&self) -> crate::route::Unroutable {
-        crate::route::Unroutable::IsDropped
     }
 }
