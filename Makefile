@@ -89,12 +89,13 @@ quick: ## after an edit: the format, and the tests of single crates, without pro
 check: lint ## format, lints, and every test that needs no process and no cluster
 	cargo test --locked --workspace --exclude holdfast-node
 
-# The simulator runs, and the programs of the local cluster are built, beside the stages that mostly wait.
+# The simulator and the linters run, and the programs of the local cluster are built, beside the stages that mostly wait.
+# Clippy holds Cargo's lock, so no stage after it may compile.
 .PHONY: test
 test: ## what CI runs
 	@echo "make test takes about 45 minutes on two cores the first time, and about 25 when everything is compiled."
-	@tests/stages install-console lint compile "cluster-programs&" test-rust "sim&" test-chart test-compat test-console \
-	  "e2e STRIKES=3 CASE=main"
+	@tests/stages install-console compile "cluster-programs&" test-rust "sim&" test-chart test-compat test-console \
+	  cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
@@ -256,6 +257,7 @@ cluster-images: cluster-up images
 CASES_main = $(MAIN_CASES)
 CASES_others = $$($(E2E) list | grep -v 'only by name' | cut -d' ' -f1 | grep -vx $(MAIN_CASES:%=-e %))
 CHOSEN_CASES = $(or $(CASES_$(CASE)),$(CASE))
+RUN_CASES = $(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(CHOSEN_CASES)
 
 .PHONY: e2e-names
 e2e-names:
@@ -264,7 +266,11 @@ e2e-names:
 
 .PHONY: e2e
 e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) cluster-images ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
-	$(CLUSTER_TOOL) exec -- $(E2E) $(E2E_IMAGES) cases --strikes $(STRIKES) $(CHOSEN_CASES)
+	$(RUN_CASES)
+
+.PHONY: e2e-again
+e2e-again: ## the same with the cluster and the images that are there, without compiling
+	$(RUN_CASES)
 
 .PHONY: e2e-upgrade
 e2e-upgrade: cluster-images ## an operator that `make previous` built is upgraded to the present one: no pod restarts
