@@ -66,7 +66,7 @@ type Answer = Result<Response, Refusal>;
 
 /// Returns the routes for a running member, and begins to import its file of definitions if it has one.
 pub fn start(running: Running<'_>) -> Router {
-    let Running { config, inbox, clients, passwords, tls, clock } = running;
+    let Running { config, inbox, clients, passwords, tls, clock, .. } = running;
     let management = Arc::new(Management {
         inbox,
         passwords,

@@ -10,6 +10,7 @@ use holdfast_engine::identity::{Identity, MemberUuid, Membership};
 use holdfast_engine::{Budgets, Input, Member, MemberConfig, Start};
 use holdfast_journal::{Journal, JournalConfig, JournalError, RealFileSystem, Recovered};
 use holdfast_queue::ids::BootId;
+use holdfast_shovel::guard::Guard;
 use tokio::net::TcpListener;
 use tokio::runtime::Runtime;
 use tokio::signal::unix::{SignalKind, signal};
@@ -34,6 +35,7 @@ use crate::network::descriptors::Budget;
 use crate::network::http_server;
 use crate::network::listen::{MANAGEMENT, listen, on_ipv6_too};
 use crate::network::peers::{Peers, most_queued};
+use crate::network::remote::Remotes;
 use crate::recovery;
 use crate::security::passwords::Passwords;
 use crate::security::renewal::{CurrentTls, Renewal};
@@ -68,6 +70,8 @@ pub struct Running<'a> {
     pub passwords: Passwords,
     pub tls: CurrentTls,
     pub clock: Clock,
+    /// Where shovels and federation links may connect.
+    pub guard: Arc<Guard>,
 }
 
 /// Starts the management API and returns its routes. It is called in the context of the runtime that serves them.
@@ -316,7 +320,12 @@ impl Process<'_> {
         };
         let (source, joins_only) = Source::start(surroundings, is_blank)?;
         member.handle(clock.now(), wall_ms(), Input::JoinsOnly(joins_only));
-        let shared = (clock, budget, passwords.clone());
+        let login_from = self.config.client_tls().map(|tls| tls.login_from).unwrap_or_default();
+        let clients = Clients::new(inbox.clone(), metrics.clone(), budget.clients + budget.refused);
+        let clients = clients.with_login_from(login_from);
+        let (guard, sockets) = (Arc::new(self.config.guard()), self.runtimes.sockets.handle().clone());
+        let remotes = Remotes::new(guard.clone(), inbox.clone(), clients.clone(), budget.spare, sockets);
+        let shared = (clock, budget, passwords.clone(), clients, guard);
         self.serve(listeners, &inbox, &peers, &metrics, shared, (journal.brake(), holds, watermark, source))?;
         let encoder = Encoder::start(inbox.control.clone())
             .map_err(|error| internal("cannot start the thread that writes states down", &error))?;
@@ -328,6 +337,7 @@ impl Process<'_> {
             inbox: inbox.clone(),
             journal,
             peers,
+            remotes,
             passwords,
             encoder,
             readers,
@@ -403,7 +413,7 @@ impl Process<'_> {
         inbox: &Inbox,
         peers: &Peers,
         metrics: &Arc<NodeMetrics>,
-        (clock, budget, passwords): (Clock, Budget, Passwords),
+        (clock, budget, passwords, clients, guard): (Clock, Budget, Passwords, Clients, Arc<Guard>),
         (brake, holds, watermark, source): (JournalBrake, HoldKeeper<MeasuredFiles>, Watermark, Source),
     ) -> Result<(), Failure> {
         let Runtimes { sockets, links, http } = self.runtimes;
@@ -412,9 +422,6 @@ impl Process<'_> {
         let measured = data_dir.clone();
         let disk = DiskFigures::start(move || measure(&measured))
             .map_err(|error| internal("cannot start the thread that measures the disk", &error))?;
-        let login_from = self.config.client_tls().map(|tls| tls.login_from).unwrap_or_default();
-        let clients = Clients::new(inbox.clone(), metrics.clone(), budget.clients + budget.refused);
-        let clients = clients.with_login_from(login_from);
         let management = (self.management)(Running {
             config: self.config,
             inbox: inbox.clone(),
@@ -422,6 +429,7 @@ impl Process<'_> {
             passwords,
             tls: self.tls.clone(),
             clock,
+            guard,
         });
         for listener in with_ipv6(listeners.management, http) {
             http.spawn(self.once_opened(http_server::serve_users(listener, None, management.clone(), budget.http)));

@@ -7,6 +7,8 @@
 
 mod addresses;
 mod rule;
+#[cfg(test)]
+mod tests;
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
@@ -39,10 +41,10 @@ impl Guard {
     /// Refuses a URI that no dial could pass, whatever its name resolves to.
     pub fn check_uri(&self, uri: &Uri, standing: Standing) -> Result<(), Trouble> {
         self.check_files(uri, standing)?;
-        if self.is_local(uri) {
+        if uri.is_local(self.amqp_port) {
             return Ok(());
         }
-        let (host, port) = (host_of(uri)?, port_of(uri));
+        let (host, port) = (host_of(uri)?, uri.port());
         let check = |address| self.check(&host, address, port, standing);
         match host {
             Host::Address(address) => check(Some(address)),
@@ -75,10 +77,6 @@ impl Guard {
         }
     }
 
-    fn is_local(&self, uri: &Uri) -> bool {
-        uri.host.is_none()
-    }
-
     fn check_files(&self, uri: &Uri, standing: Standing) -> Result<(), Trouble> {
         let tls = uri.tls.iter();
         let tls =
@@ -91,7 +89,7 @@ impl Guard {
                     advice: format!("have an administrator set this link, or leave {option} out"),
                 });
             }
-            if self.is_local(uri) {
+            if uri.is_local(self.amqp_port) {
                 return Err(Trouble {
                     cause: format!("{option} has no use in a URI of this cluster"),
                     advice: "write amqp:///VHOST, which needs no password".into(),
@@ -138,10 +136,6 @@ impl Guard {
         };
         Err(Trouble { cause, advice })
     }
-}
-
-fn port_of(uri: &Uri) -> u16 {
-    uri.port.unwrap_or(if uri.tls.is_some() { 5671 } else { 5672 })
 }
 
 fn host_of(uri: &Uri) -> Result<Host, Trouble> {

@@ -78,6 +78,7 @@ impl Member {
             clients: None,
             archive: None,
             source: None,
+            shovels: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
             tls: member.tls.clone(),
             limits: Limits {

@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use holdfast_member::clock::random_u64;
+use holdfast_member::config::shovels::ShovelsConfig;
 use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, TlsFiles};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::network::listen::{MANAGEMENT, port_in_use};
@@ -30,6 +31,8 @@ const BLOCK_PORTS: u16 = 140;
 const FREE_PORTS: std::ops::Range<u16> = 10_000..32_000;
 /// Small, so that reserved segments do not fill the disks of small machines and test suites.
 const SEGMENT_MIB: u64 = 16;
+/// Shovels and federation links may reach other brokers on this machine.
+const LOOPBACK: [&str; 2] = ["127.0.0.0/8:*", "[::1]:*"];
 
 /// One planned member.
 #[derive(Clone, Debug)]
@@ -131,6 +134,7 @@ impl MemberPlan {
             clients: None,
             archive: None,
             source: None,
+            shovels: Some(ShovelsConfig { allow: LOOPBACK.map(Into::into).into(), ..ShovelsConfig::default() }),
             advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits { journal_segment_mib: SEGMENT_MIB, workers, ..Limits::default() },

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::Args;
+use holdfast_member::config::shovels::ShovelsConfig;
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::storage::data_dir::DataDir;
 
@@ -59,6 +60,8 @@ pub fn dev(args: DevArgs) -> Result<(), Failure> {
     if let Some(file) = &args.definitions {
         std::fs::read(file).map_err(|error| unreadable(file, &error))?;
     }
+    // The members inherit the variable. An error in it is reported once, and before they start.
+    ShovelsConfig::of_environment(&|name| std::env::var(name).ok())?;
     let archives = args.archives.prepare()?;
     // A member ends when the *thread* that has started it ends. This thread starts all members, since it lasts as long
     // as the process.

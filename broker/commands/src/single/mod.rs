@@ -13,6 +13,7 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
+use holdfast_member::config::shovels::ShovelsConfig;
 use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig};
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_member::run::{self, StartManagement};
@@ -75,7 +76,8 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         }
     }
     let volume = Volume::check(&args.data_dir)?;
-    let config = config(args, args.port.unwrap_or(variables.port), &volume);
+    let shovels = ShovelsConfig::of_environment(&|name| std::env::var(name).ok())?;
+    let config = Config { shovels, ..config(args, args.port.unwrap_or(variables.port), &volume) };
     let prepare = || {
         volume.prepare(&config)?;
         Ok(opening::open(config.clone(), volume.clone(), variables.account))
@@ -117,6 +119,7 @@ fn config(args: &SingleArgs, amqp_port: u16, volume: &Volume) -> Config {
         clients: None,
         archive: None,
         source: None,
+        shovels: None,
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

@@ -12,6 +12,7 @@
 //! ```
 
 pub mod archive;
+pub mod shovels;
 mod text;
 pub mod text_file;
 
@@ -28,6 +29,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
 use crate::config::archive::{ArchiveConfig, SourceConfig};
+use crate::config::shovels::ShovelsConfig;
 use crate::config::text::{Complaint, Node};
 use crate::failure::{ExitKind, Failure};
 
@@ -64,6 +66,9 @@ pub struct Config {
     /// If this is `None`, the key is not written, since earlier releases refuse it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<SourceConfig>,
+    /// If this is `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shovels: Option<ShovelsConfig>,
     #[serde(deserialize_with = "section")]
     pub advertise: Advertise,
     #[serde(deserialize_with = "section")]
@@ -381,6 +386,7 @@ impl Config {
         config.add_queue_limit_of(environment)?;
         config.archive = archive::section_of("HOLDFAST_ARCHIVE", environment)?.or(config.archive);
         config.source = archive::section_of("HOLDFAST_SOURCE", environment)?.or(config.source);
+        config.shovels = ShovelsConfig::with_variable(config.shovels, environment)?;
         config.check(&keys, name_from)?;
         Ok(config)
     }
@@ -477,6 +483,7 @@ impl Config {
         }
         self.archive.as_ref().map(|archive| archive.check(keys)).transpose()?;
         self.source.as_ref().map(|source| source.check(keys)).transpose()?;
+        self.shovels.as_ref().map(|shovels| shovels.check(keys)).transpose()?;
         need(self.limits.connections > 0, "limits.connections", "is 0", "write a number above 0")?;
         need(
             self.limits.queues != Some(0),
@@ -566,6 +573,7 @@ fn every_key() -> Value {
         }),
         archive: Some(ArchiveConfig::with_every_key()),
         source: Some(SourceConfig::with_every_key()),
+        shovels: Some(ShovelsConfig::with_every_key()),
         advertise: Advertise::default(),
         tls: TlsFiles { ca: PathBuf::new(), cert: PathBuf::new(), key: PathBuf::new() },
         limits: Limits {

@@ -11,10 +11,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::BytesMut;
 use holdfast_engine::admin::SocketDetails;
 use holdfast_engine::{ConnId, INTERNAL_PEER, Input};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
@@ -22,6 +21,7 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::config::LoginFrom;
 use crate::monitoring::metrics::NodeMetrics;
+use crate::network::incoming::{READ_MAX_BYTES, Reader};
 use crate::network::listen::accept;
 use crate::network::outgoing::{self, Sender, Writer};
 use crate::network::socket_details::describe;
@@ -31,9 +31,6 @@ use crate::security::certificate_user::user_of;
 use crate::security::renewal::CurrentTls;
 use crate::threads::inbox::{Arrival, CoreGone, Inbox};
 
-/// The size of a read starts at the minimum and grows for busy connections.
-const READ_MIN_BYTES: usize = 4 << 10;
-const READ_MAX_BYTES: usize = 128 << 10;
 const TLS_HANDSHAKE: Duration = Duration::from_secs(10);
 /// After the last bytes of a closed connection are written, its socket stays open for up to this long, so that the
 /// client can read them.
@@ -122,7 +119,7 @@ impl Clients {
     }
 
     /// At the limit, a new connection replaces the oldest one that has not logged in.
-    async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
+    pub(super) async fn make_room(&self) -> Option<OwnedSemaphorePermit> {
         match self.room.clone().try_acquire_owned() {
             Err(_) if self.lobby.replace_oldest() => {
                 timeout(REPLACED_WITHIN, self.room.clone().acquire_owned()).await.ok()?.ok()
@@ -217,30 +214,14 @@ impl Clients {
         &self,
         conn: ConnId,
         reader: &mut (impl AsyncRead + Unpin),
-        mut pause: watch::Receiver<bool>,
+        pause: watch::Receiver<bool>,
     ) -> io::Result<ClosedBy> {
-        let mut size = READ_MIN_BYTES;
-        let mut buffer = BytesMut::new();
-        loop {
-            if pause.wait_for(|paused| !paused).await.is_err() {
-                // The core has dropped the handle, so nothing more is read. The writer ends the connection.
-                std::future::pending::<()>().await;
-            }
-            // Even a small message keeps the whole buffer that it was read into in memory. The free part of a buffer is
-            // therefore filled before a new one is allocated.
-            if buffer.capacity() < size / 8 {
-                buffer.reserve(size);
-            }
-            let room = buffer.capacity();
-            let count = reader.read_buf(&mut buffer).await?;
-            if count == 0 {
-                return Ok(ClosedBy::Client);
-            }
-            size = if count == room { (size * 2).min(READ_MAX_BYTES) } else { (size / 2).max(READ_MIN_BYTES) };
-            let bytes = buffer.split().freeze();
-            let input = Input::ClientBytes { conn, bytes };
-            self.inbox.clients.send(Arrival::Input(input), count).await.map_err(gone)?;
+        let mut incoming = Reader::new(pause);
+        while let Some(bytes) = incoming.read_some(reader).await? {
+            let count = bytes.len();
+            self.inbox.clients.send(Arrival::Input(Input::ClientBytes { conn, bytes }), count).await.map_err(gone)?;
         }
+        Ok(ClosedBy::Client)
     }
 
     async fn write(
@@ -289,6 +270,7 @@ mod tests {
     use crate::threads::inbox::Lanes;
     use bytes::Bytes;
     use rustls::pki_types::ServerName;
+    use tokio::io::AsyncReadExt;
     use tokio_rustls::TlsConnector;
 
     const PATIENCE: Duration = Duration::from_secs(20);

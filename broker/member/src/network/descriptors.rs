@@ -16,6 +16,7 @@ const MOST_UNPROVEN: u64 = 128;
 /// The share for clients that are only told that there are too many clients.
 const REFUSED_SHARE: u64 = 64;
 const MOST_REFUSED: u64 = 64;
+const MOST_SPARE: usize = 1 << 16;
 
 /// Maximum numbers of connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub(crate) struct Budget {
     pub http: usize,
     /// Connections to the peer port that have not yet proven with a certificate that they come from a member.
     pub unproven: usize,
+    /// Descriptors that nothing else needs, for connections to other brokers.
+    pub spare: usize,
 }
 
 /// Raises the limit on open files as far as the system allows. Call this first, because every command that opens a
@@ -67,6 +70,7 @@ impl Budget {
             refused: count(refused),
             http: count(http),
             unproven: count(unproven),
+            spare: count(descriptors.saturating_sub(kept)).saturating_sub(wanted).min(MOST_SPARE),
         }
     }
 }
@@ -78,12 +82,15 @@ mod tests {
     /// Guards against this bug: connections took the file descriptors that the log needed, and the member ended.
     #[test]
     fn clients_leave_file_descriptors_for_the_journal_and_links() {
-        let most = |clients| Budget { clients, refused: 64, http: 256, unproven: 128 };
+        let most = |clients| Budget { clients, refused: 64, http: 256, unproven: 128, spare: MOST_SPARE };
         assert_eq!(Budget::of(None, 20_000), most(20_000));
         assert_eq!(Budget::of(Some(1 << 20), 20_000), most(20_000));
-        assert_eq!(Budget::of(Some(1024), 20_000), Budget { clients: 464, refused: 16, http: 64, unproven: 32 });
-        assert_eq!(Budget::of(Some(256), 20_000), Budget { clients: 68, refused: 4, http: 16, unproven: 8 });
-        assert_eq!(Budget::of(Some(256), 50).clients, 50);
-        assert_eq!(Budget::of(Some(16), 20_000), Budget { clients: 1, refused: 1, http: 1, unproven: 1 });
+        assert_eq!(
+            Budget::of(Some(1024), 20_000),
+            Budget { clients: 464, refused: 16, http: 64, unproven: 32, spare: 0 }
+        );
+        assert_eq!(Budget::of(Some(256), 20_000), Budget { clients: 68, refused: 4, http: 16, unproven: 8, spare: 0 });
+        assert_eq!(Budget::of(Some(256), 50), Budget { clients: 50, refused: 4, http: 16, unproven: 8, spare: 18 });
+        assert_eq!(Budget::of(Some(16), 20_000), Budget { clients: 1, refused: 1, http: 1, unproven: 1, spare: 0 });
     }
 }

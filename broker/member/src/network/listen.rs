@@ -124,13 +124,8 @@ fn bind(address: SocketAddr) -> io::Result<TcpListener> {
 pub async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     loop {
         match listener.accept().await {
-            Ok((stream, from)) => {
-                let keepalive = TcpKeepalive::new().with_time(IDLE).with_interval(TRY_EVERY).with_retries(TRIES);
-                if stream.set_nodelay(true).and_then(|()| SockRef::from(&stream).set_tcp_keepalive(&keepalive)).is_ok()
-                {
-                    return (stream, from);
-                }
-            }
+            Ok((stream, from)) if tune(&stream).is_ok() => return (stream, from),
+            Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
             Err(error) => {
                 tracing::warn!("cannot accept a connection: {error}");
@@ -138,6 +133,12 @@ pub async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             }
         }
     }
+}
+
+/// Makes a connection send at once, and notice when the other host has vanished.
+pub(crate) fn tune(stream: &TcpStream) -> io::Result<()> {
+    let keepalive = TcpKeepalive::new().with_time(IDLE).with_interval(TRY_EVERY).with_retries(TRIES);
+    stream.set_nodelay(true).and_then(|()| SockRef::from(stream).set_tcp_keepalive(&keepalive))
 }
 
 #[cfg(test)]

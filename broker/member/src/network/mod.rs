@@ -1,12 +1,15 @@
-//! Sockets: listeners, AMQP clients, links between members and HTTP, with the limits that all of them share.
+//! Sockets: listeners, AMQP clients, links between members, connections to other brokers and HTTP, with the limits that
+//! all of them share.
 
 pub mod clients;
 pub mod descriptors;
 mod framing;
 pub mod http_server;
+mod incoming;
 pub mod listen;
 mod outgoing;
 pub(crate) mod peers;
+pub(crate) mod remote;
 mod socket_details;
 mod strangers;
 mod unanswered;

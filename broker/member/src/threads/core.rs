@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
-use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken};
+use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews};
 use holdfast_journal::Batch;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
@@ -24,6 +24,7 @@ use crate::monitoring::logging::EventLog;
 use crate::monitoring::metrics::NodeMetrics;
 use crate::network::clients::{ClientHandle, Port};
 use crate::network::peers::{LinkHandle, Peers};
+use crate::network::remote::Remotes;
 use crate::security::passwords::{Door, Passwords};
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::encoder::Encoder;
@@ -62,6 +63,7 @@ pub struct Services {
     pub inbox: Inbox,
     pub journal: JournalHandle,
     pub peers: Peers,
+    pub remotes: Remotes,
     pub passwords: Passwords,
     pub encoder: Encoder,
     pub readers: Readers,
@@ -245,6 +247,7 @@ impl Core {
                 match &input {
                     Input::ClientClosed { conn } => drop(self.clients.remove(conn)),
                     Input::LinkDown { link, .. } => drop(self.links.remove(link)),
+                    Input::Remote(RemoteNews::Closed { id, .. }) => self.services.remotes.ended(*id),
                     _ => {}
                 }
                 input
@@ -293,7 +296,7 @@ impl Core {
                 self.services.peers.dial(address);
             }
             Output::Undial { address } => self.services.peers.undial(&address),
-            Output::Remote(_) => {}
+            Output::Remote(order) => self.services.remotes.carry_out(order),
             Output::Journal(batch) => self.batches.push(batch),
             Output::Hold(order) => self.holds.push(order),
             Output::Archive(job) => self.services.archive.perform(job),
@@ -339,6 +342,7 @@ impl Core {
                 client.handle.out.write(std::mem::take(&mut client.pending));
             }
         }
+        self.services.remotes.hand_over();
         for link in self.touched_links.drain(..) {
             if let Some(entry) = self.links.get_mut(&link)
                 && !entry.handle.send(std::mem::take(&mut entry.pending))

@@ -78,6 +78,7 @@ impl Newcomers {
                 clients: None,
                 archive: None,
                 source: None,
+                shovels: None,
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
                 tls: authority.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },
