@@ -49,6 +49,7 @@ mod waiting;
 
 pub use api::alarms::Alarms;
 pub use clients::INTERNAL_PEER;
+pub use clients::forwarding::SINGLE_CLUSTER_ID;
 pub use clients::moves::MOVES_MESSAGES;
 pub use clients::places::take_place;
 pub use clients::refused_log_ins::RefusedLogIns;

@@ -113,6 +113,14 @@ pub enum Mutant {
     SilentLeaderNotBehind,
     /// After a forced recovery, the points of the archive go on in the group's earlier incarnation.
     IncarnationIgnored,
+    /// A link acknowledges a message at its source before its destination has confirmed it.
+    AckedBeforeConfirm,
+    /// A queue forgets a repeated message once it is acknowledged, and stores the late copy of an earlier run.
+    OldRunAccepted,
+    /// The source of a link tells its destination to forget messages that are not acknowledged yet.
+    ForgottenBeforeAcked,
+    /// A link does not say that it has published a message on an earlier channel.
+    RepeatNotMarked,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

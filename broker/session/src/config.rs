@@ -90,6 +90,8 @@ impl Config {
             ("capabilities", FieldValue::Table(capabilities.unwrap_or_default())),
             ("cluster_name", FieldValue::text(&self.cluster_name)),
             ("copyright", FieldValue::text("The Holdfast authors")),
+            // For shovels and federation links. It is not among the capabilities, which are those of RabbitMQ.
+            ("holdfast_forwarding", FieldValue::Bool(true)),
             ("information", FieldValue::text("Licensed under the Apache License 2.0")),
             ("platform", FieldValue::text("Rust")),
             ("product", FieldValue::text(product)),

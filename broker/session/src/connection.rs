@@ -323,12 +323,24 @@ impl Connection {
         properties: &Properties,
         body: &Bytes,
     ) {
+        self.return_with(channel, ReplyCode::NoRoute, (exchange, routing_key), properties, body);
+    }
+
+    /// Sends a `basic.return` with this code.
+    pub fn return_with(
+        &mut self,
+        channel: ChannelId,
+        code: ReplyCode,
+        (exchange, routing_key): (&ShortStr, &ShortStr),
+        properties: &Properties,
+        body: &Bytes,
+    ) {
         if live(&mut self.channels, channel).is_none() {
             return;
         }
         let method = Method::BasicReturn {
-            reply_code: ReplyCode::NoRoute.number(),
-            reply_text: ShortStr::from_static(ReplyCode::NoRoute.name()),
+            reply_code: code.number(),
+            reply_text: ShortStr::from_static(code.name()),
             exchange: exchange.clone(),
             routing_key: routing_key.clone(),
         };

@@ -10,7 +10,7 @@ use holdfast_wire::{FieldTable, FieldValue, Properties, ReplyCode};
 use crate::plan::{AckMode, LinkKind, LinkName};
 pub use mark::Mark;
 
-/// A broker with this capability writes and reads marks. A client with this property publishes them.
+/// A broker with this server property writes and reads marks. A client with this property publishes them.
 pub const CAPABILITY: &str = "holdfast_forwarding";
 /// The argument with which a consumer asks for marks. Its value names the link.
 pub const CONSUMER_ARGUMENT: &str = "x-holdfast-link";
@@ -88,6 +88,9 @@ impl Once {
     pub fn publishing(&self, ticket: &mut Ticket, properties: &Properties) -> Properties {
         // Publishes of one channel reach a queue in order. That of an earlier channel may still be under way.
         let is_again = *ticket.first_channel.get_or_insert(self.channel) != self.channel;
+        #[cfg(feature = "mutants")]
+        let is_again =
+            is_again && !holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::RepeatNotMarked);
         match ticket.mark {
             _ if !self.destination_reads => properties.clone(),
             Some(mark) => Mark { is_repeated: mark.is_repeated || is_again, ..mark }.put(properties, self.frame_max),
@@ -107,6 +110,5 @@ impl Once {
 }
 
 fn has_capability(server_properties: &FieldTable) -> bool {
-    let Some(FieldValue::Table(capabilities)) = server_properties.get("capabilities") else { return false };
-    capabilities.get(CAPABILITY) == Some(FieldValue::Bool(true))
+    server_properties.get(CAPABILITY) == Some(FieldValue::Bool(true))
 }

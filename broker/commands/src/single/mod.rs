@@ -32,7 +32,7 @@ const RABBITMQ_FOLDERS: [(&str, &str); 2] = [
 
 /// The data holds this name, id and address, so none depends on the host. No other member exists to dial the address.
 const MEMBER: &str = "holdfast";
-const CLUSTER_ID: &str = "single";
+const CLUSTER_ID: &str = holdfast_engine::SINGLE_CLUSTER_ID;
 const PEER_ADDRESS: &str = "localhost:5680";
 
 /// Small, so that reserved segments do not fill the disks of small machines and test suites.

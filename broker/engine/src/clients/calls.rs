@@ -13,6 +13,7 @@ use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::Clients;
 use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
+use crate::clients::forwarding::Marking;
 use crate::clients::publishing::topic_refused;
 use crate::clients::short_lived::Object;
 use crate::cluster::Cluster;
@@ -391,6 +392,7 @@ impl Clients {
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
         new.ends_with_leader = ends_with_leader;
         new.keep_arguments(&arguments);
+        new.marking = Marking::asked_by(&arguments);
         new.own_timeout_ms = timeout_of(&arguments, name.as_str(), &caller.vhost)?;
         self.add_consumer(conn, channel, consumer, new, cluster, cx);
         let command = QueueCommand::Subscribe {

@@ -16,6 +16,7 @@ use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 use crate::amqp::messages::detached;
 use crate::clients::Clients;
 use crate::clients::ack_timeouts::AckTimeout;
+use crate::clients::forwarding::Marking;
 use crate::clients::sessions::{Channel, Client};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
@@ -71,6 +72,8 @@ pub(crate) struct Consumer {
     pub(crate) timeout: Option<AckTimeout>,
     /// The arguments of `basic.consume`, for reports; `None` if they are too large.
     pub(crate) arguments: Option<FieldTable>,
+    /// Present if the consumer is a link that has asked for marks.
+    pub(super) marking: Option<Box<Marking>>,
 }
 
 impl Consumer {
@@ -89,6 +92,7 @@ impl Consumer {
             own_timeout_ms: None,
             timeout: None,
             arguments: None,
+            marking: None,
         }
     }
 
@@ -327,7 +331,7 @@ impl Clients {
         let Some(consumer) = self.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
-        let wants_credit = consumer.next_credit(None).is_some();
+        let (wants_credit, wants_marks) = (consumer.next_credit(None).is_some(), consumer.marking.is_some());
         let counts = &mut cx.metrics.deliveries;
         let (no_ack, is_again) = (consumer.no_ack, u64::from(delivery.redelivered()));
         *if no_ack { &mut counts.consumed_unacked } else { &mut counts.consumed_acked } += 1;
@@ -337,6 +341,7 @@ impl Clients {
         self.trace_delivery((conn, channel), &delivery, &content, cluster, cx);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.time_delivery(&delivery, cx.now);
+        let content = if wants_marks { client.with_mark(content, &delivery, cluster, cx) } else { content };
         let content = client.to_keep(channel, delivery.size, client.with_place(content, delivery.message));
         client.session.deliver(channel, delivery.consumer.number, session_delivery(&delivery, content));
         client.traffic.delivered.add(1, cx.wall_ms);

@@ -23,7 +23,7 @@ pub(crate) struct Target {
     pub(crate) group: GroupId,
     /// A confirm needs this many durable copies; 0 and 1 mean a majority.
     pub(crate) copies: u8,
-    /// Whether the queue refuses publishes while it is full.
+    /// Whether the queue refuses publishes while it is full, or may have had the message that a link repeats.
     pub(crate) may_refuse: bool,
 }
 

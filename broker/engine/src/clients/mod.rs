@@ -11,6 +11,7 @@
 //! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `consuming`, `settling` | deliveries and credit; settlements |
 //! | `places`, `moves` | tells the management API which message it has got; publishes the messages that it moves |
+//! | `forwarding` | the marks by which links between Holdfast clusters avoid duplicates |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 //! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 //! | `use_limits` | how many connections and channels a user or a virtual host may have |
@@ -33,6 +34,7 @@ mod dismissal;
 mod endings;
 mod firehose;
 pub(crate) mod flow;
+pub(crate) mod forwarding;
 mod held;
 mod in_flight;
 mod leftovers;

@@ -6,7 +6,7 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::Permission;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::queue::QueueCommand;
+use holdfast_queue::queue::{Provenance, QueueCommand};
 use holdfast_queue::{Machine, MachineVersion, Publication, RouteError};
 use holdfast_session::{ChannelId, Publish, Refusal};
 use holdfast_wire::{Properties, ReplyCode, ShortStr};
@@ -37,17 +37,21 @@ pub(super) struct Outgoing {
     confirm: bool,
     size: usize,
     pub(super) message: Message,
+    /// Present if a link brings the message from a Holdfast queue.
+    from: Option<Provenance>,
 }
 
 impl Clients {
     /// Publishes a client's message. [`Clients::publish_ended`] is called when a target queue has stored it.
-    pub(crate) fn publish(&mut self, conn: ConnId, publish: Publish, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn publish(&mut self, conn: ConnId, mut publish: Publish, cluster: &mut Cluster, cx: &mut Cx) {
+        let from = self.take_mark(conn, &mut publish, cluster);
         let mut targets = std::mem::take(&mut self.routed);
         targets.clear();
-        let routed = self.route(conn, &publish, &mut targets, cluster);
+        let routed = self.route(conn, &publish, from.as_ref(), &mut targets, cluster);
         match routed {
             Ok(properties) => {
-                if let Some(outgoing) = self.accept_publish(conn, publish, properties, &targets, cluster, cx) {
+                if let Some(mut outgoing) = self.accept_publish(conn, publish, properties, &targets, cluster, cx) {
+                    outgoing.from = from;
                     for target in &targets {
                         self.send_publish(&outgoing, target, targets.len() > 1, cluster);
                     }
@@ -63,6 +67,7 @@ impl Clients {
         &self,
         conn: ConnId,
         publish: &Publish,
+        from: Option<&Provenance>,
         targets: &mut Vec<Target>,
         cluster: &Cluster,
     ) -> Result<Properties, Refusal> {
@@ -97,13 +102,15 @@ impl Clients {
         keys.extend(copies.keys.iter().map(|key| key.as_ref()));
         let table = || headers.as_ref().map(arguments_of).unwrap_or_default();
         let property = |name: &str| property_of(&publish.properties, name);
+        // Each copy of a forwarded message must go to the same queue of a random exchange.
+        let same_draw = from.map(|from| (from.message >> 64) as u64 ^ from.message as u64);
         let publication = Publication {
             vhost,
             exchange,
             routing_keys: &keys,
             headers: &table,
             property: &property,
-            draw: conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq,
+            draw: same_draw.unwrap_or(conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq),
             by_broker: false,
         };
         let mut found = Vec::new();
@@ -117,7 +124,8 @@ impl Clients {
         };
         targets.extend(found.into_iter().filter_map(|queue| {
             let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
-            Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse: meta.refuses_publishes(queue) })
+            let may_refuse = meta.refuses_publishes(queue) || from.is_some_and(|from| from.is_repeated);
+            Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse })
         }));
         let properties = self.with_reply_address(conn, publish, cluster)?;
         let properties = properties.unwrap_or_else(|| publish.properties.clone());
@@ -190,7 +198,7 @@ impl Clients {
             message = detached(message);
         }
         self.block_publisher(conn, cluster);
-        Some(Outgoing { conn, channel, seq, confirm, size, message })
+        Some(Outgoing { conn, channel, seq, confirm, size, message, from: None })
     }
 
     /// Sends a message to one of its queues; with `is_paced` under the budget of [`crate::clients::pacing`].
@@ -198,12 +206,17 @@ impl Clients {
         let Outgoing { conn, channel, seq, confirm, size, .. } = *outgoing;
         let (Target { queue, group, copies, may_refuse }, message) = (*target, outgoing.message.clone());
         let tracked = Tracked::Publish { conn, channel, seq, size: size as u32, confirm };
+        let command = match outgoing.from {
+            Some(from) => QueueCommand::Forward { queue, from: Box::new(from), is_request: may_refuse, message },
+            None if may_refuse => QueueCommand::Offer { queue, message },
+            None => QueueCommand::Publish { queue, message },
+        };
         if may_refuse {
-            let exchange = message.exchange.clone();
+            let exchange = outgoing.message.exchange.clone();
             let tracked = (tracked, Waiter::Offer { conn, channel, seq, queue, exchange });
-            self.track_request(group, QueueCommand::Offer { queue, message }, size, tracked, copies, cluster);
+            self.track_request(group, command, size, tracked, copies, cluster);
         } else {
-            self.track(group, QueueCommand::Publish { queue, message }, size, tracked, copies, cluster);
+            self.track(group, command, size, tracked, copies, cluster);
         }
         if is_paced && let Some(sequence) = self.sequences.get_mut(group) {
             sequence.pace_last();
@@ -275,7 +288,7 @@ impl Clients {
         let mut targets = Vec::new();
         // Ignore refusals of [`Clients::route`], because the metadata may be old. The publish waits until they are
         // fresh.
-        let _ = self.route(conn, publish, &mut targets, cluster);
+        let _ = self.route(conn, publish, None, &mut targets, cluster);
         self.too_few_copies(&targets, cluster, cx).is_some_and(|text| self.refuse(conn, publish, text, cx))
     }
 

@@ -257,9 +257,10 @@ impl Clients {
             // Without a fresh lease, a new incarnation of the group may have begun that lacks the command. Ignore the
             // effect, and request it again once the lease is fresh.
             QueueEffect::Confirm { .. }
-            | QueueEffect::Reply { reply: QueueReply::Got { .. } | QueueReply::Taken | QueueReply::Full, .. }
-                if !cluster.lease_fresh_for(group, cx) =>
-            {
+            | QueueEffect::Reply {
+                reply: QueueReply::Got { .. } | QueueReply::Taken | QueueReply::HadIt | QueueReply::Full,
+                ..
+            } if !cluster.lease_fresh_for(group, cx) => {
                 if let Some(sequence) = self.sequences.get_mut(group) {
                     sequence.missed();
                 }
@@ -358,7 +359,9 @@ impl Clients {
             }
             Waiter::Offer { conn, channel, seq, queue, exchange } => {
                 let is_refused = reply == QueueReply::Full;
-                if !is_refused {
+                if reply == QueueReply::HadIt {
+                    self.tell_of_duplicate(conn, channel);
+                } else if !is_refused {
                     let exchange = std::str::from_utf8(&exchange).unwrap_or_default();
                     self.count_accepted((conn, channel), exchange, queue, cx.wall_ms);
                 }

@@ -13,6 +13,7 @@ use holdfast_wire::{ReplyCode, ShortStr};
 use crate::clients::consuming::{BACKLOG_BYTES, Consumer};
 use crate::clients::direct_replies::ReplyConsumer;
 use crate::clients::flow::Answers;
+use crate::clients::forwarding::Forwarder;
 use crate::clients::in_flight::InFlight;
 use crate::clients::shared_prefetch::Sharing;
 use crate::clients::traffic::{ChannelTraffic, Traffic};
@@ -144,6 +145,8 @@ pub(crate) struct Client {
     /// Whether the client has closed the connection. The answer waits for all channels.
     pub(crate) closing: bool,
     pub(crate) has_exclusive_queues: bool,
+    /// Present if the client is a link that publishes marks.
+    pub(super) forwarder: Option<Box<Forwarder>>,
     pub(super) short_lived: super::short_lived::ShortLived,
     /// The client's close is answered by this time, even if its exclusive queues still exist. `None` while the answer
     /// waits for anything else.
@@ -438,6 +441,7 @@ impl Clients {
             .is_some_and(|user| user.tags.iter().any(|tag| tag == "impersonator"));
         let Some(client) = self.connected.get_mut(&conn) else { return };
         client.vhost = vhost.to_owned();
+        client.note_forwarder();
         if is_impersonator || client.moves_messages_of_others() {
             client.session.allow_impersonation();
         }
@@ -669,6 +673,7 @@ impl Clients {
             wants_credit: false,
             closing: false,
             has_exclusive_queues: false,
+            forwarder: None,
             short_lived: Default::default(),
             answer_close_by: None,
             resuming: false,

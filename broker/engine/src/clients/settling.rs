@@ -69,6 +69,7 @@ impl Clients {
     pub(crate) fn settle(&mut self, conn: ConnId, settle: Settle, cluster: &mut Cluster, cx: &mut Cx) {
         let channel = settle.channel;
         self.settle_in_group(conn, settle, cluster, cx);
+        self.note_settled(conn, &settle);
         self.raise_credits_of_limited(conn, channel, cluster, cx);
     }
 

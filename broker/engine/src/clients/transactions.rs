@@ -172,7 +172,7 @@ impl Clients {
     /// Routes one publish, and returns the number of its queues. A refusal ends the commit and the channel.
     fn route_committed(&mut self, commit: &mut Committing, publish: Publish, cluster: &Cluster, cx: &Cx) -> usize {
         let mut targets = Vec::new();
-        let routed = self.route(commit.conn, &publish, &mut targets, cluster);
+        let routed = self.route(commit.conn, &publish, None, &mut targets, cluster);
         let count = targets.len();
         commit.copies += count;
         let most = cx.config.budgets.assembling_bytes / OVERHEAD_BYTES;

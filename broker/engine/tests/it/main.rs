@@ -23,6 +23,7 @@ mod failover;
 mod fan_out;
 mod firehose;
 mod flow;
+mod forwarding;
 mod from_archive;
 mod global_parameters;
 mod growing;

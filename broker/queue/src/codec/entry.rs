@@ -253,6 +253,7 @@ pub fn message_at(payload: &Bytes, sub: u32) -> Result<Message, DecodeError> {
     match decode_sized(&mut input)? {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
+        | QueueCommand::Forward { message, .. }
         | QueueCommand::Restore { message, .. }
         | QueueCommand::OfferDeadLetter { message, .. }
         | QueueCommand::TakeDeadLetter { message, .. } => Ok(message),

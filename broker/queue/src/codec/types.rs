@@ -65,6 +65,18 @@ impl Codec for BootId {
     }
 }
 
+/// A digest, which a varint would only make longer.
+impl Codec for u128 {
+    fn encode(&self, out: &mut Writer) {
+        out.fixed64((*self >> 64) as u64);
+        out.fixed64(*self as u64);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(u128::from(input.fixed64()?) << 64 | u128::from(input.fixed64()?))
+    }
+}
+
 impl Codec for Incarnation {
     fn encode(&self, out: &mut Writer) {
         out.varint(u64::from(self.counter));

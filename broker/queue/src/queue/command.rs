@@ -1,5 +1,6 @@
 //! Commands to the queues of a group.
 
+use super::forwarded::Provenance;
 use super::limits::QueueLimits;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
@@ -197,6 +198,9 @@ pub enum QueueCommand {
     OfferDeadLetter { queue: QueueId, from: GroupId, number: u64, stored: Span, if_full: IfFull, message: Message },
     /// Request. As `Stat`, and also asks how many dead letters of the queue wait.
     CountDeadLetters { queue: QueueId },
+    /// Stores a message that a link brings from a Holdfast queue, unless this queue has had it. With `is_request`, the
+    /// command is answered, and a full queue may refuse it as it does an `Offer`. From [`MachineVersion::LINKS`] on.
+    Forward { queue: QueueId, from: Box<Provenance>, is_request: bool, message: Message },
 }
 
 /// What becomes of a dead letter for which its target queue has no room.
@@ -244,6 +248,7 @@ codec_enum!(QueueCommand, "queue command" {
     27 => CheckRoom { queue, messages, bytes },
     30 => OfferDeadLetter { queue, from, number, stored, if_full, message },
     31 => CountDeadLetters { queue },
+    32 => Forward { queue, from, is_request, message },
 });
 
 impl QueueCommand {
@@ -265,6 +270,7 @@ impl QueueCommand {
             | QueueCommand::EndRestore { queue, .. }
             | QueueCommand::Configure { queue, .. }
             | QueueCommand::Offer { queue, .. }
+            | QueueCommand::Forward { queue, .. }
             | QueueCommand::CheckRoom { queue, .. }
             | QueueCommand::OfferDeadLetter { queue, .. }
             | QueueCommand::CountDeadLetters { queue }

@@ -210,6 +210,8 @@ pub enum QueueReply {
         /// Number of the queue's dead letters that are not stored in all their target queues.
         dead_letters: u64,
     },
+    /// To `Forward`, for a repeated message: the queue has stored it earlier. Its other replies are those to `Offer`.
+    HadIt,
 }
 
 codec_enum!(QueueReply, "queue reply" {
@@ -230,6 +232,7 @@ codec_enum!(QueueReply, "queue reply" {
     15 => Taken,
     16 => Full,
     17 => Counted { stats, dead_letters },
+    18 => HadIt,
 });
 
 impl QueueReply {

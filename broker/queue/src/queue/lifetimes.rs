@@ -85,7 +85,8 @@ impl Queue {
             return None;
         }
         let lease = (self.lease_ends_ms > 0 && !self.leaving).then_some(self.lease_ends_ms);
-        self.ready.first_due_ms().into_iter().chain(self.ready.first_ready_ms()).chain(lease).min()
+        let of_messages = self.ready.first_due_ms().into_iter().chain(self.ready.first_ready_ms());
+        of_messages.chain(lease).chain(self.forwarded.deadline_ms()).min()
     }
 }
 
@@ -151,6 +152,7 @@ impl QueueMachine {
     pub(super) fn expire_messages_of(&mut self, id: QueueId, up_to_ms: u64) {
         let is_complete = |queue: &&mut Box<Queue>| queue.restore != Restore::UnderWay;
         let Some(queue) = self.queues.get_mut(&id).filter(is_complete) else { return };
+        queue.forwarded.expire(up_to_ms);
         let mut departed = Departed::default();
         while self.may_move > 0
             && let Some(message) = queue.ready.pop_due(up_to_ms)

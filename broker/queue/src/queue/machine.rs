@@ -29,6 +29,8 @@ use std::ops::RangeInclusive;
 const FIRST_SNAPSHOT: u8 = 6;
 /// The snapshot format that adds the limits of queues.
 const SNAPSHOT_WITH_LIMITS: u8 = 7;
+/// The snapshot format that adds the ids of forwarded messages. Only groups that have such ids write it.
+const SNAPSHOT_WITH_FORWARDED: u8 = 8;
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
 const MANY: usize = 1024;
@@ -258,6 +260,10 @@ impl QueueMachine {
         match command {
             QueueCommand::Publish { queue, message } => self.publish(at, queue, &message, effects),
             QueueCommand::Offer { queue, message } => return Some(self.offer(at, queue, &message, effects)),
+            QueueCommand::Forward { queue, from, is_request, message } => {
+                let reply = self.forward(at, queue, (&from, is_request), &message, effects);
+                return is_request.then_some(reply);
+            }
             QueueCommand::Configure { queue, settings, limits } => {
                 self.version = self.version.max(MachineVersion::QUEUE_LIMITS);
                 self.configure(queue, settings, limits, effects);
@@ -593,8 +599,12 @@ impl Machine for QueueMachine {
     }
 
     fn snapshot(&self) -> Bytes {
-        let has_limits = self.version >= MachineVersion::QUEUE_LIMITS;
-        snapshot::seal(if has_limits { SNAPSHOT_WITH_LIMITS } else { FIRST_SNAPSHOT }, |out| {
+        let format = match self.version {
+            _ if self.has_forwarded() => SNAPSHOT_WITH_FORWARDED,
+            version if version >= MachineVersion::QUEUE_LIMITS => SNAPSHOT_WITH_LIMITS,
+            _ => FIRST_SNAPSHOT,
+        };
+        snapshot::seal(format, |out| {
             self.version.encode(out);
             self.encode_time(out);
             self.queues.encode(out);
@@ -602,8 +612,11 @@ impl Machine for QueueMachine {
             self.sequences.encode(out);
             self.live.encode(out);
             self.dead_letters.encode(out);
-            if has_limits {
+            if format >= SNAPSHOT_WITH_LIMITS {
                 self.extensions().encode(out);
+            }
+            if format >= SNAPSHOT_WITH_FORWARDED {
+                self.encode_forwarded(out);
             }
         })
     }
@@ -614,7 +627,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_LIMITS, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FORWARDED, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, adrift_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -630,6 +643,9 @@ impl Machine for QueueMachine {
             };
             let has_limits = format >= SNAPSHOT_WITH_LIMITS;
             machine.extend(if has_limits { Codec::decode(input)? } else { Extensions::default() });
+            if format >= SNAPSHOT_WITH_FORWARDED {
+                machine.decode_forwarded(input)?;
+            }
             Ok(machine)
         })
     }

@@ -6,6 +6,7 @@ use super::consumer::{Consumer, Unsettled};
 use super::dead_letters::{Arrivals, Dead, DeathReason, Departed};
 use super::duplicates::KnownValues;
 use super::effect::{CancelReason, Delivery, QueueEffect, QueueStats};
+use super::forwarded::Forwarded;
 use super::held::Held;
 use super::limits::QueueLimits;
 use super::ready::ReadyLine;
@@ -40,6 +41,7 @@ pub(super) struct Queue {
     /// The consumer that gets the messages of a queue with `x-single-active-consumer`.
     pub(super) active_consumer: Option<ConsumerId>,
     pub(super) known_values: KnownValues,
+    pub(super) forwarded: Forwarded,
     /// Not in snapshots.
     pub(super) activity: Activity,
     /// Not in snapshots.
@@ -87,6 +89,7 @@ impl Queue {
             lease_ends_ms: 0,
             active_consumer: None,
             known_values: KnownValues::default(),
+            forwarded: Forwarded::default(),
             activity: Activity::default(),
             usage: Usage::default(),
             noted_deadline_ms: 0,
@@ -369,6 +372,8 @@ impl Queue {
         if !lost.is_empty() {
             self.arrivals.forget_what_is_here();
             self.known_values.forget_entries(entries);
+            // A link may bring a lost message again.
+            self.forwarded.forget_up_to(u64::MAX);
         }
         lost
     }

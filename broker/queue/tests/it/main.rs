@@ -8,6 +8,8 @@ mod balance_cases;
 mod codec_bytes;
 mod declare_cases;
 mod delay_cases;
+mod forward_cases;
+mod forward_model;
 mod global_parameter_cases;
 mod growth_cases;
 mod in_place_cases;

@@ -70,7 +70,7 @@ impl Mark {
     }
 
     /// For a message without a mark: removes a publisher's headers that would be taken for one.
-    pub(super) fn without_lookalikes(properties: &Properties) -> Properties {
+    pub fn without_lookalikes(properties: &Properties) -> Properties {
         match properties.headers() {
             Ok(Some(headers)) if headers.get(HEADER).is_some() => {
                 properties.with_headers(Some(&headers.without(HEADER)))

@@ -88,7 +88,9 @@ fn messages_in(group: u64, payload: &bytes::Bytes) -> Vec<MessageId> {
     let commands = entry.batches.into_iter().flat_map(|batch| batch.commands);
     commands
         .filter_map(|one| match one.command {
-            QueueCommand::Publish { message, .. } | QueueCommand::Offer { message, .. } => decode_body(&message.body),
+            QueueCommand::Publish { message, .. }
+            | QueueCommand::Offer { message, .. }
+            | QueueCommand::Forward { message, .. } => decode_body(&message.body),
             _ => None,
         })
         .collect()

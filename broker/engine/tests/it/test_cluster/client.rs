@@ -25,6 +25,10 @@ pub struct Client {
     pub heartbeat_s: u16,
     /// The largest frame, as negotiated at log-in.
     pub frame_max: u32,
+    /// A client property besides the capabilities.
+    pub property: Option<(&'static str, holdfast_wire::FieldValue)>,
+    /// What the broker has said of itself at log-in.
+    pub server_properties: FieldTable,
     /// All publishes up to number `confirmed` are confirmed, and so are those in `single`.
     pub confirmed: u64,
     pub(super) single: std::collections::BTreeSet<u64>,
@@ -92,14 +96,18 @@ impl Client {
 
     /// The headers and the body of the message that has just arrived.
     pub fn whole_content(&mut self, cluster: &mut Cluster) -> (FieldTable, String) {
+        let (properties, body) = self.properties_and_body(cluster);
+        (properties.headers().expect("well formed").unwrap_or_default(), body)
+    }
+
+    pub fn properties_and_body(&mut self, cluster: &mut Cluster) -> (Properties, String) {
         let header = self.frame(cluster).expect("a header follows");
         let header = ContentHeader::decode(header.payload).expect("a content header");
         let mut body = Vec::new();
         while (body.len() as u64) < header.body_bytes {
             body.extend_from_slice(&self.frame(cluster).expect("a body follows").payload);
         }
-        let headers = header.properties.headers().expect("well formed").unwrap_or_default();
-        (headers, String::from_utf8(body).expect("text"))
+        (header.properties, String::from_utf8(body).expect("text"))
     }
 
     /// The properties of a message without a body that has just arrived.
@@ -116,15 +124,17 @@ impl Client {
     /// Logs in, and returns the last answer: open-ok or a close.
     pub fn try_log_in(&mut self, cluster: &mut Cluster, user: &str, password: &str, vhost: &str) -> Method {
         self.send_bytes(cluster, Bytes::from_static(b"AMQP\x00\x00\x09\x01"));
-        assert!(matches!(self.method(cluster).1, Method::ConnectionStart { .. }));
+        let Method::ConnectionStart { server_properties, .. } = self.method(cluster).1 else { panic!("no start") };
+        self.server_properties = server_properties;
         let capabilities = FieldTable::from_entries([
             ("authentication_failure_close", holdfast_wire::FieldValue::Bool(true)),
             ("consumer_cancel_notify", holdfast_wire::FieldValue::Bool(true)),
             ("connection.blocked", holdfast_wire::FieldValue::Bool(true)),
         ]);
         let capabilities = holdfast_wire::FieldValue::Table(capabilities.expect("short names"));
+        let properties = [("capabilities", capabilities)].into_iter().chain(self.property.clone());
         let start_ok = Method::ConnectionStartOk {
-            client_properties: FieldTable::from_entries([("capabilities", capabilities)]).expect("short names"),
+            client_properties: FieldTable::from_entries(properties).expect("short names"),
             mechanism: short("PLAIN"),
             response: LongStr::new(Bytes::from(format!("\0{user}\0{password}"))),
             locale: short("en_US"),

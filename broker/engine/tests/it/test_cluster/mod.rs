@@ -529,6 +529,8 @@ impl Cluster {
             frames: VecDeque::new(),
             confirmed: 0,
             heartbeat_s: 0,
+            property: None,
+            server_properties: Default::default(),
             frame_max: 131_072,
             single: Default::default(),
         }
