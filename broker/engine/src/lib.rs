@@ -12,6 +12,7 @@
 //! | `leaders` | what the leader of a queue does: entries, effects, copies, dead letters, reads |
 //! | `placement` | where replicas and leaders are: moves, repair |
 //! | `safekeeping` | backups, the archive, restores and forced recovery |
+//! | `shovels` | shovels and federation links: which run here, their connections and status |
 //! | `admin` | carries out the requests of the admin API, and makes the reports |
 //! | `api` | the types of the admin API's requests, replies and errors |
 //! | `waiting`, `protocol` | who waits for a command to a group; what members tell each other |
@@ -44,6 +45,7 @@ mod placement;
 mod protocol;
 mod safekeeping;
 pub mod seam;
+mod shovels;
 mod subject;
 mod waiting;
 

@@ -5,6 +5,7 @@ mod changes;
 mod host_outputs;
 mod leading;
 pub(crate) mod lease_facts;
+mod links;
 mod messages;
 mod replicas;
 mod service;
@@ -30,6 +31,7 @@ use crate::placement::Placer;
 use crate::safekeeping::Safekeeping;
 use crate::safekeeping::in_place::InPlace;
 use crate::seam::{ConnId, Input, Output};
+use crate::shovels::Shovels;
 use crate::subject::{Subject, SubjectNames};
 
 const TICK: Duration = Duration::from_millis(50);
@@ -61,7 +63,7 @@ pub struct Start<R> {
 /// The phases of an orderly stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stopping {
-    /// Leaderships are being handed over.
+    /// Leaderships are being handed over, and links stop.
     Draining {
         until: Instant,
     },
@@ -81,6 +83,7 @@ pub struct Member {
     pub(crate) placement: Placer,
     pub(crate) admin: AdminState,
     pub(crate) safekeeping: Safekeeping,
+    pub(crate) shovels: Shovels,
     next_tick: Instant,
     stopping: Option<Stopping>,
 }
@@ -110,6 +113,7 @@ impl Member {
             placement: Placer::default(),
             admin: AdminState::default(),
             safekeeping: Safekeeping::of(boot),
+            shovels: Shovels::default(),
             next_tick: now,
             stopping: None,
         };
@@ -154,7 +158,7 @@ impl Member {
             Input::LinkUp { link, origin } => self.cluster.link_up(link, origin, &mut self.cx),
             Input::LinkFrame { link, bytes } => self.link_frame(link, bytes),
             Input::LinkDown { link, .. } => self.cluster.link_down(link, &self.cx),
-            Input::Remote(_) => {}
+            Input::Remote(news) => self.shovels.remote_news(news, &self.cx),
             Input::Written(written) => {
                 let batch = written.batch;
                 if let Some(host) = self.cluster.host.as_mut() {
@@ -195,6 +199,7 @@ impl Member {
     pub fn flush(&mut self, now: Instant) {
         self.cx.now = self.cx.now.max(now);
         self.clients.begin_round(&mut self.cluster, &mut self.cx);
+        self.shovels.begin_round();
         loop {
             let mut any = self.end_pause();
             any |= self.take_to_self();
@@ -207,6 +212,7 @@ impl Member {
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
+            any |= self.drive_links();
             any |= self.clients.pump_clients(&mut self.cluster, &mut self.cx);
             any |= self.limit_uses();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
@@ -216,6 +222,7 @@ impl Member {
             any |= self.take_to_self();
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
                 any = true;
+                self.shovels.group_applied(self.cluster.transient_group());
                 self.take_to_self();
                 self.leaders.release_transient(&mut self.cluster, &self.cx);
             }
@@ -257,6 +264,8 @@ impl Member {
             self.take_to_self();
             self.cluster.tick_leases(&mut self.cx);
             self.take_to_self();
+            self.tend_links();
+            self.shovels.tick_crowding(&self.cx);
             self.tick_service();
             self.clients.tick_sequences(&mut self.cluster, &mut self.cx);
             self.clients.drop_leftovers(&self.cx);
@@ -283,7 +292,7 @@ impl Member {
             if self.cluster.care_for_members(&mut self.cx) {
                 self.placement.coordinate(&mut self.cluster, &mut self.cx);
             }
-            self.admin.tick_admin(&mut self.cluster, &mut self.cx);
+            self.admin.tick_admin(&mut self.shovels, &mut self.cluster, &mut self.cx);
             self.clients.release_held(&mut self.cluster, &mut self.cx);
             self.cluster.destroy_unknown_groups(&mut self.cx);
             self.tend_deferred_replicas();
@@ -308,6 +317,7 @@ impl Member {
         host.into_iter()
             .chain(self.cluster.gate.paused_until())
             .chain(self.safekeeping.archive.next_deadline())
+            .chain(self.shovels.next_deadline(&self.clients, &self.cx))
             .fold(self.next_tick, Instant::min)
     }
 
@@ -382,6 +392,7 @@ impl Member {
         self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
+        self.shovels.count_links(&mut metrics);
         metrics
     }
 
@@ -412,6 +423,7 @@ impl Member {
             }
             _ => self.stopping = Some(Stopping::Draining { until: now }),
         }
+        self.tend_links();
         self.tick_shutdown();
     }
 
@@ -419,7 +431,7 @@ impl Member {
         match self.stopping {
             Some(Stopping::Draining { until }) => {
                 let leaderships = self.cluster.host.as_ref().map_or(0, Hosts::leaderships);
-                if leaderships == 0 || self.cx.now >= until {
+                if (leaderships == 0 || self.cx.now >= until) && self.shovels.is_idle() {
                     self.clients.close_clients("broker shutting down", &self.cx);
                     self.stopping = Some(Stopping::Closing { until: self.cx.now + CLOSE_FOR });
                 }

@@ -121,6 +121,11 @@ impl Connection {
         }
     }
 
+    /// Replaces the user that the client has named, for a client whose user the engine knows by itself.
+    pub fn set_user(&mut self, user: ShortStr) {
+        self.shared.client.user = Some(user);
+    }
+
     /// Allows the client to publish with any `user_id`, as users with the tag `impersonator` may in RabbitMQ.
     pub fn allow_impersonation(&mut self) {
         self.shared.client.is_impersonator = true;

@@ -162,7 +162,17 @@ impl Member {
                 self.gather(Question::Clients, Wanted::Clients { request });
                 return Ok(None);
             }
-            ManagementAction::Links { .. } => return now(ManagementReply::Links(Vec::new())),
+            // Without parameters, the other members need not be asked, and may be too old for the question.
+            ManagementAction::Links { .. }
+                if self.cluster.metadata().is_none_or(|meta| meta.link_parameters().next().is_none()) =>
+            {
+                return now(ManagementReply::Links(Vec::new()));
+            }
+            ManagementAction::Links { vhosts } => {
+                self.gather(Question::Links, Wanted::Links { request, vhosts });
+                return Ok(None);
+            }
+            ManagementAction::OwnLinks => return now(ManagementReply::OwnLinks(self.own_links())),
             ManagementAction::Paths(end) => {
                 self.gather(Question::Paths(end), Wanted::Paths { request });
                 return Ok(None);

@@ -150,6 +150,7 @@ pub mod manage {
         Consumers { vhost: String, name: String } -> admin::ClientsReport: ManagementReply::Clients(report) => report;
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Links { vhosts: Vhosts } -> Vec<admin::LinkReport>: ManagementReply::Links(links) => links;
+        OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
         Counters -> Vec<(String, admin::MemberCounters)>: ManagementReply::Counters(counters) => counters;
         Paths { end: PathEnd } = (ManagementAction::Paths(end)) -> Vec<(String, admin::MessagePaths)>:
             ManagementReply::Paths(reports) => reports;

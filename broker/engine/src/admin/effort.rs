@@ -39,6 +39,7 @@ impl ManagementAction {
             | Self::AccessOf { vhosts: Which::All, .. }
             | Self::Exchanges { .. }
             | Self::Bindings { .. }
+            | Self::OwnLinks
             | Self::OwnQueues
             | Self::Queues { name: None, .. }
             | Self::QueueNames { .. }

@@ -12,8 +12,8 @@ use crate::admin::last_known::{Answers, LastKnown};
 use crate::admin::requests::AdminState;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ExchangeFigures,
-    ManagementReply, MemberCounters, MembersReport, MessagePaths, QueueDetail, QueueFigures, QueueName, RepairReport,
-    Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
+    ManagementReply, MemberCounters, MembersReport, MessagePaths, OwnLink, QueueDetail, QueueFigures, QueueName,
+    RepairReport, Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
 use crate::api::refused;
 use crate::cluster::Cluster;
@@ -24,6 +24,7 @@ use crate::leaders::peeks::Peek;
 use crate::member::Member;
 use crate::protocol::report::{Question, ReportPart};
 use crate::seam::{AdminRequestId, ConnId};
+use crate::shovels::Shovels;
 
 /// How long a request waits for the reports of other members.
 pub(super) const ANSWERS_WITHIN: Duration = Duration::from_secs(3);
@@ -66,6 +67,10 @@ pub(crate) enum Wanted {
     Members {
         request: AdminRequestId,
     },
+    Links {
+        request: AdminRequestId,
+        vhosts: Vhosts,
+    },
     /// To show messages that wait in a queue.
     Messages {
         request: AdminRequestId,
@@ -100,6 +105,7 @@ struct Gathering {
     reach: u64,
     single_active: BTreeMap<QueueId, ConsumerId>,
     counters: Vec<(MemberId, MemberCounters)>,
+    links: Vec<(MemberId, OwnLink)>,
 }
 
 impl Gathering {
@@ -117,6 +123,7 @@ impl Gathering {
         self.reach += part.reach;
         self.single_active.extend(part.details.single_active);
         self.counters.extend(part.details.counters.map(|counters| (from, counters)));
+        self.links.extend(part.details.links.into_iter().map(|link| (from, link)));
         self.paths.extend(part.paths.into_iter().map(|paths| (from, paths)));
         self.clients.extend(part.clients.into_iter().map(|client| (from, client)));
     }
@@ -159,7 +166,7 @@ impl Member {
         let parts = self.report(&question);
         let now = self.cx.now;
         parts.into_iter().for_each(|part| self.admin.gatherings.add((me, number), part, now));
-        self.admin.end_gatherings(&mut self.cluster, &mut self.cx);
+        self.admin.end_gatherings(&mut self.shovels, &mut self.cluster, &mut self.cx);
     }
 
     /// Asks the members in `waits_for`, which may include this one. Returns the number of the question.
@@ -188,6 +195,7 @@ impl Member {
             reach: 0,
             single_active: BTreeMap::new(),
             counters: Vec::new(),
+            links: Vec::new(),
         };
         let gatherings = &mut self.admin.gatherings;
         gatherings.last += 1;
@@ -271,18 +279,19 @@ impl AdminState {
         (from, number): (MemberId, u64),
         is_last: bool,
         part: ReportPart,
+        shovels: &mut Shovels,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let gatherings = &mut self.gatherings;
         gatherings.add((from, number), part, cx.now);
         if is_last && gatherings.open.get_mut(&number).is_some_and(|gathering| gathering.waits_for.remove(&from)) {
-            self.end_gatherings(cluster, cx);
+            self.end_gatherings(shovels, cluster, cx);
         }
     }
 
     /// Answers the requests for which all reports have arrived, or which have waited long enough.
-    pub(crate) fn end_gatherings(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn end_gatherings(&mut self, shovels: &mut Shovels, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let is_over = |_: &u64, it: &mut Gathering| it.waits_for.is_empty() || now >= it.until;
         let over: Vec<_> = self.gatherings.open.extract_if(.., is_over).map(|(_, gathering)| gathering).collect();
@@ -321,6 +330,9 @@ impl AdminState {
                 Wanted::Exchanges { request, vhosts } => {
                     let exchanges = cluster.exchange_details(vhosts, Some(&gathering.exchanges));
                     (*request, ManagementReply::Exchanges(exchanges))
+                }
+                Wanted::Links { request, vhosts } => {
+                    (*request, ManagementReply::Links(shovels.link_reports(vhosts, gathering.links, cluster)))
                 }
                 Wanted::Paths { request } => {
                     let paths = gathering.paths.into_iter().map(|(member, paths)| (name(member), paths));

@@ -51,6 +51,14 @@ impl Member {
                 }
             }
             Question::Counters => parts[0].details.counters = Some(self.cx.counters()),
+            Question::Links => {
+                for link in self.own_links() {
+                    next(&mut parts, link.to_bytes().len());
+                    if let Some(part) = parts.last_mut() {
+                        part.details.links.push(link);
+                    }
+                }
+            }
             Question::Exchanges => {
                 let now_ms = self.cx.wall_ms;
                 for (vhost, name, traffic) in self.clients.exchanges.all() {

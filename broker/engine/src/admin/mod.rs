@@ -32,9 +32,9 @@ pub use crate::api::{
 pub use crate::figures::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,
-    ConsumerReport, ExchangeFigures, Growth, HandOver, HandOverStage, LinkReport, MemberCounters, MemberFigures,
-    MessagePaths, NamedQueues, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage, Rate, RepairReport,
-    SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
+    ConsumerReport, ExchangeFigures, Growth, HandOver, HandOverStage, LinkReport, LinkSums, MemberCounters,
+    MemberFigures, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage,
+    Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
 pub use ask::Ask;
 pub use effort::Effort;

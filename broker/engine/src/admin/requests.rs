@@ -21,6 +21,7 @@ use crate::member::Member;
 use crate::safekeeping::archive::coordinator::Coordinator;
 use crate::safekeeping::archive::coordinator::requests::no_archive;
 use crate::seam::AdminRequestId;
+use crate::shovels::Shovels;
 use crate::waiting::Waiter;
 
 /// A voter that lacks at most this many entries counts as caught up.
@@ -227,10 +228,10 @@ impl AdminState {
     }
 
     /// Answers requests that took too long, and drains that have finished.
-    pub(crate) fn tick_admin(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(crate) fn tick_admin(&mut self, shovels: &mut Shovels, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         self.answer_drains(cluster, cx);
-        self.end_gatherings(cluster, cx);
+        self.end_gatherings(shovels, cluster, cx);
         if !self.bootstrap.is_empty() && cluster.metadata().is_some() {
             self.bootstrap_answered(MetaReply::Done, cluster, cx);
         }

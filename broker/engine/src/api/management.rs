@@ -9,8 +9,8 @@ use holdfast_queue::meta::{
 
 use crate::api::QueueReport;
 use crate::figures::{
-    ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, PathEnd,
-    QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, OwnLink,
+    PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -190,6 +190,8 @@ pub enum ManagementAction {
     Links {
         vhosts: Vhosts,
     },
+    /// Returns the links that this member has to run.
+    OwnLinks,
     /// Closes one client's connection to the member of this name.
     CloseClient {
         member: String,
@@ -282,6 +284,7 @@ pub enum ManagementReply {
     Paths(Vec<(String, MessagePaths)>),
     GlobalParameters(GlobalParametersReport),
     Links(Vec<LinkReport>),
+    OwnLinks(Vec<OwnLink>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -139,7 +139,9 @@ impl Clients {
     /// Sets the time limit of a consumer.
     pub(super) fn set_timeout(&mut self, id: &ConsumerId, cluster: &Cluster) {
         let Some(consumer) = self.consumer_mut(id, cluster).filter(|consumer| !consumer.no_ack) else { return };
-        let limit_ms = cluster.timeout_ms(consumer.queue, consumer.own_timeout_ms);
+        // A link keeps its messages while its destination refuses them. Returning them would use up their delivery limit.
+        let is_of_link = place_of(id).0.is_inner();
+        let limit_ms = if is_of_link { 0 } else { cluster.timeout_ms(consumer.queue, consumer.own_timeout_ms) };
         consumer.timeout.get_or_insert_default().limit_ms = limit_ms;
         match limit_ms {
             0 => self.consumers.timed.remove(id),

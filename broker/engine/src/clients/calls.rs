@@ -27,13 +27,15 @@ struct Caller {
     user: String,
     vhost: String,
     session: SessionId,
+    may_do_all: bool,
 }
 
 type Checked<T> = Result<T, Refusal>;
 
 impl Cluster {
     fn check(&self, caller: &Caller, permission: Permission, kind: &str, name: &str) -> Checked<()> {
-        if self.metadata().is_some_and(|meta| meta.may(&caller.user, &caller.vhost, permission, name)) {
+        let may = |meta: &MetaMachine| meta.may(&caller.user, &caller.vhost, permission, name);
+        if caller.may_do_all || self.metadata().is_some_and(may) {
             return Ok(());
         }
         let wish = match permission {
@@ -76,7 +78,7 @@ impl Cluster {
         let may_bind = |meta: &MetaMachine| {
             meta.may_use_topic(user, vhost, Permission::Read, source.as_str(), routing_key.as_bytes())
         };
-        if !self.metadata().is_none_or(may_bind) {
+        if !caller.may_do_all && !self.metadata().is_none_or(may_bind) {
             return Err(topic_refused("read", &routing_key, source.as_str(), vhost, user));
         }
         let (source, arguments) = (source.as_str().to_owned(), arguments_of(arguments));
@@ -123,7 +125,12 @@ impl Clients {
             return;
         }
         let Some(client) = self.connected.get(&conn) else { return };
-        let caller = Caller { user: client.user.clone(), vhost: client.vhost.clone(), session: client.id };
+        let caller = Caller {
+            user: client.user.clone(),
+            vhost: client.vhost.clone(),
+            session: client.id,
+            may_do_all: client.may_do_all(),
+        };
         let outcome = match call {
             Call::DeclareExchange { .. }
             | Call::DeleteExchange { .. }

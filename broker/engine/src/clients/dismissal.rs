@@ -63,6 +63,8 @@ impl Clients {
         let is_over = is_superseded || !self.connected.values().any(Client::has_unsettled);
         // A client that has sent its own close gets the answer, if the groups take its last commands in time.
         let is_done = |it: &Client| it.session.is_open() && (is_over || (it.reads_queues() && !it.has_unsettled()));
+        // A link closes its own sessions, once it has acknowledged at its source what its destination has confirmed.
+        let is_done = |it: &Client| is_done(it) && (is_superseded || !it.is_inner());
         self.close_those(|client| is_late || is_done(client), &why, cx);
     }
 

@@ -208,7 +208,8 @@ impl Clients {
     /// Closes the connections of deleted users, as RabbitMQ does.
     pub(crate) fn close_clients_of_deleted_users(&mut self, cluster: &Cluster, cx: &Cx) {
         let Some(meta) = cluster.metadata() else { return };
-        let gone = |client: &Client| client.session.is_open() && meta.user(&client.user).is_none();
+        let gone =
+            |client: &Client| client.session.is_open() && !client.may_do_all() && meta.user(&client.user).is_none();
         let conns: Vec<ConnId> =
             self.connected.iter().filter(|(_, client)| gone(client)).map(|(conn, _)| *conn).collect();
         for conn in conns {
@@ -220,7 +221,7 @@ impl Clients {
     /// ended although the process still runs. The groups forget the channels and consumers too. The clients get only
     /// the close of their connections.
     fn clients_of_old_run(&mut self, cx: &mut Cx) {
-        for client in self.connected.values_mut() {
+        for (_, client) in self.connected.iter_mut() {
             client.ended = true;
             client.channels.clear();
             client.failed.clear();

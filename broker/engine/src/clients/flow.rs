@@ -13,6 +13,7 @@ use holdfast_wire::ReplyCode;
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
+use crate::clients::inner::hand_out;
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -120,7 +121,7 @@ impl Clients {
     /// Closes the connections with the most bytes in incomplete messages and open transactions, until the rest fits.
     fn close_largest_uploads(&mut self, cx: &mut Cx) {
         let most = cx.config.budgets.assembling_bytes;
-        let mut clients: Vec<_> = self.connected.iter_mut().collect();
+        let mut clients: Vec<_> = self.connected.awake_mut().collect();
         clients.sort_by_key(|(_, client)| client.session.assembling_bytes());
         while self.flow.assembling_bytes > most
             && let Some((conn, client)) = clients.pop()
@@ -201,7 +202,7 @@ impl Clients {
         let reading = client.session.wants_input();
         if reading != client.reading {
             client.reading = reading;
-            cx.outputs.push_back(Output::ClientPause { conn, paused: !reading });
+            hand_out(conn, Output::ClientPause { conn, paused: !reading }, &mut self.inner_outputs, cx);
         }
     }
 
@@ -284,7 +285,7 @@ impl Clients {
 
     /// Called when no member has an alarm any more.
     pub(crate) fn unblock_publishers(&mut self) {
-        for (conn, client) in &mut self.connected {
+        for (conn, client) in self.connected.iter_mut() {
             if std::mem::take(&mut client.blocked) {
                 self.touched.insert(*conn);
             }
@@ -322,20 +323,21 @@ impl Clients {
     pub(crate) fn tick_flow(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &mut Cx) {
         let budgets = cx.config.budgets;
         self.flow.unconfirmed_bytes = self.retained_bytes();
-        self.flow.assembling_bytes = self.connected.values().map(|client| client.session.assembling_bytes()).sum();
-        self.flow.waiting_bytes = self.connected.values().map(|client| client.session.waiting_bytes()).sum();
+        let awake = self.connected.awake();
+        self.flow.assembling_bytes = awake.values().map(|client| client.session.assembling_bytes()).sum();
+        self.flow.waiting_bytes = awake.values().map(|client| client.session.waiting_bytes()).sum();
         let enough = if self.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
         self.flow.crowded = self.flow.waiting_bytes > enough;
         let kept = |client: &Client| client.backlog() + client.session.held_delivery_bytes() as u64;
-        let kept: Vec<u64> = self.connected.values().map(kept).filter(|bytes| *bytes > 0).collect();
+        let kept: Vec<u64> = awake.values().map(kept).filter(|bytes| *bytes > 0).collect();
         self.flow.backlog_bytes = kept.iter().sum();
         self.flow.counted_backlog_bytes = budgets.counted_backlog(kept);
         if self.flow.over && self.flow.unconfirmed_bytes <= budgets.unconfirmed_bytes / 2 {
             self.flow.over = false;
         }
-        let waited_for: BTreeSet<GroupId> = self.connected.values().filter_map(|client| client.waits_for).collect();
+        let waited_for: BTreeSet<GroupId> = awake.values().filter_map(|client| client.waits_for).collect();
         let full: Vec<GroupId> = waited_for.into_iter().filter(|group| cluster.is_full_transient(*group)).collect();
-        for (conn, client) in &mut self.connected {
+        for (conn, client) in self.connected.awake_mut() {
             client.waits_for.take_if(|group| !full.contains(group));
             if client.paused || client.starved || !client.gets_waiting.is_empty() {
                 self.touched.insert(*conn);

@@ -47,7 +47,7 @@ impl Clients {
     }
 
     fn with_held(&self) -> Vec<ConnId> {
-        self.connected.iter().filter(|(_, client)| !client.held.is_empty()).map(|(conn, _)| *conn).collect()
+        self.connected.awake().iter().filter(|(_, client)| !client.held.is_empty()).map(|(conn, _)| *conn).collect()
     }
 
     fn held(&mut self, conn: ConnId) -> Option<&mut VecDeque<Request>> {

@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `sessions`, `held`, `in_flight` | log-in; requests and answers in order; requests that wait for fresh metadata |
+//! | `connected`, `inner` | all sessions, and those that ticks visit; the sessions of links, which have no socket |
 //! | `refused_log_ins` | the log lines about refused log-ins |
 //! | `calls`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
 //! | `publishing`, `transactions` | routes, `basic.return`, confirms |
@@ -26,6 +27,7 @@
 pub(crate) mod ack_timeouts;
 pub(crate) mod busiest;
 mod calls;
+mod connected;
 pub(crate) mod consuming;
 mod copies;
 mod deletions;
@@ -37,6 +39,7 @@ pub(crate) mod flow;
 pub(crate) mod forwarding;
 mod held;
 mod in_flight;
+pub(crate) mod inner;
 mod leftovers;
 pub(crate) mod moves;
 mod pacing;
@@ -59,7 +62,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Instant;
 
-use crate::seam::{ConnId, PasswordToken};
+use crate::seam::{ConnId, Output, PasswordToken};
 use ack_timeouts::Holders;
 use consuming::ConsumerIndex;
 use copies::Target;
@@ -73,7 +76,9 @@ use traffic::Exchanges;
 
 #[derive(Default)]
 pub(crate) struct Clients {
-    connected: BTreeMap<ConnId, Client>,
+    connected: connected::Connected,
+    /// What a driver would get for inner sessions.
+    inner_outputs: Vec<Output>,
     touched: BTreeSet<ConnId>,
     barriers: BTreeSet<ConnId>,
     consumers: ConsumerIndex,

@@ -15,6 +15,7 @@ use crate::clients::direct_replies::ReplyConsumer;
 use crate::clients::flow::Answers;
 use crate::clients::forwarding::Forwarder;
 use crate::clients::in_flight::InFlight;
+use crate::clients::inner::{Principal, hand_out};
 use crate::clients::shared_prefetch::Sharing;
 use crate::clients::traffic::{ChannelTraffic, Traffic};
 use crate::clients::transactions::Commit;
@@ -117,6 +118,8 @@ pub(crate) struct Client {
     pub(crate) connected_ms: u64,
     pub(crate) traffic: Traffic,
     pub(crate) socket: Option<Box<SocketDetails>>,
+    /// Present for an inner session that needs no password.
+    pub(super) principal: Option<Principal>,
     login: Option<PasswordToken>,
     /// How many bytes were sent to the client. The kernel has accepted `written` of them.
     sent: u64,
@@ -267,7 +270,7 @@ impl Clients {
         any
     }
 
-    fn pump(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn pump(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         loop {
             let mut idle = true;
             while let Some(request) = self.connected.get_mut(&conn).and_then(Client::next_request) {
@@ -279,7 +282,7 @@ impl Clients {
             while let Some(bytes) = client.session.poll_transmit(now) {
                 client.sent += bytes.len() as u64;
                 client.traffic.sent_bytes.add(bytes.len() as u64, cx.wall_ms);
-                cx.outputs.push_back(Output::ClientSend { conn, bytes });
+                hand_out(conn, Output::ClientSend { conn, bytes }, &mut self.inner_outputs, cx);
                 idle = false;
             }
             if idle {
@@ -292,7 +295,7 @@ impl Clients {
         let Some(client) = self.connected.get_mut(&conn) else { return };
         if client.session.is_closed() && !client.close_sent {
             client.close_sent = true;
-            cx.outputs.push_back(Output::ClientClose { conn });
+            hand_out(conn, Output::ClientClose { conn }, &mut self.inner_outputs, cx);
             self.end_session(conn, cluster, cx);
         }
     }
@@ -364,6 +367,9 @@ impl Clients {
     }
 
     fn authenticate(&mut self, conn: ConnId, credentials: Credentials, cluster: &Cluster, cx: &mut Cx) {
+        if self.connected.get_mut(&conn).is_some_and(Client::log_in_as_principal) {
+            return self.logged_in(conn, true, cx);
+        }
         let name = credentials.user.as_str().to_owned();
         let hash = cluster.metadata().and_then(|meta| meta.user(&name)).map(|user| user.hash.clone());
         let plain_port = self.connected.get(&conn).is_some_and(|client| client.plain_port);
@@ -423,13 +429,14 @@ impl Clients {
         let user = self.connected.get(&conn).map(|client| client.user.clone()).unwrap_or_default();
         let most = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their room.
-        let logged_in = || self.connected.values().filter(|client| !client.vhost.is_empty()).count();
+        let logged_in = || self.connected.values().filter(|it| !it.vhost.is_empty() && !it.is_inner()).count();
+        let may_do_all = self.connected.get(&conn).is_some_and(Client::may_do_all);
         let result = match cluster.metadata() {
-            _ if self.connected.len() > most && logged_in() >= most => {
+            _ if !conn.is_inner() && self.connected.len() > most && logged_in() >= most => {
                 Err(format!("connection refused: node connection limit ({most}) is reached"))
             }
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
-            Some(meta) if !meta.may_enter(&user, vhost) => {
+            Some(meta) if !may_do_all && !meta.may_enter(&user, vhost) => {
                 Err(format!("access to vhost '{vhost}' refused for user '{user}'"))
             }
             Some(_) => Ok(()),
@@ -589,11 +596,13 @@ impl Clients {
     pub(crate) fn tick_clients(&mut self, cx: &Cx) {
         let now = cx.now.0;
         let overdue = |client: &Client| client.answer_close_by.is_some_and(|by| by.0 <= now);
-        let overdue: Vec<ConnId> = self.connected.iter().filter(|(_, it)| overdue(it)).map(|(conn, _)| *conn).collect();
+        let overdue: Vec<ConnId> =
+            self.connected.awake().iter().filter(|(_, it)| overdue(it)).map(|(conn, _)| *conn).collect();
         for conn in overdue {
             self.answer_close(conn);
         }
-        for (conn, client) in &mut self.connected {
+        self.connected.tick();
+        for (conn, client) in self.connected.awake_mut() {
             if client.session.poll_timeout().is_some_and(|due| due <= now) {
                 if matches!(client.held.front(), Some(Request::Authenticate(_) | Request::OpenVhost { .. })) {
                     let text = "this member is not in touch with a majority of the cluster and cannot check the log-in; \
@@ -633,7 +642,7 @@ impl Clients {
         let config = Config {
             channel_max: cx.config.channel_max,
             frame_max: cx.config.frame_max,
-            heartbeat_s: cx.config.heartbeat_s,
+            heartbeat_s: if conn.is_inner() { 0 } else { cx.config.heartbeat_s },
             message_max_bytes: cx.config.max_message_bytes,
             mechanisms,
             cluster_name: cluster.cluster_name(),
@@ -655,6 +664,7 @@ impl Clients {
             connected_ms: cx.wall_ms,
             traffic: Traffic::default(),
             socket: None,
+            principal: None,
             login: None,
             sent: 0,
             written: 0,

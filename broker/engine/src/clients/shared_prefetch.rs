@@ -35,6 +35,11 @@ pub(crate) struct Sharing {
 }
 
 impl Sharing {
+    /// Whether no time runs for the channel.
+    pub(super) fn is_idle(&self) -> bool {
+        self.full_since.is_none() && self.until.is_none()
+    }
+
     /// Tells whether a consumer may get credit now, if the prefetch has room.
     pub(crate) fn is_turn_of(&self, consumer: u32, now: Instant) -> bool {
         match self.next.is_empty() {
@@ -77,7 +82,7 @@ impl Clients {
     pub(crate) fn tick_shared_prefetches(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         let (mut full, mut free) = (Vec::new(), Vec::new());
-        for (conn, client) in &mut self.connected {
+        for (conn, client) in self.connected.awake_mut() {
             for (channel, open) in client.channels.iter_mut().filter(|(_, open)| !open.consumers.is_empty()) {
                 if client.session.channel_room(*channel) != Some(0) {
                     open.sharing.full_since = None;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_session::Refusal;
 use holdfast_wire::ReplyCode;
 
+use crate::clients::sessions::Client;
 use crate::clients::{Clients, INTERNAL_PEER};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -17,10 +18,16 @@ fn sum(uses: &[Uses], is_meant: impl Fn(&Uses) -> bool, of: impl Fn(&Uses) -> u6
     uses.iter().filter(|uses| is_meant(uses)).map(of).sum()
 }
 
+impl Client {
+    fn is_limited(&self) -> bool {
+        self.peer != INTERNAL_PEER && !self.is_inner()
+    }
+}
+
 impl Clients {
     pub(crate) fn uses(&self) -> Vec<Uses> {
         let mut all: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
-        let open = self.connected.values().filter(|client| client.session.is_open() && client.peer != INTERNAL_PEER);
+        let open = self.connected.values().filter(|client| client.session.is_open() && client.is_limited());
         for client in open {
             let uses = all.entry((&client.vhost, &client.user)).or_default();
             *uses = (uses.0 + 1, uses.1 + client.channels.len() as u64);
@@ -36,7 +43,7 @@ impl Clients {
 
     /// Returns true if the client may enter its virtual host only after the connections on all members are counted.
     pub(super) fn counts_before_open(&mut self, conn: ConnId, cluster: &Cluster) -> bool {
-        let Some(client) = self.connected.get(&conn).filter(|client| client.peer != INTERNAL_PEER) else {
+        let Some(client) = self.connected.get(&conn).filter(|client| client.is_limited()) else {
             return false;
         };
         let is_limited = cluster.metadata().is_some_and(|meta| {
@@ -48,7 +55,7 @@ impl Clients {
 
     /// Requests a count of the user's channels on all members, if the user has a limit.
     pub(super) fn count_channels(&mut self, conn: ConnId, cluster: &Cluster) {
-        let Some(client) = self.connected.get(&conn).filter(|client| client.peer != INTERNAL_PEER) else { return };
+        let Some(client) = self.connected.get(&conn).filter(|client| client.is_limited()) else { return };
         let is_limited = cluster.metadata().is_some_and(|meta| meta.user_limits(&client.user).channels.is_some());
         self.to_count.extend(is_limited.then_some(conn));
     }

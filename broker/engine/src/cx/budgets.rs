@@ -36,6 +36,9 @@ pub struct Budgets {
     /// What the consumers of one connection may take, together with the queues, exchanges and bindings that it has
     /// created and that end by themselves.
     pub short_lived_bytes: usize,
+    /// Messages that shovels and federation links have taken from their sources and still hold. Above this limit, the
+    /// links that hold more than an equal share stop reading from their sources.
+    pub link_bytes: u64,
     /// At this limit, clients cannot declare new durable queues.
     pub queues: QueueLimit,
 }
@@ -50,6 +53,7 @@ impl Default for Budgets {
             client_backlog_bytes: 8 << 20,
             transient_bytes: 256 << 20,
             short_lived_bytes: 64 << 20,
+            link_bytes: 128 << 20,
             queues: QueueLimit::default(),
         }
     }
@@ -69,6 +73,7 @@ impl Budgets {
             client_backlog_bytes: most.client_backlog_bytes,
             transient_bytes: most.transient_bytes.min(eighth),
             short_lived_bytes: most.short_lived_bytes.min(eighth.max(16 << 20)),
+            link_bytes: most.link_bytes.min(eighth as u64 / 2),
             queues: QueueLimit::within(memory_bytes),
         }
     }

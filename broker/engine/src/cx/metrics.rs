@@ -1,5 +1,7 @@
 use holdfast_replica::LogTotals;
 
+use crate::figures::LinkSums;
+
 /// Counters since the member's start, and figures of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Metrics {
@@ -121,6 +123,7 @@ pub struct Metrics {
     pub archive_queues_behind: u64,
     /// The gaps in the archive that this member has found as its coordinator.
     pub archive_gaps: u64,
+    pub links: LinkSums,
 }
 
 /// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.

@@ -26,7 +26,7 @@ pub use details::{
     CertificateDetails, ClientDetails, ConsumerActivity, ConsumerDetails, Growth, MemberCounters, QueueUsage,
     SocketDetails, TlsDetails,
 };
-pub use links::LinkReport;
+pub use links::{LinkReport, LinkSums, OwnLink};
 pub use members::{MemberFigures, RepairReport, ZoneRisk};
 pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};

@@ -19,12 +19,14 @@ impl Member {
         if group == GroupId::META {
             self.metadata_applied(index, leading, effects);
         } else {
+            self.shovels.group_applied(group);
             self.leaders.applied(group, index, leading, effects, &mut self.cluster, &mut self.cx);
         }
     }
 
     /// Called when a group has a new leader or a new term.
     pub(super) fn leader_changed(&mut self, group: GroupId, term: u64, me_leading: bool) {
+        self.shovels.look_again();
         self.leaders.end_term(group, &mut self.cluster);
         // Members with copies of an earlier incarnation may still elect a leader among themselves. Such a leader must
         // not serve clients.

@@ -161,7 +161,7 @@ impl Member {
             }
             PeerMessage::AskReport { number, question } => self.report_asked(from, number, question),
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
-                self.admin.reported((from, number), is_last, *part, &mut self.cluster, &mut self.cx)
+                self.admin.reported((from, number), is_last, *part, &mut self.shovels, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.close_client(ConnId(conn), &reason, &self.cx);

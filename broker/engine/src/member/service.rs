@@ -14,7 +14,8 @@ impl Member {
             self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
         }
         self.clients.tick_dismissal(&mut self.cluster, &self.cx);
-        if let Some(closing) = closing.filter(|_| self.clients.is_drained() && !self.cluster.has_questions()) {
+        let is_drained = || self.shovels.is_idle() && self.clients.is_drained() && !self.cluster.has_questions();
+        if let Some(closing) = closing.filter(|_| is_drained()) {
             self.cluster.service.drained = closing;
         }
     }

@@ -6,7 +6,7 @@
 //! | `groups`, `uuid` | the group that has a queue; the incarnation of a term; the UUID of a disk |
 //! | `barrier`, `copy_report` | the messages about a backup's barrier; the reports for the recovery of queues |
 //! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
-//! | `report` | the questions and reports for the management API |
+//! | `report`, `links` | the questions and reports for the management API; those about shovels and federation |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
 //! | `archive` | what the coordinator of an archive tells all members, and their answers |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
@@ -16,6 +16,7 @@ pub(crate) mod barrier;
 pub(crate) mod copy_report;
 pub(crate) mod dead_letters;
 pub(crate) mod groups;
+mod links;
 pub(crate) mod points;
 pub(crate) mod report;
 pub(crate) mod shipping;

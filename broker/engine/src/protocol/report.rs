@@ -5,7 +5,7 @@ use holdfast_queue::ids::{ConsumerId, MessageRef, QueueId};
 
 use crate::figures::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
-    ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths,
+    ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, OwnLink,
     PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, RepairReport, Sample, SocketDetails, TlsDetails, Uses,
     WaitingMessage, ZoneRisk,
 };
@@ -45,6 +45,8 @@ pub(crate) enum Question {
     /// The consumers of a queue, with their channels and clients.
     Consumers(QueueId),
     Counters,
+    /// The shovels and federation links that the member has to run. Needs [`holdfast_queue::MachineVersion::LINKS`].
+    Links,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,6 +84,7 @@ impl Codec for Question {
                 queue.encode(out);
             }
             Self::Counters => out.u8(22),
+            Self::Links => out.u8(120),
             Self::Clients => out.u8(3),
             Self::Uses => out.u8(4),
             Self::Member => out.u8(5),
@@ -115,6 +118,7 @@ impl Codec for Question {
             20 => Ok(Self::SomeQueues(Codec::decode(input)?)),
             21 => Ok(Self::Consumers(Codec::decode(input)?)),
             22 => Ok(Self::Counters),
+            120 => Ok(Self::Links),
             3 => Ok(Self::Clients),
             4 => Ok(Self::Uses),
             5 => Ok(Self::Member),
@@ -217,10 +221,11 @@ pub(crate) struct PartDetails {
     /// The active consumers of queues that have only one.
     pub(crate) single_active: Vec<(QueueId, ConsumerId)>,
     pub(crate) counters: Option<MemberCounters>,
+    pub(crate) links: Vec<OwnLink>,
 }
 
 fields! {
-    PartDetails { usages, single_active, counters }
+    PartDetails { usages, single_active, counters, links }
     QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag }
     Growth { ready, unacked }
     SocketDetails { local, tls }

@@ -28,6 +28,7 @@ const PARTS: &[(&str, &[&str])] = &[
     ("leaders", &["cluster"]),
     ("placement", &["cluster"]),
     ("safekeeping", &["cluster", "placement"]),
+    ("shovels", &["cluster", "clients"]),
 ];
 
 /// The rooms above the parts, which may use all rooms.

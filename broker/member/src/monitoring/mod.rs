@@ -1,6 +1,7 @@
 //! What a member tells about itself: log, probes, metrics and memory.
 
 mod archive_metrics;
+mod link_metrics;
 mod log_filter;
 pub mod logging;
 pub(crate) mod memory;

@@ -10,10 +10,11 @@ use axum::extract::{Query, State};
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use holdfast_engine::admin::OwnQueue;
 use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{OwnLink, OwnQueue};
 use tokio::sync::Semaphore;
 
+use crate::monitoring::link_metrics;
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
 use crate::storage::disk_figures::DiskFigures;
 use crate::threads::inbox::Inbox;
@@ -92,9 +93,11 @@ async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
     asked.inbox.count().await;
     let _turn = asked.room.acquire().await;
     let Some(queues) = asked.queues().await else { return unavailable() };
+    let links = asked.links().await;
     let text = long_work(|| {
         let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
         text.truncate(text.trim_end().trim_end_matches(END).len());
+        link_metrics::write_each(&mut text, &links)?;
         write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
     });
     answer(text.await)
@@ -110,10 +113,13 @@ async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(Stri
     asked.inbox.count().await;
     let _turn = asked.room.acquire().await;
     let Some(mut queues) = asked.queues().await else { return unavailable() };
+    let mut links = if families.iter().any(|it| it == link_metrics::FAMILY) { asked.links().await } else { Vec::new() };
     let text = long_work(|| {
+        links.retain(|link| vhosts.is_empty() || vhosts.contains(&link.name.vhost));
         queues.retain(|queue| vhosts.is_empty() || vhosts.contains(&queue.vhost));
         let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| kind.families.contains(&family.as_str())));
         let mut text = render_identity(&asked.metrics, Endpoint::Detailed)?;
+        link_metrics::write_each(&mut text, &links)?;
         write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text)
     });
     answer(text.await)
@@ -123,6 +129,10 @@ impl Asked {
     /// Returns the queues that this member leads, or `None` if it does not belong to a cluster yet.
     async fn queues(&self) -> Option<Vec<OwnQueue>> {
         self.inbox.ask(None, manage::OwnQueues {}).await.ok()?.ok()
+    }
+
+    async fn links(&self) -> Vec<OwnLink> {
+        self.inbox.ask(None, manage::OwnLinks {}).await.ok().and_then(Result::ok).unwrap_or_default()
     }
 }
 
@@ -161,7 +171,7 @@ fn write_series<'a>(
 }
 
 /// Escapes the characters that the value of a label cannot contain.
-fn escaped(text: &str) -> String {
+pub(super) fn escaped(text: &str) -> String {
     text.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 

@@ -88,6 +88,8 @@ impl Cluster {
     /// Ends a member at once, and breaks its links and its clients' connections.
     pub fn kill(&mut self, at: usize) {
         self.members[at] = None;
+        self.killed.push(at);
+        self.remote_orders.retain(|(of, _)| *of != at);
         self.inputs.retain(|(to, _)| *to != at);
         let ends: Vec<_> = self.links.iter().filter(|((member, _), _)| *member == at).map(|(_, far)| *far).collect();
         for (member, link) in ends {
@@ -118,6 +120,8 @@ impl Cluster {
     /// Switches a member's machine off. The other members' links to it stay up until [`Cluster::reset_links`].
     pub fn lose_power(&mut self, at: usize) {
         self.members[at] = None;
+        self.killed.push(at);
+        self.remote_orders.retain(|(of, _)| *of != at);
         self.inputs.retain(|(to, _)| *to != at);
         let ends: Vec<_> = self.links.iter().filter(|((member, _), _)| *member == at).map(|(_, far)| *far).collect();
         self.links.retain(|(member, _), (far, _)| *member != at && *far != at);

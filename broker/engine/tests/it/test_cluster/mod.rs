@@ -12,6 +12,7 @@ mod faults;
 mod lines;
 mod methods;
 pub mod recovery;
+mod regions;
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,7 +21,7 @@ use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, AdminRequest, 
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{
     AdminRequestId, ArchiveSettings, Budgets, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member, Output,
-    Reading,
+    Reading, RemoteOrder,
 };
 use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
@@ -33,6 +34,7 @@ pub use client::{Client, short};
 pub use disk::MemoryDisk;
 use lines::Lines;
 pub use methods::{bind, consume, declare, exchange, publish_frames};
+pub use regions::Regions;
 
 struct Running {
     member: Member,
@@ -101,6 +103,10 @@ pub struct Cluster {
     pub paused: std::collections::BTreeSet<(usize, ConnId)>,
     /// The data that paused clients have sent.
     unread: BTreeMap<(usize, ConnId), VecDeque<Bytes>>,
+    /// What members have ordered about connections to other brokers, until [`Regions`] carries it out.
+    pub remote_orders: Vec<(usize, RemoteOrder)>,
+    /// The members whose connections to other regions are still to break.
+    killed: Vec<usize>,
     /// The real time that was spent in each of the first three members.
     pub spent: [std::time::Duration; 3],
 }
@@ -168,6 +174,8 @@ impl Cluster {
             stalled: Vec::new(),
             paused: Default::default(),
             unread: BTreeMap::new(),
+            remote_orders: Vec::new(),
+            killed: Vec::new(),
             spent: Default::default(),
         };
         for at in 0..count {
@@ -421,7 +429,7 @@ impl Cluster {
                     }
                 }
             }
-            Output::Remote(_) => {}
+            Output::Remote(order) => self.remote_orders.push((at, order)),
             Output::Hold(order) => self.hold(at, order),
             Output::Archive(job) => self.archive_job(at, job),
             Output::Encode(encoding) => self.inputs.push_back((at, Input::Encoded(encoding.run()))),

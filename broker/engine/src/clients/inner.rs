@@ -1,0 +1,102 @@
+//! Sessions without a socket: the local ends of shovels and federation links. They count for no limit of connections.
+//! What a driver would get for them waits here, until the part `shovels` takes it.
+
+use holdfast_wire::ShortStr;
+
+use crate::clients::Clients;
+use crate::clients::sessions::Client;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::{ConnId, Output};
+
+/// The ids of inner sessions begin here. A driver counts from the bottom, and never gets so far.
+const FIRST: u64 = 1 << 48;
+
+/// The name under which the broker itself acts, as in RabbitMQ.
+const SYSTEM_USER: &str = "rmq-internal";
+
+/// Whose permissions an inner session has, whatever it says at its log-in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Principal {
+    /// It may do everything.
+    System,
+    User {
+        name: String,
+        /// Whether messages may have any `user_id`, although the user lacks the tag `impersonator`.
+        is_trusted: bool,
+    },
+}
+
+impl ConnId {
+    pub(crate) fn inner(number: u64) -> Self {
+        Self(FIRST + number)
+    }
+
+    /// The argument of [`ConnId::inner`], if this is an inner session.
+    pub(crate) fn inner_number(self) -> Option<u64> {
+        self.0.checked_sub(FIRST)
+    }
+
+    pub(crate) fn is_inner(self) -> bool {
+        self.0 >= FIRST
+    }
+}
+
+impl Client {
+    pub(crate) fn is_inner(&self) -> bool {
+        ConnId(self.id.conn).is_inner()
+    }
+
+    pub(crate) fn may_do_all(&self) -> bool {
+        self.principal == Some(Principal::System)
+    }
+
+    /// Makes the session that of its principal. Returns false if it has none, and must log in as any client does.
+    pub(super) fn log_in_as_principal(&mut self) -> bool {
+        let (name, is_trusted) = match &self.principal {
+            None => return false,
+            Some(Principal::System) => (SYSTEM_USER, true),
+            Some(Principal::User { name, is_trusted }) => (name.as_str(), *is_trusted),
+        };
+        self.user = name.to_owned();
+        self.session.set_user(ShortStr::truncated(name));
+        if is_trusted {
+            self.session.allow_impersonation();
+        }
+        true
+    }
+}
+
+impl Clients {
+    /// Without a principal, the session logs in with a user and a password.
+    pub(crate) fn connect_inner(&mut self, conn: ConnId, principal: Option<Principal>, cluster: &Cluster, cx: &mut Cx) {
+        let peer = format!("link:{}", conn.0 - FIRST);
+        self.client_connected(conn, peer, None, true, cluster, cx);
+        if let Some(client) = self.connected.get_mut(&conn) {
+            client.principal = principal;
+        }
+    }
+
+    /// Ends an inner session, after it has handled the bytes that it has got.
+    pub(crate) fn close_inner(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+        self.pump(conn, cluster, cx);
+        self.client_closed(conn, cluster, cx);
+    }
+
+    pub(crate) fn has_inner_outputs(&self) -> bool {
+        !self.inner_outputs.is_empty()
+    }
+
+    /// The `ClientSend`, `ClientPause` and `ClientClose` of inner sessions, in order.
+    pub(crate) fn take_inner_outputs(&mut self) -> Vec<Output> {
+        std::mem::take(&mut self.inner_outputs)
+    }
+}
+
+/// Passes an output about a connection to whoever carries it out.
+pub(super) fn hand_out(conn: ConnId, output: Output, inner_outputs: &mut Vec<Output>, cx: &mut Cx) {
+    match conn.is_inner() {
+        true => inner_outputs.push(output),
+        false => cx.outputs.push_back(output),
+    }
+}

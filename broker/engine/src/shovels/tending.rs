@@ -1,0 +1,161 @@
+//! Starts and stops runs, so that this member runs the links whose seats it has. It compares all links, but only after the
+//! metadata or its leaderships have changed.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_shovel::federation::Local;
+use holdfast_shovel::plan::{LinkKind, LinkName};
+use holdfast_shovel::route::Ending;
+use holdfast_shovel::status::{State, Trouble};
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::Severity;
+use crate::shovels::definitions::Definition;
+use crate::shovels::rights::Rights;
+use crate::shovels::runs::{RunId, Terms};
+use crate::shovels::seats::Seat;
+use crate::shovels::{Shovels, federated};
+
+/// Links go on for this long after the lease has ended. It does whenever the metadata elect a leader, and a link that
+/// stops returns its messages to their queue.
+const WITHOUT_LEASE: Duration = Duration::from_secs(3);
+/// More links begin at the next ticks, so that no round is long.
+const STARTS_AT_ONCE: usize = 100;
+/// While the metadata change all the time, the pause between two comparisons is this long for each link and binding.
+const PAUSE_FOR_EACH: Duration = Duration::from_micros(100);
+const LONGEST_PAUSE: Duration = Duration::from_secs(2);
+
+/// Whether links may run on this member.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Leave {
+    #[default]
+    None,
+    GoOn,
+    Begin,
+}
+
+#[derive(Default)]
+pub(super) struct Tending {
+    /// The leave and the number of leaderships at the last comparison, unless another one is needed at once.
+    compared_with: Option<(Leave, usize)>,
+    /// The index of the metadata then.
+    index: u64,
+    /// A change of the metadata alone causes no comparison before this time.
+    pause_until: Instant,
+    leased: Instant,
+}
+
+/// A link whose seat is here, and that has no run.
+pub(super) struct Waiting {
+    pub(super) state: State,
+    pub(super) trouble: Option<Trouble>,
+    pub(super) since_ms: u64,
+}
+
+/// The terms on which a link can run, or else the state that it has instead.
+fn terms_of(
+    name: &LinkName,
+    definition: &Definition,
+    seat: Seat,
+    cluster: &Cluster,
+) -> Result<(Seat, Rights), (State, Option<Trouble>)> {
+    if definition.paused.is_some() {
+        return Err((State::Paused, None));
+    }
+    let meta = cluster.metadata().ok_or((State::Starting, None))?;
+    let plan = definition.plan.as_ref().map_err(Trouble::clone);
+    let rights = plan.and_then(|plan| Rights::of(name, plan, &definition.author, meta));
+    rights.map(|rights| (seat, rights)).map_err(|trouble| (State::Down, Some(trouble)))
+}
+
+impl Shovels {
+    /// Makes the next [`Shovels::tend`] compare all links.
+    pub(crate) fn look_again(&mut self) {
+        self.tending.compared_with = None;
+    }
+
+    fn leave(&mut self, is_stopping: bool, cluster: &Cluster, cx: &Cx) -> Leave {
+        if is_stopping || cluster.is_at_rest(cx) || cluster.is_replaying() || !cluster.registered() {
+            Leave::None
+        } else if cluster.lease_fresh(cx) {
+            self.tending.leased = cx.now;
+            Leave::Begin
+        } else if cx.now.since(self.tending.leased) < WITHOUT_LEASE {
+            Leave::GoOn
+        } else {
+            Leave::None
+        }
+    }
+
+    /// `is_stopping` tells whether the member is.
+    pub(crate) fn tend(&mut self, is_stopping: bool, cluster: &Cluster, cx: &mut Cx) {
+        let (leave, index) = (self.leave(is_stopping, cluster, cx), cluster.meta_applied);
+        let (now, tending) = (Some((leave, cluster.led.len())), &mut self.tending);
+        if tending.compared_with == now && (tending.index == index || cx.now < tending.pause_until) {
+            return;
+        }
+        let has_moved = tending.index != index;
+        (tending.compared_with, tending.index) = (now, index);
+        // Metadata that are replayed, or not here, may lack links that exist.
+        if let Some(meta) = cluster.metadata().filter(|_| !cluster.is_replaying()) {
+            self.definitions.read(meta, index);
+        }
+        self.compare(leave, cluster, cx);
+        let bindings = if has_moved { self.pass_bindings(cluster, cx) } else { 0 };
+        let size = u32::try_from(self.definitions.links.len() + bindings).unwrap_or(u32::MAX);
+        self.tending.pause_until = cx.now + PAUSE_FOR_EACH.saturating_mul(size).min(LONGEST_PAUSE);
+    }
+
+    fn compare(&mut self, leave: Leave, cluster: &Cluster, cx: &mut Cx) {
+        let is_gone = |(name, _): &(&LinkName, &RunId)| !self.definitions.links.contains_key(name);
+        let mut stops: Vec<_> = self.named.iter().filter(is_gone).map(|(_, id)| (*id, Ending::Deleted)).collect();
+        let (mut starts, mut waiting) = (Vec::new(), BTreeMap::new());
+        let cluster_name = cluster.cluster_name();
+        for (name, definition) in &self.definitions.links {
+            let meta = cluster.metadata().filter(|_| leave != Leave::None);
+            let seat = meta.and_then(|meta| Seat::of(name, definition.plan.as_ref().ok(), meta, cluster));
+            let mut terms = seat.map(|seat| terms_of(name, definition, seat, cluster));
+            if let Some((id, run)) = self.named.get(name).and_then(|id| Some((*id, self.runs.get(id)?))) {
+                let is_same = matches!(&terms, Some(Ok((seat, rights))) if run.terms.are(definition, *seat, rights));
+                // Federation names its queues, and finds loops, by the name of the cluster.
+                let is_renamed = name.kind != LinkKind::Shovel && run.terms.cluster_name != cluster_name;
+                if is_same && !is_renamed && !run.is_stopping() {
+                    continue;
+                }
+                stops.push((id, Ending::Moved));
+            } else if leave == Leave::Begin && terms.as_ref().is_some_and(Result::is_ok) {
+                if starts.len() == STARTS_AT_ONCE {
+                    self.tending.compared_with = None;
+                } else if let Some(Ok((seat, rights))) = terms.take() {
+                    let (definition, cluster_name) = (definition.clone(), cluster_name.clone());
+                    starts.push((name.clone(), Terms { definition, seat, rights, cluster_name }));
+                }
+            }
+            let Some((state, trouble)) = terms.map(|terms| terms.err().unwrap_or((State::Starting, None))) else {
+                continue;
+            };
+            let known = self.waiting.remove(name).filter(|known| (known.state, &known.trouble) == (state, &trouble));
+            if let (None, Some(Trouble { cause, advice })) = (&known, &trouble) {
+                self.log.write(name, Severity::Warning, &format!("{cause}; {advice}"), cx);
+            }
+            waiting.insert(name.clone(), known.unwrap_or(Waiting { state, trouble, since_ms: cx.wall_ms }));
+        }
+        self.waiting = waiting;
+        stops.into_iter().for_each(|(id, ending)| self.stop(id, ending, cx));
+        starts.into_iter().for_each(|(name, terms)| self.start(name, terms, cx));
+    }
+
+    /// Tells the links of exchanges their bindings. Returns how many there are.
+    fn pass_bindings(&mut self, cluster: &Cluster, cx: &Cx) -> usize {
+        let Some(meta) = cluster.metadata() else { return 0 };
+        let mut count = 0;
+        for (id, run) in self.runs.iter_mut().filter(|(_, run)| matches!(run.name.kind, LinkKind::Exchange { .. })) {
+            let local = federated::local(&run.name, meta, None);
+            count += if let Some(Local::Exchange { bindings, .. }) = &local { bindings.len() } else { 0 };
+            self.due.extend(run.tell_local(local, cx).then_some(*id));
+        }
+        count
+    }
+}
