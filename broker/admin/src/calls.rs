@@ -52,6 +52,8 @@ calls! {
     PutReplication: PUT "/v1/replication", Replication => Done;
     PutWatermark: PUT "/v1/memory-watermark", WantedWatermark => Watermark;
     Restart: POST "/v1/restart" => Done;
+    /// Resumes only the links that a restore has paused.
+    ResumeLinks: POST "/v1/links/resume" => Done;
     /// Only the leader of the metadata group can answer.
     GetRebalance: GET "/v1/rebalance" => Rebalance;
     DrainLeaders: POST "/v1/drain-leaders", Drain => Drained;

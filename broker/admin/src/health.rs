@@ -60,6 +60,9 @@ pub struct Health {
     /// intended copies yet. None if there are none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub lacking_copies: Option<NamedQueues>,
+    /// Whether a shovel or an upstream is paused because of a restore; see [`crate::calls::ResumeLinks`].
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub links_paused_by_restore: bool,
 }
 
 /// Groups led by the broker that would stop if one of these zones failed.

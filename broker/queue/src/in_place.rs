@@ -5,7 +5,7 @@
 
 use crate::arguments::Arguments;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
-use crate::meta::Vhost;
+use crate::meta::{Component, LinkParameter, Vhost};
 use bytes::Bytes;
 
 /// The queue or virtual host to restore, and the id of the restore.
@@ -72,6 +72,8 @@ pub enum RestoreStep {
         /// The queue or virtual host.
         target: RestoreTarget,
     },
+    /// Adds a parameter of a shovel or of federation to a virtual host that is not complete yet. It is paused.
+    Link { target: RestoreTarget, component: Component, name: String, parameter: LinkParameter },
 }
 
 codec_struct! {
@@ -87,6 +89,7 @@ codec_enum!(RestoreStep, "restore step" {
     5 => CompleteQueue { target, messages },
     6 => CompleteVhost { target, content },
     7 => Abandon { target },
+    8 => Link { target, component, name, parameter },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

@@ -83,7 +83,9 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     }
 
     let id = format!("{id_begins}{}", plan.point.point);
-    runtime.block_on(send(&mut loader, scope, &id, content, queues))?;
+    // The successor has the links already.
+    let links = Some(&meta).filter(|_| claimed.is_none());
+    runtime.block_on(send(&mut loader, scope, &id, content, links, queues))?;
     let backup = args.origin.target.backup_name(&plan);
     let (mut result, mut in_words) = loader.result(&backup, &source);
     chosen.add_to(&mut result, &mut in_words);
@@ -204,10 +206,14 @@ async fn send(
     scope: &Scope<'_>,
     id: &str,
     content: Vhost,
+    links_of: Option<&MetaMachine>,
     queues: Vec<(&QueueInfo, Messages)>,
 ) -> Result<(), Failure> {
     if scope.queue.is_none() {
         loader.step(RestoreStep::BeginVhost { target: scope.target(id), content: content.clone() }).await?;
+        if let Some(meta) = links_of {
+            loader.add_links(&scope.target(id), meta, scope.vhost).await?;
+        }
     }
     for (info, _) in &queues {
         let mut info = QueueInfo::clone(info);

@@ -34,6 +34,9 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
     if let Some(content) = content.clone() {
         loader.step(RestoreStep::BeginVhost { target: scope.target(&id), content }).await?;
     }
+    if let Some(meta) = of_vhost {
+        loader.add_links(&scope.target(&id), meta, scope.vhost).await?;
+    }
     if let Some(meta) = &metadata {
         begin(&mut loader, meta, &wanted).await?;
     }

@@ -67,6 +67,15 @@ impl Loader {
         self.step(RestoreStep::BeginQueue { target, auto_delete: queue.auto_delete, arguments }).await
     }
 
+    /// Adds the shovels, upstreams and sets that `vhost` has in these metadata to the virtual host that is restored.
+    pub async fn add_links(&mut self, target: &RestoreTarget, meta: &MetaMachine, vhost: &str) -> Result<(), Failure> {
+        for (_, component, name, parameter) in meta.link_parameters().filter(|(of, ..)| *of == vhost) {
+            let (target, name, parameter) = (target.clone(), name.to_owned(), parameter.clone());
+            self.step(RestoreStep::Link { target, component, name, parameter }).await?;
+        }
+        Ok(())
+    }
+
     /// Sends the messages that the queue lacks, and completes it.
     pub async fn fill<R: EntryReader>(
         &mut self,

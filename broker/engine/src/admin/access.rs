@@ -193,6 +193,11 @@ impl Member {
                 let question = |queue| Question::Reach { queue, messages };
                 return self.ask_leader((&vhost, &name, &user), question, Wanted::Reach { request }).map(|()| None);
             }
+            ManagementAction::LinkParameters { vhosts, only } => {
+                return now(ManagementReply::LinkParameters(
+                    self.cluster.listed_link_parameters(&vhosts, only.as_ref()),
+                ));
+            }
             ManagementAction::GlobalParameters => {
                 return now(ManagementReply::GlobalParameters(self.cluster.global_parameters()));
             }
@@ -212,6 +217,7 @@ impl Member {
                 return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
             }
             ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
+            ManagementAction::ChangeLinks(command) => self.cluster.link_command(command)?,
             action => self.cluster.access_command(action)?,
         };
         self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;

@@ -5,7 +5,7 @@
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::in_place;
-use holdfast_queue::meta::{Binding, Destination, Permission, PolicyKind};
+use holdfast_queue::meta::{Binding, Component, Destination, LinkParameter, ParameterName, Permission, PolicyKind};
 
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
 use crate::admin::{PathEnd, Vhosts, Which};
@@ -151,6 +151,8 @@ pub mod manage {
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Links { vhosts: Vhosts } -> Vec<admin::LinkReport>: ManagementReply::Links(links) => links;
         OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
+        LinkParameters { vhosts: Vhosts, only: Option<(Component, String)> } -> Vec<(ParameterName, LinkParameter)>:
+            ManagementReply::LinkParameters(parameters) => parameters;
         Counters -> Vec<(String, admin::MemberCounters)>: ManagementReply::Counters(counters) => counters;
         Paths { end: PathEnd } = (ManagementAction::Paths(end)) -> Vec<(String, admin::MessagePaths)>:
             ManagementReply::Paths(reports) => reports;

@@ -50,6 +50,7 @@ impl ManagementAction {
             | Self::Reach { .. }
             | Self::Clients
             | Self::Links { .. }
+            | Self::LinkParameters { only: None, .. }
             | Self::Consumers { .. }
             | Self::Paths(_) => Effort::Long,
             _ => Effort::Short,

@@ -4,7 +4,8 @@
 //! data, and `last_known` keeps their figures for a while. `zone_risks` finds what would stop without a zone, and
 //! `zone_faults` puts this into words. `imported_bindings` recognises a binding that exists already, and
 //! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
-//! permissions. `effort` tells the driver which requests are much work, and `ask` which reply each request gets.
+//! permissions, and `link_parameters` lists what defines shovels and federation. `effort` tells the driver
+//! which requests are much work, and `ask` which reply each request gets.
 
 mod access;
 mod access_reports;
@@ -14,6 +15,7 @@ mod effort;
 pub(crate) mod gathering;
 mod imported_bindings;
 mod last_known;
+mod link_parameters;
 pub(crate) mod member_report;
 mod message_paths;
 mod queue_reports;

@@ -238,6 +238,7 @@ impl Member {
             alarms: self.cluster.alarms_by_name(&self.cx),
             blocked_connections: self.clients.blocked_connections(),
             lacking_copies: self.cluster.lacking_copies(),
+            links_paused_by_restore: self.cluster.metadata().is_some_and(|meta| meta.links_paused_by_restore()),
             zone_fault_tolerant: blocker.is_none(),
             zone_fault_blocker: blocker,
             zone_faults,

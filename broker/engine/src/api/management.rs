@@ -3,8 +3,8 @@
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::meta::{
-    Binding, Destination, ExchangeInfo, Limits, MetaMachine, NewUser, Permission, QueueInfo, TopicPermission, Vhost,
-    VhostDetails,
+    Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewUser,
+    ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
 };
 
 use crate::api::QueueReport;
@@ -192,6 +192,14 @@ pub enum ManagementAction {
     },
     /// Returns the links that this member has to run.
     OwnLinks,
+    /// Returns the parameters of shovels and federation, with their passwords: all, or `only` those of one component and
+    /// name.
+    LinkParameters {
+        vhosts: Vhosts,
+        only: Option<(Component, String)>,
+    },
+    /// Changes such parameters. The engine checks neither their values nor any permission here.
+    ChangeLinks(LinkCommand),
     /// Closes one client's connection to the member of this name.
     CloseClient {
         member: String,
@@ -285,6 +293,7 @@ pub enum ManagementReply {
     GlobalParameters(GlobalParametersReport),
     Links(Vec<LinkReport>),
     OwnLinks(Vec<OwnLink>),
+    LinkParameters(Vec<(ParameterName, LinkParameter)>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -351,6 +351,8 @@ pub struct Health {
     /// After a restore from an archive, the cluster's queues that have not had a majority of their intended copies yet:
     /// their number, and the first names as `vhost/name`.
     pub lacking_copies: (u64, Vec<String>),
+    /// Whether a shovel or an upstream is paused because of a restore.
+    pub links_paused_by_restore: bool,
     /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.
     pub zone_fault_tolerant: bool,
     /// Why `zone_fault_tolerant` is false: a text that says which groups would stop without which zones, or that the

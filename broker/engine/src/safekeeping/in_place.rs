@@ -6,7 +6,7 @@
 
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
-use holdfast_queue::meta::MetaCommand;
+use holdfast_queue::meta::{LinkCommand, MetaCommand, ParameterName};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
@@ -98,6 +98,10 @@ impl InPlace<'_> {
             }
             RestoreStep::Abandon { target: RestoreTarget { vhost, name, id } } => {
                 MetaCommand::AbandonRestore { vhost, name, id }
+            }
+            RestoreStep::Link { target: RestoreTarget { vhost, id, .. }, component, name, parameter } => {
+                let name = ParameterName { vhost, component, name };
+                self.cluster.link_command(LinkCommand::Restore { id, name, parameter })?
             }
             RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
             RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),

@@ -44,6 +44,7 @@ pub(super) fn health(health: engine::Health, version: &str, disk: Disk) -> Healt
         zone_faults: health.zone_faults.into_iter().map(zone_fault).collect(),
         archive: health.archive.map(super::archive::status),
         source: None,
+        links_paused_by_restore: health.links_paused_by_restore,
         lacking_copies: Some(health.lacking_copies)
             .filter(|it| it.0 > 0)
             .map(|(count, names)| NamedQueues { count, names }),

@@ -12,9 +12,10 @@ use holdfast_admin::{
     TOKEN_HEADER, Transfer, User, Users, calls,
 };
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, Ask, ExpectedMember, MemberHealth, UserCredentials, UserReport, ask,
+    AdminAction, AdminErrorKind, Ask, ExpectedMember, ManagementAction, MemberHealth, UserCredentials, UserReport, ask,
 };
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::meta::LinkCommand;
 use serde::de::DeserializeOwned;
 
 use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
@@ -54,6 +55,7 @@ pub fn router(inbox: Inbox, data_dir: PathBuf, disk: DiskFigures) -> Router {
         .serve(remove_member)
         .serve(put_replication)
         .serve(get_rebalance)
+        .serve(resume_links)
         .merge(super::archive::router())
         .merge(super::policies::router())
         .merge(super::queue_recovery::router())
@@ -259,6 +261,11 @@ async fn remove_member(
 
 async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetRebalance> {
     reply(replies::rebalance(admin.ask(&headers, ask::Rebalance {}).await?))
+}
+
+async fn resume_links(State(admin): Shared, headers: HeaderMap) -> Answer<calls::ResumeLinks> {
+    admin.ask(&headers, AdminAction::Manage(ManagementAction::ChangeLinks(LinkCommand::ResumeRestored))).await?;
+    done()
 }
 
 pub(super) async fn credentials(name: String, password: String) -> Result<UserCredentials, Refusal> {

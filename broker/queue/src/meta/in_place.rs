@@ -69,6 +69,14 @@ impl MetaMachine {
         }
     }
 
+    /// True until the restore with this id has completed the virtual host. Fails if it has not begun.
+    pub(super) fn is_restoring_vhost(&self, vhost: &str, id: &str) -> Result<bool, Refusal> {
+        match self.has_begun(vhost, WHOLE, id)? {
+            true => Ok(self.is_being_restored(vhost, WHOLE)),
+            false => Err(not_begun(&described(vhost, WHOLE))),
+        }
+    }
+
     /// Creates a virtual host with the exchanges and policies of the backup. Clients cannot use it yet.
     pub(super) fn begin_vhost_restore(
         &mut self,

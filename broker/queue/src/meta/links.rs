@@ -55,7 +55,10 @@ pub enum Author {
 /// Why the links of a parameter do not run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pause {
+    /// The whole cluster was restored.
     Restore,
+    /// The parameter came with definitions, or with a virtual host that was restored in place. Its original may still run,
+    /// so only a user ends this pause.
     Import,
     Hand,
 }
@@ -123,6 +126,8 @@ pub enum LinkCommand {
     Resume { only: Option<ParameterName> },
     /// Ends every [`Pause::Restore`].
     ResumeRestored,
+    /// As `Put` with [`Pause::Import`], for the restore in place of a virtual host. Has no effect once that is complete.
+    Restore { id: String, name: ParameterName, parameter: LinkParameter },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -244,6 +249,12 @@ impl MetaMachine {
                 self.check_link_parameter(&name, &parameter.json)?;
                 self.links.put(name, parameter);
             }
+            LinkCommand::Restore { id, name, parameter } => {
+                if self.is_restoring_vhost(&name.vhost, &id)? {
+                    let paused = Some(Pause::Import);
+                    return self.run_links(LinkCommand::Put { name, parameter: LinkParameter { paused, ..parameter } });
+                }
+            }
             LinkCommand::Delete { name, only_revision } => {
                 let revision = self.links.parameters.get(&name).map(|it| it.revision);
                 if revision.is_some() && only_revision.or(revision) == revision {
@@ -295,4 +306,5 @@ codec_enum!(LinkCommand, "command about links" {
     4 => Pause { only },
     5 => Resume { only },
     6 => ResumeRestored,
+    7 => Restore { id, name, parameter },
 });

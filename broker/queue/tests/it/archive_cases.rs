@@ -80,8 +80,12 @@ fn a_cluster_that_is_founded_from_the_archive_has_no_record_of_it() {
     for command in [ArchiveCommand::Write { url: "a".into(), token: 1, found: 0 }, hand_over("1"), supersede(false)] {
         run(&mut group, command);
     }
-    let restoration =
-        Restoration { cluster_id: "new".into(), groups: [(GroupId::META, 9)].into(), ..Default::default() };
+    let restoration = Restoration {
+        cluster_id: "new".into(),
+        groups: [(GroupId::META, 9)].into(),
+        is_successor: true,
+        ..Default::default()
+    };
     group.machine.refound(&restoration).unwrap();
     assert_eq!((group.machine.archive(), group.machine.snapshot()[0]), (&ArchiveRecord::default(), format));
 }

@@ -15,6 +15,7 @@ mod growth_cases;
 mod in_place_cases;
 mod limit_cases;
 mod limit_model;
+mod link_cases;
 mod membership_cases;
 mod meta_cases;
 mod next_incarnation_cases;

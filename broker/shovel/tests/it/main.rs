@@ -3,3 +3,4 @@
 //! All tests are one program, since each further one would be linked again.
 
 mod federation;
+mod parameters;
