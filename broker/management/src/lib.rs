@@ -6,6 +6,7 @@
 //! | `users` | users and virtual hosts, with their permissions and limits |
 //! | `topology` | exchanges, bindings and queues |
 //! | `settings` | policies, parameters and feature flags |
+//! | `links` | shovels and federation: their parameters, status and control |
 //! | `traffic` | publishing, getting, moving and deleting messages |
 //! | `clients` | connections, channels and consumers |
 //! | `definitions` | export and import |
@@ -16,6 +17,7 @@ mod answers;
 mod clients;
 mod console;
 mod definitions;
+mod links;
 mod monitoring;
 mod requests;
 mod settings;
@@ -39,6 +41,7 @@ use holdfast_member::run::Running;
 use holdfast_member::security::passwords::Passwords;
 use holdfast_member::security::renewal::CurrentTls;
 use holdfast_member::threads::inbox::Inbox;
+use holdfast_shovel::guard::Guard;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 use tower::ServiceExt;
@@ -59,6 +62,7 @@ struct Management {
     /// The listeners of this member that use TLS, including those for members and administrators.
     tls_listeners: Vec<TlsListener>,
     tls: CurrentTls,
+    guard: Arc<Guard>,
 }
 
 type Shared = State<Arc<Management>>;
@@ -66,7 +70,7 @@ type Answer = Result<Response, Refusal>;
 
 /// Returns the routes for a running member, and begins to import its file of definitions if it has one.
 pub fn start(running: Running<'_>) -> Router {
-    let Running { config, inbox, clients, passwords, tls, clock, .. } = running;
+    let Running { config, inbox, clients, passwords, tls, clock, guard } = running;
     let management = Arc::new(Management {
         inbox,
         passwords,
@@ -76,6 +80,7 @@ pub fn start(running: Running<'_>) -> Router {
         listeners: client_listeners(config),
         tls_listeners: tls_listeners(config),
         tls,
+        guard,
     });
     if let Some(file) = config.definitions().map(Path::to_path_buf) {
         let management = management.clone();
@@ -101,6 +106,8 @@ fn router(management: Arc<Management>) -> Router {
         .merge(settings::parameters::router())
         .merge(settings::global_parameters::router())
         .merge(settings::feature_flags::router())
+        .merge(links::status::router())
+        .merge(links::control::router())
         .merge(monitoring::cluster::router())
         .merge(monitoring::about::router())
         .merge(monitoring::archive::router())

@@ -24,6 +24,7 @@ mod closing;
 mod commands;
 mod definitions;
 mod limits;
+mod links;
 mod lists;
 mod members;
 mod options;
@@ -136,6 +137,7 @@ async fn answer(tool: Tool, asked: &Asked, config: &Config) -> Result<(u8, Strin
         Kind::Change => changes::make(asked, &api).await,
         Kind::Close => closing::close(asked, &api, own_name).await,
         Kind::Definitions => definitions::carry_out(asked, &api).await,
+        Kind::Links => links::carry_out(asked, &api).await,
         Kind::Members => members::carry_out(asked, &api).await,
         Kind::Upgrade => upgrade::make(asked, &api, config).await,
     };

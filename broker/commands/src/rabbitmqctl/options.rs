@@ -87,6 +87,12 @@ pub struct Asked {
     /// List the queues that this member leads.
     #[arg(long)]
     pub(super) local: bool,
+    /// List only the federation links that are down.
+    #[arg(long)]
+    pub(super) only_down: bool,
+    /// Delete the shovel in any state, as without this option.
+    #[arg(long)]
+    force: bool,
     /// The format of definitions.
     #[arg(long, value_parser = ["json"], ignore_case = true)]
     format: Option<String>,

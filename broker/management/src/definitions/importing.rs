@@ -8,7 +8,7 @@ use axum::response::IntoResponse;
 use futures::future::join_all;
 use holdfast_admin::TOKEN_HEADER;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts};
-use holdfast_queue::meta::{Limits, PolicyKind, TopicPermission, VhostDetails};
+use holdfast_queue::meta::{Component, Limits, Pause, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
 use crate::answers::lists::{Asked, flag};
@@ -18,6 +18,7 @@ use crate::definitions::lists::Definitions;
 use crate::definitions::objects::{declared, has_list, read, text};
 use crate::requests::caller::Caller;
 use crate::settings::global_parameters::INTERNAL_ID;
+use crate::settings::parameters::of_link;
 use crate::settings::policies::PolicyBody;
 use crate::users::access::UserBody;
 use crate::users::extras::UserExtras;
@@ -58,6 +59,12 @@ pub(crate) struct Import {
     /// A queue or exchange that exists with other properties always stays as it is. If this is set, it is listed as
     /// refused.
     pub(crate) reports_differences: bool,
+    /// Set if new and changed shovels and upstreams are not to run yet.
+    pub(crate) pause: Option<Pause>,
+}
+
+fn is_link(kind: &str, object: &Json) -> bool {
+    kind == "parameters" && object["component"].as_str().and_then(Component::from_name).is_some()
 }
 
 /// The result of an import.
@@ -109,14 +116,25 @@ struct Before {
 impl Import {
     /// The import that a request asks for. The operator, whose requests have a token, is told of differences, since the
     /// spec is not fulfilled then.
-    pub(crate) fn new(management: &Arc<Management>, caller: &Caller, asked: &Asked, headers: &HeaderMap) -> Self {
-        Self {
+    pub(crate) fn new(
+        management: &Arc<Management>,
+        caller: &Caller,
+        asked: &Asked,
+        headers: &HeaderMap,
+    ) -> Result<Self, Refusal> {
+        let pause = match asked.get("links").map(String::as_str) {
+            None => None,
+            Some("paused") => Some(Pause::Import),
+            Some(_) => return Err(Refusal::bad("`links` in the query can only be `paused`")),
+        };
+        Ok(Self {
+            pause,
             management: management.clone(),
             vhost: None,
             // An administrator who uses a certificate is not a user.
             importer: Some(caller.name.clone()).filter(|name| !name.is_empty()),
             reports_differences: flag(asked, "report_differences") || headers.contains_key(TOKEN_HEADER),
-        }
+        })
     }
 
     pub(crate) async fn run(&self, definitions: &Definitions) -> Result<Imported, Refusal> {
@@ -124,23 +142,34 @@ impl Import {
         for kind in KINDS.into_iter().filter(|kind| self.vhost.is_none() || !OF_THE_CLUSTER.contains(kind)) {
             match has_list(definitions, kind) {
                 Ok(false) => {}
-                Ok(true) => self.take_all(kind, definitions, &mut imported).await?,
+                Ok(true) => self.take_all(kind, |it| !is_link(kind, it), definitions, &mut imported).await?,
                 Err(refusal) => imported.refuse(kind, kind, &Json::Null, &refusal),
             }
         }
+        // Links come last, or they would declare their queues themselves, with other arguments.
+        self.take_all("parameters", |it| is_link("parameters", it), definitions, &mut imported).await?;
         Ok(imported)
     }
 
-    async fn take_all(&self, kind: &str, definitions: &Definitions, imported: &mut Imported) -> Result<(), Refusal> {
+    async fn take_all(
+        &self,
+        kind: &str,
+        is_due: impl Fn(&Json) -> bool,
+        definitions: &Definitions,
+        imported: &mut Imported,
+    ) -> Result<(), Refusal> {
         let before = self.before(kind).await?;
         // It is read when the first object is refused.
-        let (mut present, mut at) = (None::<BTreeSet<(String, String)>>, 0);
+        let (mut present, mut first) = (None::<BTreeSet<(String, String)>>, 0);
         for together in definitions.batches(kind, if kind == "users" { USERS_AT_ONCE } else { AT_ONCE }) {
-            let results = join_all(together.iter().map(|object| self.take(kind, object, &before))).await;
+            let due: Vec<(usize, &Json)> = (first..).zip(&together).filter(|(_, object)| is_due(object)).collect();
+            first += together.len();
+            let taking: Vec<_> = due.iter().map(|(_, object)| self.take(kind, object, &before)).collect();
+            let results = join_all(taking).await;
             if present.is_none() && !self.reports_differences && results.iter().any(Result::is_err) {
                 present = self.present(kind).await?;
             }
-            for (object, result) in together.iter().zip(results) {
+            for ((at, object), result) in due.into_iter().zip(results) {
                 let named = || Some((self.vhost_of(object).ok()?, text(object, "name").ok()?));
                 match (result, &mut present) {
                     (Ok(()), present) => {
@@ -154,7 +183,6 @@ impl Import {
                     }
                     (Err(refusal), _) => imported.refuse(kind, &format!("{kind}[{at}]"), object, &refusal),
                 }
-                at += 1;
             }
             // Objects that are refused here wait for nothing, and other tasks need this thread too.
             tokio::task::yield_now().await;
@@ -253,7 +281,10 @@ impl Import {
             "parameters" => {
                 let (vhost, component, name) =
                     (self.vhost_of(object)?, text(object, "component")?, text(object, "name")?);
-                return self.management.set_parameter(vhost, (&component, name), &object["value"]).await;
+                return match of_link((&component, &vhost, &name)) {
+                    Some(name) => self.management.import_link_parameter(name, &object["value"], self.pause).await,
+                    None => self.management.set_parameter(vhost, (&component, name), &object["value"]).await,
+                };
             }
             "exchanges" | "queues" | "bindings" => match declared(kind, object)? {
                 Some(what) => ManagementAction::Declare { vhost: self.vhost_of(object)?, what },

@@ -40,7 +40,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
 async fn export(State(management): Shared, caller: Caller) -> Answer {
     caller.need_administrator()?;
     let access = management.access().await?;
-    let mut definitions = management.objects(Vhosts::All).await?;
+    let mut definitions = management.objects(&caller, Vhosts::All).await?;
     let vhosts: Vec<Json> = access.vhosts.iter().map(vhost_json).collect();
     let users: Vec<Json> = access.users.iter().map(|user| user_json(user, &access.user_limits)).collect();
     let topics: Vec<Json> = access.topic_permissions.iter().map(topic_json).collect();
@@ -61,7 +61,7 @@ async fn export(State(management): Shared, caller: Caller) -> Answer {
 
 async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> Answer {
     caller.need_administrator()?;
-    let mut definitions = management.objects(caller.sees(&vhost)?).await?;
+    let mut definitions = management.objects(&caller, caller.sees(&vhost)?).await?;
     for objects in definitions.values_mut().filter_map(Json::as_array_mut) {
         objects.iter_mut().filter_map(Json::as_object_mut).for_each(|object| drop(object.remove("vhost")));
     }
@@ -71,14 +71,14 @@ async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Pa
 
 impl Management {
     /// The contents of virtual hosts, without exclusive queues and without the exchanges that every virtual host has.
-    async fn objects(&self, vhosts: Vhosts) -> Result<Map<String, Json>, Refusal> {
+    async fn objects(&self, caller: &Caller, vhosts: Vhosts) -> Result<Map<String, Json>, Refusal> {
         let names: Option<Vec<String>> = match &vhosts {
             Vhosts::All => None,
             Vhosts::Named(names) => Some(names.clone()),
         };
         let queues = self.queues(vhosts.clone(), None, false).await?;
         let exchanges = self.exchanges(vhosts.clone(), false).await?;
-        let parameters = self.parameters(&vhosts).await?;
+        let parameters = self.parameters(caller, &vhosts).await?;
         let bindings = self.bindings(vhosts, None).await?;
         let exclusive = queues.iter().filter(|queue| queue.info.exclusive.is_some());
         let exclusive: BTreeSet<_> = exclusive.map(|queue| (&queue.info.vhost, &queue.info.name)).collect();
@@ -117,7 +117,7 @@ impl Management {
 async fn import(State(management): Shared, caller: Caller, asked: Asked, headers: HeaderMap, body: Bytes) -> Answer {
     caller.need_administrator()?;
     let definitions = files::sent(&headers, body).await?;
-    let import = Import::new(&management, &caller, &asked, &headers);
+    let import = Import::new(&management, &caller, &asked, &headers)?;
     import.run(&definitions).await?.answer()
 }
 
@@ -132,6 +132,6 @@ async fn import_vhost(
     caller.need_administrator()?;
     caller.sees(&vhost)?;
     let definitions = files::sent(&headers, body).await?;
-    let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &asked, &headers) };
+    let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &asked, &headers)? };
     import.run(&definitions).await?.answer()
 }

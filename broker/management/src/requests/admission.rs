@@ -13,7 +13,7 @@ use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use holdfast_engine::admin::ask::manage;
-use holdfast_queue::meta::Permission;
+use holdfast_queue::meta::{Component, Permission};
 use tokio::sync::Semaphore;
 
 use crate::answers::refusal::Refusal;
@@ -33,6 +33,8 @@ enum Need {
     Vhost,
     /// To make policies in it.
     Policies,
+    /// The same where the path names a component first.
+    PoliciesOfParameter,
     /// This permission for the queue of the path.
     Queue(Permission),
     Exchange(Permission),
@@ -54,6 +56,9 @@ fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
             (Need::Queue(Permission::Read), Limit::Small)
         }
         ("PUT", ["policies", ..]) => (Need::Policies, Limit::Small),
+        ("PUT", ["parameters", component, ..]) if Component::from_name(component).is_some() => {
+            (Need::PoliciesOfParameter, Limit::Small)
+        }
         ("PUT", ["operator-policies" | "parameters" | "global-parameters" | "cluster-name", ..])
         | (_, ["users" | "vhosts" | "permissions" | "topic-permissions" | "vhost-limits" | "user-limits", ..])
         | (_, ["holdfast", "authenticate"] | ["queues", _, _, "actions"]) => (Need::Administrator, Limit::Small),
@@ -119,9 +124,10 @@ impl Management {
         }
         let names = Path::<Vec<String>>::from_request_parts(parts, self).await;
         let Path(names) = names.map_err(|rejection| Refusal::bad(rejection.body_text()))?;
-        let [vhost, name, more @ ..] = &names[..] else { return Err(Refusal::surprise()) };
+        let names = &names[usize::from(need == Need::PoliciesOfParameter)..];
+        let [vhost, name, more @ ..] = names else { return Err(Refusal::surprise()) };
         let caller = user.in_vhost(self, vhost).await?;
-        if need == Need::Policies {
+        if matches!(need, Need::Policies | Need::PoliciesOfParameter) {
             return caller.makes_policies_in(vhost);
         }
         caller.sees(vhost)?;

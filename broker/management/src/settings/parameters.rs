@@ -1,5 +1,5 @@
-//! Runtime parameters. RabbitMQ also offers the limits of virtual hosts and the operator policies in this form, and
-//! definitions contain them in this form.
+//! Runtime parameters: those of shovels and federation, which [`crate::links`] handles. RabbitMQ also offers the limits
+//! of virtual hosts and the operator policies in this form, and definitions contain them in this form.
 
 use std::sync::Arc;
 
@@ -9,12 +9,13 @@ use axum::extract::{Path, State};
 use axum::routing::get;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PolicyReport, VhostReport, Vhosts};
 use holdfast_member::admin::policies::policy as policy_json;
-use holdfast_queue::meta::{Limits, PolicyKind};
+use holdfast_queue::meta::{Component, Limits, ParameterName, PolicyKind};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
 use crate::answers::lists::{Asked, list, one};
 use crate::answers::refusal::Refusal;
+use crate::links::parameters::shown_to;
 use crate::requests::caller::Caller;
 use crate::settings::policies::PolicyBody;
 use crate::users::access::unsupported;
@@ -46,8 +47,13 @@ fn limits_parameter(vhost: &VhostReport) -> Json {
     json!({ "vhost": vhost.name, "component": VHOST_LIMITS, "name": LIMITS, "value": limits_json(&vhost.limits) })
 }
 
+/// The name of a parameter, if it is one of a shovel or of federation.
+pub(crate) fn of_link((component, vhost, name): (&str, &str, &str)) -> Option<ParameterName> {
+    Some(ParameterName { vhost: vhost.to_owned(), component: Component::from_name(component)?, name: name.to_owned() })
+}
+
 impl Management {
-    pub(crate) async fn parameters(&self, vhosts: &Vhosts) -> Result<Vec<Json>, Refusal> {
+    pub(crate) async fn parameters(&self, caller: &Caller, vhosts: &Vhosts) -> Result<Vec<Json>, Refusal> {
         let is_asked = |vhost: &String| match vhosts {
             Vhosts::All => true,
             Vhosts::Named(names) => names.contains(vhost),
@@ -56,9 +62,12 @@ impl Management {
         let limited = self.access().await?.vhosts;
         let limited = limited.iter().filter(|vhost| vhost.limits != Limits::default() && is_asked(&vhost.name));
         let policies = policies.iter().filter(|policy| is_asked(&policy.vhost)).map(policy_parameter);
-        Ok(policies.chain(limited.map(limits_parameter)).collect())
+        let links = self.link_parameters(vhosts.clone()).await?;
+        let links = links.iter().map(|(name, parameter)| shown_to(caller, name, parameter));
+        Ok(policies.chain(limited.map(limits_parameter)).chain(links).collect())
     }
 
+    /// Sets a parameter that is not one of a link.
     pub(crate) async fn set_parameter(
         &self,
         vhost: String,
@@ -86,17 +95,21 @@ impl Management {
         caller: &Caller,
         (component, vhost, name): (&str, &str, &str),
     ) -> Result<Option<Json>, Refusal> {
-        let parameters = self.parameters(&caller.sees(vhost)?).await?;
+        let vhosts = caller.sees(vhost)?;
+        if let Some(name) = of_link((component, vhost, name)) {
+            return Ok(self.link_parameter(&name).await?.map(|parameter| shown_to(caller, &name, &parameter)));
+        }
+        let parameters = self.parameters(caller, &vhosts).await?;
         Ok(parameters.into_iter().find(|it| it["component"] == component && it["name"] == name))
     }
 }
 
 async fn parameters(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
-    list(management.parameters(&caller.visible()).await?, &asked)
+    list(management.parameters(&caller, &caller.visible()).await?, &asked)
 }
 
 async fn parameters_of(State(management): Shared, caller: Caller, Path(of): Path<String>, asked: Asked) -> Answer {
-    let mut found = management.parameters(&caller.visible()).await?;
+    let mut found = management.parameters(&caller, &caller.visible()).await?;
     found.retain(|parameter| parameter["component"] == of.as_str());
     list(found, &asked)
 }
@@ -107,7 +120,7 @@ async fn parameters_in(
     Path((component, vhost)): Path<(String, String)>,
     asked: Asked,
 ) -> Answer {
-    let mut found = management.parameters(&caller.sees(&vhost)?).await?;
+    let mut found = management.parameters(&caller, &caller.sees(&vhost)?).await?;
     found.retain(|parameter| parameter["component"] == component.as_str());
     list(found, &asked)
 }
@@ -137,6 +150,14 @@ async fn put_parameter(
     Path((component, vhost, name)): Named,
     body: Bytes,
 ) -> Answer {
+    if let Some(name) = of_link((&component, &vhost, &name)) {
+        caller.makes_policies_in(&vhost)?;
+        let was_there = management.link_parameter(&name).await?.is_some();
+        // The error for a body of another type would quote it, with its passwords.
+        let body: Json = parse(&body)?;
+        management.put_link_parameter(&caller, name, &body["value"]).await?;
+        return put(was_there);
+    }
     caller.need_administrator()?;
     let was_there = management.parameter(&caller, (&component, &vhost, &name)).await?.is_some();
     management.set_parameter(vhost, (&component, name), &parse::<ParameterBody>(&body)?.value).await?;
@@ -144,6 +165,9 @@ async fn put_parameter(
 }
 
 async fn delete_parameter(State(management): Shared, caller: Caller, Path((component, vhost, name)): Named) -> Answer {
+    if let Some(name) = of_link((&component, &vhost, &name)) {
+        return management.delete_link_parameter(&caller, name).await;
+    }
     caller.need_administrator()?;
     management.parameter(&caller, (&component, &vhost, &name)).await?.ok_or_else(Refusal::missing)?;
     if component == OPERATOR_POLICY {

@@ -20,20 +20,20 @@ use tokio::net::TcpStream;
 use crate::cluster::{Cluster, eventually, uri};
 
 /// Status, `Location`, and body.
-struct Answer {
-    status: u16,
+pub struct Answer {
+    pub status: u16,
     location: Option<String>,
-    body: Value,
+    pub body: Value,
 }
 
 pub struct User<'a> {
-    at: SocketAddr,
-    name: &'a str,
-    password: &'a str,
+    pub at: SocketAddr,
+    pub name: &'a str,
+    pub password: &'a str,
 }
 
 impl User<'_> {
-    async fn call(&self, method: &str, path: &str, body: Value) -> Answer {
+    pub async fn call(&self, method: &str, path: &str, body: Value) -> Answer {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         self.send(method, path, "application/json", body.into()).await
     }
@@ -665,7 +665,7 @@ async fn definitions_come_back(at: &[SocketAddr]) {
     let answer = root.call("POST", "definitions", strange).await;
     let refused = answer.body["refused"].as_array().unwrap();
     let names: Vec<&str> = refused.iter().map(|object| object["name"].as_str().unwrap()).collect();
-    assert_eq!((answer.status, names), (400, vec!["shovel", "s", "q"]));
+    assert_eq!((answer.status, names), (400, vec!["s", "q", "shovel"]));
     assert!(refused.iter().all(|it| !it["reason"].as_str().unwrap().is_empty() && !it.to_string().contains("secret")));
     assert_eq!(root.get("queues/copied/taken").await["durable"], true);
     assert_eq!(root.get("cluster-name").await["name"], "rabbit");
@@ -784,7 +784,7 @@ async fn checks(cluster: &Cluster, at: &[SocketAddr]) {
         ("GET", "health/checks/certificate-expiration/1/days", NONE, 200),
         ("GET", "health/checks/certificate-expiration/1/hours", NONE, 400),
         ("GET", "health/checks/certificate-expiration/9000/years", NONE, 503),
-        ("PUT", "parameters/shovel/%2F/s", json!({}), 501),
+        ("PUT", "parameters/mqtt/%2F/s", json!({}), 501),
         ("GET", "no-such-path", NONE, 404),
         ("POST", "overview", NONE, 405),
     ])

@@ -12,20 +12,20 @@ use lapin::{BasicProperties, Connection, ConnectionProperties};
 
 use crate::cluster::{Cluster, PATIENCE, eventually, uri};
 
-struct Ctl<'a> {
+pub struct Ctl<'a> {
     folder: &'a Path,
     config: std::path::PathBuf,
     name: &'static str,
 }
 
 impl<'a> Ctl<'a> {
-    fn new(name: &'static str, folder: &'a Path, cluster: &Cluster) -> Self {
+    pub fn new(name: &'static str, folder: &'a Path, cluster: &Cluster) -> Self {
         symlink(env!("CARGO_BIN_EXE_holdfast-broker"), folder.join(name)).unwrap();
         Self { folder, config: cluster.members()[0].config.clone(), name }
     }
 
     /// The exit code, and what was printed.
-    fn run(&self, words: &[&str]) -> (i32, String) {
+    pub fn run(&self, words: &[&str]) -> (i32, String) {
         self.fed(words, b"")
     }
 
@@ -40,16 +40,16 @@ impl<'a> Ctl<'a> {
         (done.status.code().unwrap_or_default(), String::from_utf8(text).unwrap())
     }
 
-    fn says(&self, words: &[&str], expected: &str) {
+    pub fn says(&self, words: &[&str], expected: &str) {
         assert_eq!(self.run(words), (0, expected.to_owned()), "{words:?}");
     }
 
-    fn fails(&self, words: &[&str], expected_code: i32, expected: &str) {
+    pub fn fails(&self, words: &[&str], expected_code: i32, expected: &str) {
         let (code, said) = self.run(words);
         assert!(code == expected_code && said.contains(expected), "{words:?}: {code} {said}");
     }
 
-    async fn comes_to_say(&self, words: &[&str], expected: &str) {
+    pub async fn comes_to_say(&self, words: &[&str], expected: &str) {
         eventually(&format!("{words:?}: {expected}"), || async { (self.run(words).1 == expected).then_some(()) }).await;
     }
 }
@@ -140,7 +140,7 @@ async fn rabbitmqctl_prints_what_ansible_modules_expect() {
         (&["authenticate_user", "u", ""], "has another password"),
         (&["set_global_parameter", "internal_cluster_id", "1"], "`internal_cluster_id` is not supported"),
         (&["clear_global_parameter", "region"], "Not Found"),
-        (&["set_parameter", "shovel", "s", "{}"], "`shovel` is not supported"),
+        (&["set_parameter", "mqtt", "s", "{}"], "`mqtt` is not supported"),
         (&["enable_feature_flag", "stream_queue"], "`stream_queue` is not supported"),
         (&["clear_parameter", "vhost-limits", "limits"], "Not Found"),
     ];

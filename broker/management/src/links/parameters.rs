@@ -1,0 +1,121 @@
+//! The parameters of shovels and federation. Only administrators and the author get a value with its passwords.
+
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{ManagementAction, Vhosts};
+use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};
+use holdfast_shovel::guard::Standing;
+use holdfast_shovel::parameters::{self, Invalid};
+use holdfast_shovel::uri::Uri;
+use serde_json::{Value as Json, json};
+
+use crate::Management;
+use crate::answers::refusal::Refusal;
+use crate::requests::caller::Caller;
+
+impl Caller {
+    fn as_author(&self) -> Author {
+        // An administrator with a certificate is no user.
+        if self.name.is_empty() { Author::System } else { Author::User(self.name.clone()) }
+    }
+
+    /// Whether the caller may see the passwords of a parameter, and end its pause.
+    pub(super) fn owns(&self, parameter: &LinkParameter) -> bool {
+        self.is_administrator() || parameter.author == self.as_author()
+    }
+}
+
+pub(super) fn parameter_json(name: &ParameterName, json: &str) -> Json {
+    let value: Json = serde_json::from_str(json).unwrap_or_default();
+    json!({ "vhost": name.vhost, "component": name.component.name(), "name": name.name, "value": value })
+}
+
+/// A parameter as the caller may see it.
+pub(crate) fn shown_to(caller: &Caller, name: &ParameterName, parameter: &LinkParameter) -> Json {
+    match caller.owns(parameter) {
+        true => parameter_json(name, &parameter.json),
+        false => parameter_json(name, &parameters::masked(&parameter.json)),
+    }
+}
+
+/// Checks a value, and returns its URIs, each with its key.
+fn uris_of(name: &ParameterName, json: &str) -> Result<Vec<(&'static str, Uri)>, Invalid> {
+    Ok(match name.component {
+        Component::Shovel => {
+            let shovel = parameters::shovel(json)?;
+            let sources = shovel.source.uris.into_iter().map(|uri| ("src-uri", uri));
+            sources.chain(shovel.destination.uris.into_iter().map(|uri| ("dest-uri", uri))).collect()
+        }
+        Component::Upstream => {
+            // An upstream's URI without a virtual host names that of the parameter.
+            let complete = |uri: Uri| ("uri", Uri { vhost: uri.vhost.or_else(|| Some(name.vhost.clone())), ..uri });
+            parameters::upstream(json)?.uris.into_iter().map(complete).collect()
+        }
+        Component::UpstreamSet => parameters::check_set(json).map(|()| Vec::new())?,
+    })
+}
+
+impl Management {
+    pub(crate) async fn link_parameters(&self, vhosts: Vhosts) -> Result<Vec<(ParameterName, LinkParameter)>, Refusal> {
+        self.ask(manage::LinkParameters { vhosts, only: None }).await
+    }
+
+    pub(crate) async fn link_parameter(&self, name: &ParameterName) -> Result<Option<LinkParameter>, Refusal> {
+        let (vhosts, only) = (Vhosts::Named(vec![name.vhost.clone()]), Some((name.component, name.name.clone())));
+        Ok(self.ask(manage::LinkParameters { vhosts, only }).await?.pop().map(|(_, parameter)| parameter))
+    }
+
+    pub(crate) async fn change_links(&self, command: LinkCommand) -> Result<(), Refusal> {
+        self.change(ManagementAction::ChangeLinks(command)).await
+    }
+
+    /// Sets a parameter, with the caller as its author.
+    pub(crate) async fn put_link_parameter(
+        &self,
+        caller: &Caller,
+        name: ParameterName,
+        value: &Json,
+    ) -> Result<(), Refusal> {
+        let parameter = LinkParameter::new(value.to_string(), caller.as_author());
+        self.check_link(&name, &parameter.json, Some(caller))?;
+        self.change_links(LinkCommand::Put { name, parameter }).await
+    }
+
+    /// Sets a parameter of definitions. It has no user as its author, so it outlives the one who imports it.
+    pub(crate) async fn import_link_parameter(
+        &self,
+        name: ParameterName,
+        value: &Json,
+        paused: Option<Pause>,
+    ) -> Result<(), Refusal> {
+        let json = value.to_string();
+        // The import of a cluster's own export must neither restart a policymaker's link nor give it all rights.
+        if self.link_parameter(&name).await?.is_some_and(|known| known.json == json) {
+            return Ok(());
+        }
+        self.check_link(&name, &json, None)?;
+        let parameter = LinkParameter { paused, ..LinkParameter::new(json, Author::System) };
+        self.change_links(LinkCommand::Put { name, parameter }).await
+    }
+
+    /// Refuses what could never run. The author's rights are checked again whenever a link connects.
+    fn check_link(&self, name: &ParameterName, json: &str, author: Option<&Caller>) -> Result<(), Refusal> {
+        let refused = |why: String| Refusal::bad(format!("{name} is refused: {why}"));
+        let is_administrator = author.is_none_or(Caller::is_administrator);
+        let standing = if is_administrator { Standing::Administrator } else { Standing::Policymaker };
+        for (key, uri) in uris_of(name, json).map_err(|invalid| refused(invalid.0))? {
+            let allowed = self.guard.check_uri(&uri, standing);
+            allowed.map_err(|trouble| refused(format!("`{key}`: {}: {}", trouble.cause, trouble.advice)))?;
+            let vhost = uri.vhost();
+            match author.filter(|author| uri.host.is_none() && !author.may_enter(vhost)) {
+                Some(author) if is_administrator && !author.has_vhost(vhost) => {
+                    return Err(refused(format!("`{key}`: there is no vhost '{vhost}'")));
+                }
+                Some(Caller { name: user, .. }) => {
+                    return Err(refused(format!("`{key}`: user '{user}' may not connect to vhost '{vhost}'")));
+                }
+                None => {}
+            }
+        }
+        Ok(())
+    }
+}
