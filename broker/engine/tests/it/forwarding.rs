@@ -28,6 +28,7 @@ struct Held {
 /// Consumes from the queue `q`.
 fn source(cluster: &mut Cluster, at: usize, once: &mut Once) -> Client {
     let mut client = cluster.client(at);
+    client.qos(cluster, 5);
     let mut method = consume("q", "link", false);
     if let Method::BasicConsume { arguments, .. } = &mut method {
         *arguments = once.consumer_arguments(&client.server_properties, &FieldTable::default());
@@ -110,20 +111,21 @@ fn drain(cluster: &mut Cluster, client: &mut Client, queue: &str) -> Vec<String>
 
 #[test]
 fn messages_that_return_from_a_dead_runner_are_not_stored_again() {
-    let (mut cluster, mut user) = filled(Cluster::ready(3), &["1", "2"]);
+    let (mut cluster, mut user) = filled(Cluster::ready(3), &["1", "2", "3", "4", "5"]);
     let mut old = once();
     let (mut from, mut to) = (source(&mut cluster, 1, &mut old), destination(&mut cluster, 1, &mut old));
+    // The destination gets only two of the five.
     for _ in 0..2 {
         let copy = take(&mut cluster, &mut from, &old).copy(TO, &old);
         assert_eq!(send(&mut cluster, &mut to, copy), STORED);
     }
     assert!(old.repeats_nothing());
-    cluster.kill(1);
+    cluster.lose_power(1);
     cluster.run(Duration::from_secs(3));
     let mut new = once();
     let (mut from, mut to) = (source(&mut cluster, 2, &mut new), destination(&mut cluster, 2, &mut new));
-    for expected in [("3", STORED), ("4", STORED), ("1", KNOWN), ("2", KNOWN)] {
-        if expected.1 == STORED {
+    for expected in [("6", STORED), ("7", STORED), ("1", KNOWN), ("2", KNOWN), ("3", STORED)] {
+        if expected.0 > "5" {
             user.publish(&mut cluster, "q", expected.0);
         }
         let mut held = take(&mut cluster, &mut from, &new);
@@ -131,7 +133,7 @@ fn messages_that_return_from_a_dead_runner_are_not_stored_again() {
         assert_eq!((held.body.as_str(), answer), expected);
         from.ack(&mut cluster, held.tag, true);
     }
-    assert_eq!(drain(&mut cluster, &mut user, "to"), ["1", "2", "3", "4"]);
+    assert_eq!(drain(&mut cluster, &mut user, "to"), ["1", "2", "6", "7", "3"]);
 }
 
 #[test]
@@ -246,6 +248,7 @@ fn properties_arrive_as_they_were_published() {
         let got = user.call(&mut cluster, 1, Method::BasicGet { queue: short("to"), no_ack: true });
         assert!(matches!(got, Method::BasicGetOk { .. }), "{got:?}");
         assert!(user.properties_and_body(&mut cluster).0 == own);
+        from.ack(&mut cluster, held.tag, true);
     }
 }
 

@@ -70,6 +70,8 @@ impl Source {
     }
 
     fn note(&mut self, from: &Provenance, now_ms: u64) {
+        // The source is new if it had no ids.
+        (self.run, self.used_ms) = (from.run, now_ms);
         let is_kept = from.is_repeated || self.kept.contains_key(&from.message);
         #[cfg(feature = "mutants")]
         let is_kept = is_kept && !is_planted(Mutant::OldRunAccepted);

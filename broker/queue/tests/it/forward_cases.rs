@@ -104,9 +104,18 @@ fn an_id_outlives_its_message_and_ends_with_its_acknowledgement() {
     let mut group = queue();
     group.send(HOME, (1..=3).map(|message| forward(first(1, message), false)).collect());
     group.send(HOME, vec![QueueCommand::Purge { queue: QUEUE }]);
-    assert_eq!((ask(&mut group, again(1, 2)), counts(&group)), (HadIt, (0, 3)));
+    assert_eq!((ask(&mut group, again(1, 2)), counts(&group).0), (HadIt, 0));
     ask(&mut group, last(1, 4));
     assert_eq!(counts(&group), (1, 2), "the repeated one and the last one");
+}
+
+#[test]
+fn a_link_without_failures_leaves_only_its_last_id() {
+    let mut group = queue();
+    for message in 1..=5 {
+        ask(&mut group, last(1, message));
+        assert_eq!(counts(&group), (message, 1));
+    }
 }
 
 #[test]

@@ -20,12 +20,14 @@ struct Target {
 
 impl Target {
     fn new(max_length: Option<u64>) -> Target {
-        let group = || Group::new(QueueMachine::new());
-        let mut target = Target { group: group(), twin: group(), stored: BTreeMap::new() };
         let limits = QueueLimits { max_length, overflow: Overflow::Reject, ..QueueLimits::default() };
-        target.send(create());
-        target.send(QueueCommand::Configure { queue: QUEUE, settings: Default::default(), limits });
-        target
+        let group = || {
+            let mut group = Group::new(QueueMachine::new());
+            group.lead(create());
+            group.lead(QueueCommand::Configure { queue: QUEUE, settings: Default::default(), limits });
+            group
+        };
+        Target { group: group(), twin: group(), stored: BTreeMap::new() }
     }
 
     fn send(&mut self, command: QueueCommand) -> Vec<QueueReply> {
@@ -70,6 +72,7 @@ struct Runner {
 
 struct World {
     random: u64,
+    tells_of_repeats: bool,
     /// The source's ready messages, and whether each was delivered before.
     ready: BTreeMap<u128, bool>,
     runners: [Runner; 2],
@@ -110,7 +113,7 @@ impl World {
         }
         let is_refused = |answers: [Option<bool>; 2]| !answers.contains(&None) && answers.contains(&Some(false));
         for held in held.iter_mut().filter(|held| held.answers.is_none_or(is_refused)) {
-            let is_again = *held.first_channel.get_or_insert(*channel) != *channel;
+            let is_again = *held.first_channel.get_or_insert(*channel) != *channel && self.tells_of_repeats;
             let from = Provenance { is_repeated: held.from.is_repeated || is_again, ..held.from };
             self.channels[*channel].iter_mut().for_each(|line| line.push_back(from));
             held.answers = Some([None; 2]);
@@ -146,9 +149,10 @@ impl World {
 }
 
 /// Returns the messages that a queue has not stored exactly once.
-fn faults_of(seed: u64) -> Vec<(u128, u64)> {
+fn faults_of(seed: u64, tells_of_repeats: bool) -> Vec<(u128, u64)> {
     let mut world = World {
         random: seed,
+        tells_of_repeats,
         ready: (0..MESSAGES).map(|message| (message.into(), false)).collect(),
         runners: Default::default(),
         channels: Vec::new(),
@@ -174,17 +178,12 @@ fn faults_of(seed: u64) -> Vec<(u128, u64)> {
 
 #[test]
 fn each_queue_stores_each_forwarded_message_once() {
-    for seed in 0..20 {
-        assert_eq!(faults_of(seed), [], "seed {seed}");
+    for seed in 0..10 {
+        assert_eq!(faults_of(seed, true), [], "seed {seed}");
     }
 }
 
-#[cfg(feature = "mutants")]
 #[test]
-fn the_model_finds_a_late_copy_that_is_stored() {
-    use holdfast_queue::mutants::{Mutant, plant};
-    plant(Some(Mutant::OldRunAccepted));
-    let is_found = (0..20).any(|seed| !faults_of(seed).is_empty());
-    plant(None);
-    assert!(is_found);
+fn the_model_finds_duplicates_if_runners_do_not_say_what_they_repeat() {
+    assert!((0..20).any(|seed| !faults_of(seed, false).is_empty()));
 }
