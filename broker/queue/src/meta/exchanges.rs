@@ -8,9 +8,10 @@ use super::state::{ExchangeInfo, ExchangeKind, Vhost};
 use crate::arguments::{Arguments, Value};
 use crate::ids::{QueueId, SessionId};
 use crate::machine::ApplyMeta;
-use crate::router::{Target, weight};
+use crate::router::{MAX_HOPS, Target, weight};
 use crate::version::MachineVersion;
 use bytes::Bytes;
+use std::ops::Range;
 
 /// The exchanges that exist in every virtual host (AMQP 0-9-1 §3.1.3.1, and RabbitMQ's `amq.headers`).
 const DECLARED: [(&str, ExchangeKind); 6] = [
@@ -104,7 +105,9 @@ impl MetaMachine {
         let as_in_rabbitmq = self.version >= MachineVersion::COMPARED_AS_IN_RABBITMQ;
         let Some(kind) = ExchangeKind::from_name(kind, self.version) else {
             let code = if as_in_rabbitmq { 406 } else { 503 };
-            return Err(Refusal { code, text: format!("unknown exchange type '{kind}'") });
+            let is_coming = kind == ExchangeKind::FederationUpstream.name();
+            let advice = if is_coming { ": it is supported once all members run this release" } else { "" };
+            return Err(Refusal { code, text: format!("unknown exchange type '{kind}'{advice}") });
         };
         if name.is_empty() && as_in_rabbitmq {
             return Err(default_exchange_refusal());
@@ -135,6 +138,12 @@ impl MetaMachine {
         if rule == ExchangeKind::ConsistentHash && has("hash-header") && has("hash-property") {
             let text =
                 format!("exchange '{name}' in vhost '{vhost}': hash-header and hash-property are mutually exclusive");
+            return Err(Refusal { code: 406, text });
+        }
+        if kind == ExchangeKind::FederationUpstream
+            && info.arguments.get(MAX_HOPS).and_then(Value::as_integer).is_none()
+        {
+            let text = format!("exchange '{name}' in vhost '{vhost}': the argument {MAX_HOPS} must be a whole number");
             return Err(Refusal { code: 406, text });
         }
         self.vhost_mut(vhost)?;
@@ -206,16 +215,7 @@ impl MetaMachine {
         let kind = state.exchanges.remove(name).map(|info| info.kind);
         for destination in destinations {
             let Some(bindings) = state.bindings.get_mut(&destination) else { continue };
-            // Bindings are sorted by the name of their source, so all bindings from this exchange lie between these two
-            // bounds.
-            let least = |source: String| Binding {
-                source,
-                destination: destination.clone(),
-                routing_key: Bytes::new(),
-                arguments: Arguments::default(),
-            };
-            let from_it = least(name.to_owned())..least(format!("{name}\0"));
-            bindings.extract_if(from_it, |_| true).for_each(drop);
+            bindings.extract_if(between(name, &destination), |_| true).for_each(drop);
             if bindings.is_empty() {
                 state.bindings.remove(&destination);
             }
@@ -224,6 +224,13 @@ impl MetaMachine {
         self.router.remove_exchange(vhost, name);
         self.exchange_dropped(vhost, name, kind.unwrap_or_default());
         unused
+    }
+
+    /// All bindings that have this exchange as their source.
+    pub fn bindings_from(&self, vhost: &str, name: &str) -> impl Iterator<Item = &Binding> {
+        let all = self.vhost(vhost).map(|vhost| &vhost.bindings);
+        let to = move |destination| Some(all?.get(&destination)?.range(between(name, &destination)));
+        self.destinations_of(vhost, name).into_iter().filter_map(to).flatten()
     }
 
     /// The queues and exchanges to which an exchange has bindings.
@@ -318,6 +325,17 @@ impl MetaMachine {
     }
 }
 
+/// Bindings are sorted by the name of their source, so all from `source` to `destination` lie in this range.
+fn between(source: &str, destination: &Destination) -> Range<Binding> {
+    let least = |source: String| Binding {
+        source,
+        destination: destination.clone(),
+        routing_key: Bytes::new(),
+        arguments: Arguments::default(),
+    };
+    least(source.to_owned())..least(format!("{source}\0"))
+}
+
 fn default_exchange_refusal() -> Refusal {
     Refusal { code: 403, text: "operation not permitted on the default exchange".to_owned() }
 }
@@ -351,7 +369,13 @@ fn check_equivalent(vhost: &str, name: &str, present: &ExchangeInfo, asked: &Exc
             return Err(inequivalent(flag, &what, &boolean(asked), &boolean(present)));
         }
     }
-    inequivalent_arguments(&what, [ALTERNATE, "x-delayed-type"], &asked.arguments, &present.arguments)
+    let hops = (present.kind == ExchangeKind::FederationUpstream).then_some(MAX_HOPS);
+    inequivalent_arguments(
+        &what,
+        [ALTERNATE, "x-delayed-type"].into_iter().chain(hops),
+        &asked.arguments,
+        &present.arguments,
+    )
 }
 
 fn quoted(kind: ExchangeKind) -> String {

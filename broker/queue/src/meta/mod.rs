@@ -9,6 +9,7 @@ mod command;
 mod delayed;
 mod effect;
 mod exchanges;
+mod federation;
 mod first_copies;
 mod global_parameters;
 mod in_place;
@@ -40,6 +41,7 @@ pub use archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Prom
 pub use balance::Relocation;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};
+pub use federation::Upstreams;
 pub use global_parameters::CLUSTER_NAME;
 pub use in_place::Restoring;
 pub use links::{Author, Component, LinkCommand, LinkParameter, ParameterName, Pause};

@@ -8,6 +8,8 @@ mod plain;
 
 use super::command::MetaCommand;
 use super::effect::Refusal;
+use super::federation::UPSTREAM_PATTERN;
+use crate::arguments::Value;
 use backtracking::Backtracking;
 use plain::Plain;
 
@@ -70,7 +72,10 @@ impl MetaCommand {
         let check = |text: &String| Pattern::bounded(text).map(drop);
         let checked = match self {
             MetaCommand::PutPolicy { name, policy, .. } => {
-                check(&policy.pattern).map_err(|why| format!("policy '{name}': {why}"))
+                let of_upstreams = policy.definition.get(UPSTREAM_PATTERN).and_then(Value::as_text);
+                check(&policy.pattern)
+                    .and_then(|()| of_upstreams.map_or(Ok(()), |text| Pattern::bounded(text).map(drop)))
+                    .map_err(|why| format!("policy '{name}': {why}"))
             }
             MetaCommand::SetPermissions { configure, write, read, .. } => {
                 [configure, write, read].into_iter().try_for_each(check)

@@ -2,6 +2,7 @@
 
 use super::effect::{Change, MetaReply, Refusal};
 use super::exchanges::ALTERNATE;
+use super::federation::Upstreams;
 use super::machine::{MetaMachine, Outcome};
 use super::pattern::Pattern;
 use super::policy_keys::{self, Promote, Replication};
@@ -93,6 +94,7 @@ impl NewPolicy {
 pub struct Policy {
     asked: NewPolicy,
     pattern: Pattern,
+    pub(super) upstreams: Option<Upstreams>,
 }
 
 impl Policy {
@@ -106,7 +108,7 @@ impl Policy {
             return Err("the policy needs a name".to_owned());
         }
         policy_keys::check(&asked.definition, is_operator, version)?;
-        Ok(Policy { pattern: Pattern::new(&asked.pattern)?, asked })
+        Ok(Policy { pattern: Pattern::new(&asked.pattern)?, upstreams: Upstreams::of(&asked.definition)?, asked })
     }
 
     fn fits(&self, name: &str, covers: impl Fn(&NewPolicy) -> bool) -> bool {
@@ -127,7 +129,8 @@ impl Codec for Policy {
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let asked = NewPolicy::decode(input)?;
         let pattern = Pattern::new(&asked.pattern).map_err(|_| DecodeError::Invalid("a policy's pattern"))?;
-        Ok(Policy { asked, pattern })
+        let upstreams = Upstreams::of(&asked.definition).map_err(|_| DecodeError::Invalid("a policy's upstreams"))?;
+        Ok(Policy { asked, pattern, upstreams })
     }
 }
 
@@ -178,7 +181,12 @@ impl Vhost {
         if !self.policies.values().any(|policy| policy.asked.definition.get(key).is_some()) {
             return None;
         }
-        self.best(PolicyKind::User, exchange, NewPolicy::covers_exchanges)?.1.asked.definition.get(key)
+        self.exchange_policy(exchange)?.asked.definition.get(key)
+    }
+
+    /// The user policy that applies to an exchange.
+    pub(super) fn exchange_policy(&self, exchange: &str) -> Option<&Policy> {
+        Some(self.best(PolicyKind::User, exchange, NewPolicy::covers_exchanges)?.1)
     }
 
     fn effective(&self, name: &str, covers: impl Fn(&NewPolicy) -> bool) -> Option<EffectivePolicy> {

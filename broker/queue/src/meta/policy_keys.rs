@@ -1,5 +1,6 @@
 //! The keys of policies, their permitted values, and how the replication keys are combined.
 
+use super::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use super::replication::MAX_REPLICAS;
 use crate::arguments::{Arguments, Value};
 use crate::version::MachineVersion;
@@ -59,7 +60,7 @@ const POSITIVE: Kind = Kind::Number { least: 1, most: i64::MAX };
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
-static KEYS: [Key; 33] = [
+static KEYS: [Key; 36] = [
     key("alternate-exchange", Kind::Text, Merge::UserOnly, SECOND),
     key("consumer-timeout", NOT_NEGATIVE, Merge::SmallerButZero, SECOND),
     key("dead-letter-exchange", Kind::Text, Merge::UserOnly, SECOND),
@@ -70,6 +71,9 @@ static KEYS: [Key; 33] = [
     key("delayed-retry-type", Kind::OneOf(&["disabled", "all", "failed", "returned"]), Merge::Operator, SECOND),
     key("delivery-limit", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("expires", POSITIVE, Merge::Smaller, SECOND),
+    key(UPSTREAM, Kind::Text, Merge::UserOnly, MachineVersion::LINKS),
+    key(UPSTREAM_PATTERN, Kind::Text, Merge::UserOnly, MachineVersion::LINKS),
+    key(UPSTREAM_SET, Kind::Text, Merge::UserOnly, MachineVersion::LINKS),
     key("ha-mode", Kind::OneOf(&["all", "exactly", "nodes"]), Merge::Operator, FIRST),
     key("ha-params", Kind::HaParams, Merge::Operator, FIRST),
     key("ha-promote-on-failure", PROMOTE, Merge::Operator, FIRST),

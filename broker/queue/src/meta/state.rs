@@ -98,9 +98,12 @@ pub enum ExchangeKind {
     /// Messages with an `x-delay` header wait in a queue of the exchange. Then they are routed by the rule that
     /// `x-delayed-type` names.
     Delayed,
+    /// All bindings are selected, unless the message has made all its hops or has been at the downstream before. A
+    /// federation link declares such an exchange at its upstream.
+    FederationUpstream,
 }
 
-codec_enum!(ExchangeKind, "exchange kind" { 1 => Direct, 2 => Fanout, 3 => Topic, 4 => Headers, 5 => ConsistentHash, 6 => ModulusHash, 7 => Random, 8 => Delayed });
+codec_enum!(ExchangeKind, "exchange kind" { 1 => Direct, 2 => Fanout, 3 => Topic, 4 => Headers, 5 => ConsistentHash, 6 => ModulusHash, 7 => Random, 8 => Delayed, 9 => FederationUpstream });
 
 impl ExchangeKind {
     /// The name that clients use, for example `direct`.
@@ -114,10 +117,11 @@ impl ExchangeKind {
             ExchangeKind::ModulusHash => "x-modulus-hash",
             ExchangeKind::Random => "x-random",
             ExchangeKind::Delayed => "x-delayed-message",
+            ExchangeKind::FederationUpstream => "x-federation-upstream",
         }
     }
 
-    const ALL: [ExchangeKind; 8] = [
+    const ALL: [ExchangeKind; 9] = [
         ExchangeKind::Direct,
         ExchangeKind::Fanout,
         ExchangeKind::Topic,
@@ -126,12 +130,20 @@ impl ExchangeKind {
         ExchangeKind::ModulusHash,
         ExchangeKind::Random,
         ExchangeKind::Delayed,
+        ExchangeKind::FederationUpstream,
     ];
 
     /// The kind with this name, if it exists in this machine version.
     pub fn from_name(name: &str, version: MachineVersion) -> Option<ExchangeKind> {
-        let all = if version >= MachineVersion::HASH_EXCHANGES { &Self::ALL[..] } else { &Self::ALL[..4] };
-        all.iter().copied().find(|kind| kind.name() == name)
+        Self::ALL.into_iter().find(|kind| kind.name() == name && kind.since() <= version)
+    }
+
+    fn since(self) -> MachineVersion {
+        match self {
+            Self::Direct | Self::Fanout | Self::Topic | Self::Headers => MachineVersion::OLDEST,
+            Self::ConsistentHash | Self::ModulusHash | Self::Random | Self::Delayed => MachineVersion::HASH_EXCHANGES,
+            Self::FederationUpstream => MachineVersion::LINKS,
+        }
     }
 }
 
@@ -156,7 +168,8 @@ impl ExchangeInfo {
             return Some(self.kind);
         }
         let named = self.arguments.get("x-delayed-type").and_then(Value::as_text)?;
-        ExchangeKind::ALL.into_iter().find(|kind| kind.name() == named && *kind != ExchangeKind::Delayed)
+        let kind = ExchangeKind::ALL.into_iter().find(|kind| kind.name() == named)?;
+        (!matches!(kind, ExchangeKind::Delayed | ExchangeKind::FederationUpstream)).then_some(kind)
     }
 }
 

@@ -90,6 +90,17 @@ impl QueueMachine {
         1.0 - queue.usage.backlog.share_at(now_ms)
     }
 
+    /// True if the queue is empty, and a consumer of priority 0 or more has room. Only then does a federated queue take
+    /// messages from its upstream. Federation links themselves consume with priority -1.
+    pub fn wants_messages(&self, queue: QueueId) -> bool {
+        let Some(queue) = self.queues.get(&queue).filter(|queue| queue.ready.is_empty()) else { return false };
+        let waits = |id| queue.consumers.get(&id).is_some_and(|consumer| consumer.priority >= 0 && consumer.has_room());
+        if queue.limits.single_active {
+            return queue.single_active().is_some_and(waits);
+        }
+        queue.rotation.places().any(|(id, _)| waits(id))
+    }
+
     /// How fast the numbers of ready and of unsettled messages grow, in messages per 1,000 seconds.
     pub fn growth(&self, queue: QueueId, now_ms: u64) -> (i64, i64) {
         let Some(usage) = self.queues.get(&queue).map(|queue| &queue.usage) else { return (0, 0) };

@@ -1,10 +1,12 @@
 //! Routing: finds the queues for an exchange and routing key.
 
+mod downstream;
 mod headers;
 mod one_of;
 mod targets;
 mod topic;
 
+pub(crate) use downstream::MAX_HOPS;
 pub(crate) use one_of::weight;
 pub(crate) use targets::Target;
 
@@ -14,6 +16,7 @@ use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, Refusal, Vho
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use bytes::Bytes;
+use downstream::Downstream;
 use one_of::OneOf;
 use std::collections::{BTreeMap, BTreeSet};
 use targets::Targets;
@@ -48,6 +51,8 @@ struct Exchange {
     alternate: Option<String>,
     /// The queue of an exchange with delays, for messages that are not due yet.
     delays: Option<QueueId>,
+    /// The cluster for which an exchange of the type `x-federation-upstream` collects messages.
+    downstream: Option<Box<Downstream>>,
 }
 
 #[derive(Clone, Debug)]
@@ -66,7 +71,7 @@ pub struct Publication<'a> {
     pub exchange: &'a str,
     /// The routing key, and the keys in the `CC` and `BCC` headers.
     pub routing_keys: &'a [&'a [u8]],
-    /// Returns the message headers. Only called if the route includes a headers exchange or one with delays.
+    /// Returns the message headers. Only called if the route includes an exchange that reads them.
     pub headers: &'a dyn Fn() -> Arguments,
     /// Returns a property by its name, such as `message_id`. Only called if the route includes an exchange that hashes
     /// a property.
@@ -147,7 +152,7 @@ impl Router {
     pub(crate) fn add_exchange(&mut self, vhost: &str, name: &str, info: &ExchangeInfo, alternate: Option<String>) {
         let rules = match info.rule().unwrap_or_default() {
             ExchangeKind::Direct => Rules::Direct(BTreeMap::new()),
-            ExchangeKind::Fanout => Rules::Fanout(Targets::default()),
+            ExchangeKind::Fanout | ExchangeKind::FederationUpstream => Rules::Fanout(Targets::default()),
             ExchangeKind::Topic => Rules::Topic(TopicTrie::default()),
             ExchangeKind::Headers => Rules::Headers(Vec::new()),
             kind @ (ExchangeKind::ConsistentHash | ExchangeKind::ModulusHash | ExchangeKind::Random) => {
@@ -156,7 +161,9 @@ impl Router {
             // `rule` never returns this kind: it returns the rule that `x-delayed-type` names instead.
             ExchangeKind::Delayed => Rules::Direct(BTreeMap::new()),
         };
-        let exchange = Exchange { rules, bindings: 0, internal: info.internal, alternate, delays: None };
+        let downstream =
+            (info.kind == ExchangeKind::FederationUpstream).then(|| Box::new(Downstream::of(&info.arguments)));
+        let exchange = Exchange { rules, bindings: 0, internal: info.internal, alternate, delays: None, downstream };
         self.vhosts.entry(vhost.to_owned()).or_default().exchanges.insert(name.to_owned(), exchange);
     }
 
@@ -320,12 +327,16 @@ impl<'a> Walk<'a, '_> {
         let before = (self.queues.len(), self.onward.len());
         if name.is_empty() {
             self.name_queues();
-        } else {
+        } else if exchange.downstream.as_ref().is_none_or(|downstream| downstream.wants(self.headers())) {
             self.by_rules(&exchange.rules);
         }
         if (self.queues.len(), self.onward.len()) == before {
             self.onward.extend(exchange.alternate.as_deref());
         }
+    }
+
+    fn headers(&mut self) -> &Arguments {
+        self.headers.get_or_insert_with(self.publication.headers)
     }
 
     /// True if the message has to wait. After the wait, its `x-delay` header is negative, so it does not wait again.

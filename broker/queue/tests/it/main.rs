@@ -8,6 +8,7 @@ mod balance_cases;
 mod codec_bytes;
 mod declare_cases;
 mod delay_cases;
+mod federation_cases;
 mod forward_cases;
 mod forward_model;
 mod global_parameter_cases;
