@@ -2,7 +2,7 @@
 
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_session::Refusal;
-use holdfast_wire::{FieldTable, FieldValue, ReplyCode};
+use holdfast_wire::{FieldArray, FieldTable, FieldValue, ReplyCode};
 
 pub(crate) fn arguments_of(table: &FieldTable) -> Arguments {
     Arguments(table.iter().map(|(name, value)| (name.to_string(), value_of(value))).collect())
@@ -27,6 +27,34 @@ fn value_of(value: FieldValue) -> Value {
         FieldValue::Timestamp(value) => Value::Timestamp(value),
         FieldValue::Table(table) => Value::Table(arguments_of(&table)),
         FieldValue::Void => Value::Void,
+    }
+}
+
+/// Leaves out names that are too long for the protocol. Only the management API can have set them.
+pub(crate) fn table_of(arguments: &Arguments) -> FieldTable {
+    let fitting = arguments.iter().filter(|(name, _)| u8::try_from(name.len()).is_ok());
+    FieldTable::from_entries(fitting.map(|(name, value)| (name, field_of(value)))).unwrap_or_default()
+}
+
+fn field_of(value: &Value) -> FieldValue {
+    match value {
+        Value::Bool(value) => FieldValue::Bool(*value),
+        Value::I8(value) => FieldValue::I8(*value),
+        Value::U8(value) => FieldValue::U8(*value),
+        Value::I16(value) => FieldValue::I16(*value),
+        Value::U16(value) => FieldValue::U16(*value),
+        Value::I32(value) => FieldValue::I32(*value),
+        Value::U32(value) => FieldValue::U32(*value),
+        Value::I64(value) => FieldValue::I64(*value),
+        Value::F32(bits) => FieldValue::F32(f32::from_bits(*bits)),
+        Value::F64(bits) => FieldValue::F64(f64::from_bits(*bits)),
+        Value::Decimal(scale, value) => FieldValue::Decimal { scale: *scale, value: *value },
+        Value::LongString(value) => FieldValue::LongStr(value.clone()),
+        Value::Binary(value) => FieldValue::Octets(value.clone()),
+        Value::Array(values) => FieldValue::Array(FieldArray::from_values(values.iter().map(field_of))),
+        Value::Timestamp(value) => FieldValue::Timestamp(*value),
+        Value::Table(table) => FieldValue::Table(table_of(table)),
+        Value::Void => FieldValue::Void,
     }
 }
 

@@ -1,17 +1,115 @@
 //! The federation links that policies and upstreams ask for, and what each is told of its local exchange or queue.
 
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::MetaMachine;
-use holdfast_queue::queue::QueueMachine;
-use holdfast_shovel::federation::Local;
-use holdfast_shovel::plan::LinkName;
+use std::collections::BTreeMap;
 
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::{Component, LinkParameter, MetaMachine, Upstreams};
+use holdfast_queue::queue::QueueMachine;
+use holdfast_shovel::federation::{Binding, Declaration, Local};
+use holdfast_shovel::parameters::{self, Invalid};
+use holdfast_shovel::plan::{LinkKind, LinkName, Plan, Upstream};
+use holdfast_shovel::status::Trouble;
+use holdfast_wire::ShortStr;
+
+use crate::amqp::arguments::table_of;
 use crate::shovels::definitions::Definition;
 
-pub(super) fn links(_: &MetaMachine) -> Vec<(LinkName, Definition)> {
-    Vec::new()
+/// An upstream by its name, with the definition of each of its links.
+type Defined = (String, Definition);
+
+/// Every federation link, on whichever member it runs.
+pub(super) fn links(meta: &MetaMachine) -> Vec<(LinkName, Definition)> {
+    let mut links = Vec::new();
+    for (vhost, _) in meta.vhosts() {
+        if meta.link_parameters_of(vhost, Component::Upstream).next().is_none() {
+            continue;
+        }
+        let exchanges = meta.federated_exchanges(vhost).map(|(name, upstreams)| (name, upstreams, true));
+        let queues = meta.federated_queues(vhost).map(|(name, upstreams)| (name, upstreams, false));
+        let mut known: BTreeMap<(u8, &str), Vec<Defined>> = BTreeMap::new();
+        for (local, upstreams, is_exchange) in exchanges.chain(queues) {
+            let key = match upstreams {
+                Upstreams::One(name) => (0, name.as_str()),
+                Upstreams::Set(name) => (1, name.as_str()),
+                Upstreams::Matching(pattern) => (2, pattern.text()),
+            };
+            for (name, definition) in known.entry(key).or_insert_with(|| named(meta, vhost, upstreams)) {
+                let kind = kind_of(local, is_exchange, definition);
+                links.push((LinkName { vhost: vhost.to_owned(), name: name.clone(), kind }, definition.clone()));
+            }
+        }
+    }
+    links
 }
 
-pub(super) fn local(_: &LinkName, _: &MetaMachine, _: Option<(QueueId, &QueueMachine)>) -> Option<Local> {
-    None
+fn kind_of(local: &str, is_exchange: bool, definition: &Definition) -> LinkKind {
+    let other_name = match &definition.plan {
+        Ok(Plan::Federation(upstream)) if is_exchange => upstream.exchange.as_deref(),
+        Ok(Plan::Federation(upstream)) => upstream.queue.as_deref(),
+        _ => None,
+    };
+    let (local, upstream) = (local.to_owned(), other_name.unwrap_or(local).to_owned());
+    if is_exchange { LinkKind::Exchange { local, upstream } } else { LinkKind::Queue { local, upstream } }
+}
+
+/// The upstreams that a policy names, as far as they exist.
+fn named(meta: &MetaMachine, vhost: &str, upstreams: &Upstreams) -> Vec<Defined> {
+    let parameter = |name: &str| meta.link_parameter(vhost, Component::Upstream, name);
+    let as_it_is =
+        |name: &str, it: &LinkParameter| (name.to_owned(), define(vhost, it, parameters::upstream(&it.json)));
+    match upstreams {
+        Upstreams::One(name) => parameter(name).map(|it| as_it_is(name, it)).into_iter().collect(),
+        Upstreams::Matching(pattern) => {
+            let all = meta.link_parameters_of(vhost, Component::Upstream);
+            all.filter(|(name, _)| pattern.matches(name)).map(|(name, it)| as_it_is(name, it)).collect()
+        }
+        Upstreams::Set(set) => {
+            let Some(set) = meta.link_parameter(vhost, Component::UpstreamSet, set) else { return Vec::new() };
+            let items = parameters::upstreams_of_set(&set.json, &|name| parameter(name).map(|it| it.json.as_str()));
+            let item = |(name, upstream): (String, Upstream)| {
+                let definition = define(vhost, parameter(&name)?, Ok(upstream));
+                Some((name, definition))
+            };
+            items.unwrap_or_default().into_iter().filter_map(item).collect()
+        }
+    }
+}
+
+fn define(vhost: &str, parameter: &LinkParameter, upstream: Result<Upstream, Invalid>) -> Definition {
+    let plan = upstream.map(|mut upstream| {
+        // As in RabbitMQ, a URI without a path means the virtual host of the same name.
+        for uri in upstream.uris.iter_mut().filter(|uri| uri.vhost.is_none() && vhost != "/") {
+            uri.vhost = Some(vhost.to_owned());
+        }
+        Plan::Federation(Box::new(upstream))
+    });
+    let plan = plan.map_err(|invalid| Trouble {
+        cause: format!("the upstream's parameter cannot be used: {invalid}"),
+        advice: "set the parameter again".into(),
+    });
+    Definition { plan, author: parameter.author.clone(), paused: parameter.paused, revision: parameter.revision }
+}
+
+/// The present state of a link's local exchange or queue. `queue` is that queue, and the machine that holds it.
+pub(super) fn local(name: &LinkName, meta: &MetaMachine, queue: Option<(QueueId, &QueueMachine)>) -> Option<Local> {
+    match &name.kind {
+        LinkKind::Shovel => None,
+        LinkKind::Exchange { local, .. } => {
+            let info = meta.exchange(&name.vhost, local).ok()?;
+            let (kind, arguments) = (info.kind.name(), table_of(&info.arguments));
+            let bindings = meta.bindings_from(&name.vhost, local).filter_map(|binding| {
+                let key = ShortStr::new(binding.routing_key.clone()).ok()?;
+                Some(Binding { key, arguments: table_of(&binding.arguments) })
+            });
+            let declared = Declaration { kind, durable: info.durable, auto_delete: info.auto_delete, arguments };
+            Some(Local::Exchange { declared, bindings: bindings.collect() })
+        }
+        LinkKind::Queue { .. } => {
+            let (id, machine) = queue?;
+            let info = meta.queue(id)?;
+            let arguments = table_of(&info.arguments);
+            let declared = Declaration { kind: "", durable: info.durable, auto_delete: info.auto_delete, arguments };
+            Some(Local::Queue { declared, is_wanted: machine.wants_messages(id) })
+        }
+    }
 }
