@@ -45,6 +45,8 @@ mod relays;
 mod replies;
 mod sessions;
 mod short_lived;
+mod shovel_guards;
+mod shovels;
 mod synchronising;
 mod tenants;
 mod test_cluster;

@@ -63,9 +63,20 @@ impl Cluster {
 
     /// As [`Cluster::start`], with more arguments for `dev`.
     pub async fn start_with(args: &[&str]) -> Self {
+        Self::start_by(program(), args).await
+    }
+
+    /// As [`Cluster::start`]. The members' logs go to this file.
+    pub async fn start_logging_to(log: &Path) -> Self {
+        let mut command = program();
+        command.stderr(std::fs::File::create(log).unwrap());
+        Self::start_by(command, &[]).await
+    }
+
+    async fn start_by(command: Command, args: &[&str]) -> Self {
         let temporary = tempfile::tempdir().unwrap();
         let dir = temporary.path().join("cluster");
-        let child = spawn_dev(program(), &dir, args);
+        let child = spawn_dev(command, &dir, args);
         let mut cluster = Self::wait_for(child, PathBuf::from("/"), &dir).await;
         cluster.temporary = Some(temporary);
         cluster

@@ -32,6 +32,7 @@ mod restore;
 mod restore_api;
 mod restored_deadlines;
 mod scrubbing;
+mod shovels;
 mod single;
 mod standby;
 mod starting;

@@ -143,7 +143,7 @@ async fn metrics(cluster: &Cluster) {
     assert_eq!(sum(&detailed, "rabbitmq_detailed_queue_consumers{vhost=\"/\",queue=\"orders\"}"), 2, "{detailed}");
 }
 
-async fn scrape(at: SocketAddr, path: &str) -> String {
+pub async fn scrape(at: SocketAddr, path: &str) -> String {
     let mut stream = TcpStream::connect(at).await.unwrap();
     stream.write_all(format!("GET {path} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
     let mut answer = String::new();

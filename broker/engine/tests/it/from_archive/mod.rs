@@ -16,10 +16,11 @@ use holdfast_journal::{Batch, EntryReader, Journal, JournalConfig, Op, Recovered
 use holdfast_queue::Machine;
 use holdfast_queue::codec::message_at;
 use holdfast_queue::ids::{GroupId, QueueId};
-use holdfast_queue::meta::ExpectedMember;
+use holdfast_queue::meta::{Component, ExpectedMember, LinkCommand, Pause};
 use holdfast_queue::time::Duration;
 use holdfast_wire::{FieldTable, FieldValue, Method};
 
+use crate::shovels::{HERE, shovel};
 use crate::test_cluster::{Cluster, short};
 use files::Files;
 use primary::Primary;
@@ -439,4 +440,22 @@ fn a_member_that_reads_an_archive_joins_only_the_cluster_that_it_is_told() {
     assert_eq!(cluster.events.iter().filter(|event| event.contains("stays out")).count(), 1);
     cluster.input(2, Input::JoinsOnly(None));
     cluster.wait("it joins", |cluster| cluster.member(2).ready());
+}
+
+#[test]
+fn a_restored_cluster_dials_nobody_until_its_links_are_resumed_and_a_promoted_one_goes_on() {
+    let mut primary = Primary::new(&["a"]);
+    primary.cluster.put_link(Component::Shovel, "s", shovel(("amqp://upstream", "real"), (HERE, "a")));
+    primary.page();
+    for promotion in [None, Some(Promotion::ForcedFailover)] {
+        let (files, standby) = following(&primary);
+        standby.restore.finish(&new_cluster(1), promotion).unwrap();
+        let mut cluster = start(&files, 1);
+        cluster.run_s(3);
+        let paused = cluster.link_reports()[0].paused;
+        assert_eq!(paused, promotion.is_none().then_some(Pause::Restore));
+        assert_eq!(cluster.remote_orders.is_empty(), paused.is_some());
+        cluster.change_links(LinkCommand::ResumeRestored).unwrap();
+        cluster.wait("it dials", |cluster| !cluster.remote_orders.is_empty());
+    }
 }

@@ -10,6 +10,7 @@ mod client;
 mod disk;
 mod faults;
 mod lines;
+mod links;
 mod methods;
 pub mod recovery;
 mod regions;
@@ -33,6 +34,7 @@ pub use archive::{TestArchive, archive_settings};
 pub use client::{Client, short};
 pub use disk::MemoryDisk;
 use lines::Lines;
+pub use links::parameter_name;
 pub use methods::{bind, consume, declare, exchange, publish_frames};
 pub use regions::Regions;
 
