@@ -282,6 +282,16 @@ groups:
         `kubectl describe mqc {{ $labels.messagequeuecluster }} -n {{ $labels.namespace }}` says which. See "Archives and standbys" in
         docs/troubleshooting.md.
 
+  # A link counts on one member, which may change while it is down.
+  - alert: HoldfastLinkDown
+    expr: sum by (namespace, messagequeuecluster) (holdfast_links{state=~"down|blocked|ended"}) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $value }} shovels or federation links of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} are down or blocked"
+      description: >-
+        Their messages wait at their sources. The console's page Links and `rabbitmqctl list_links` have the cause of each, and what to do.
+
 - name: holdfast-operator
   rules:
   - alert: HoldfastOperatorFails
