@@ -1,15 +1,18 @@
-//! No duplicates between Holdfast queues. The tests play the runner, so that they decide when each copy arrives.
+//! No duplicates between Holdfast queues. Most tests play the runner, so that they decide when each copy arrives.
 
+use crate::shovels::{HERE, shovel, wait_for_link, wait_for_messages, wait_for_state};
 use crate::test_cluster::recovery::{QUEUE, on_some, plan, recover};
-use crate::test_cluster::{Client, Cluster, bind, consume, declare, exchange, short};
+use crate::test_cluster::{Client, Cluster, Regions, bind, consume, declare, exchange, short};
 use bytes::{Bytes, BytesMut};
 use holdfast_engine::SINGLE_CLUSTER_ID;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
+use holdfast_queue::meta::Component;
 use holdfast_queue::time::Duration;
 use holdfast_shovel::once::{Mark, Once, Ticket};
 use holdfast_shovel::plan::{AckMode, LinkKind, LinkName};
+use holdfast_shovel::status::State;
 use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, Properties};
 
 fn once() -> Once {
@@ -335,5 +338,27 @@ fn a_cluster_with_older_members_stores_each_copy_without_its_mark() {
         assert_eq!(send(&mut cluster, &mut to, held.copy(TO, &link)), STORED);
         user.call(&mut cluster, 1, Method::BasicGet { queue: short("to"), no_ack: true });
         assert_eq!(user.properties_and_body(&mut cluster).0, held.properties);
+    }
+}
+
+#[test]
+fn a_shovel_repeats_nothing_after_a_cut_or_the_death_of_its_member() {
+    for is_killed in [false, true] {
+        let mut regions = Regions::ready(&[3, 1]);
+        regions[0].fill(0, "q", 0);
+        regions[0].put_link(Component::Shovel, "s", shovel((HERE, "q"), (&Regions::uri(1), "q")));
+        assert!(wait_for_state(&mut regions, State::Running).status.repeats_nothing);
+        // The messages arrive, and their confirms do not.
+        regions.stalled.push((1, 0));
+        regions[0].fill(0, "q", 20);
+        wait_for_messages(&mut regions, 1, "q", 20);
+        let leader = regions[0].leader_of(QUEUE).expect("led");
+        if is_killed {
+            regions[0].kill(leader);
+        }
+        regions.cut(0, 1);
+        regions.mend();
+        wait_for_link(&mut regions, |link| link.status.counts.duplicates == 20 && link.status.pending == 0);
+        assert_eq!(regions[1].take_all("q"), Vec::from_iter((0..20).map(|number| number.to_string())));
     }
 }
