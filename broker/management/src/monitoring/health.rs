@@ -175,9 +175,6 @@ async fn aliveness(State(management): Shared, caller: Caller, Path(vhost): Path<
     session.publish_confirmed("", TEST_QUEUE, content).await?;
     let got = session.call(Method::BasicGet { queue: short(TEST_QUEUE)?, no_ack: true }).await?;
     let is_there = matches!(got, Method::BasicGetOk { .. });
-    if is_there {
-        session.content().await?;
-    }
     session.close().await?;
     if is_there { ok() } else { failed("the message did not come back", ("queue", json!(TEST_QUEUE))) }
 }

@@ -45,7 +45,7 @@ impl Amqp {
         match self.call(Method::BasicGet { queue: short(queue)?, no_ack: false }).await? {
             Method::BasicGetOk { delivery_tag, exchange, routing_key, .. } => {
                 let (exchange, routing_key) = (exchange.to_string(), routing_key.to_string());
-                let (place, content) = self.delivered_content().await?;
+                let (place, content) = self.delivered_content();
                 Ok(Some(Taken { place, delivery_tag, exchange, routing_key, content }))
             }
             _ => Ok(None),
@@ -82,7 +82,7 @@ impl Amqp {
             match self.method().await? {
                 Method::BasicDeliver { delivery_tag, exchange, routing_key, .. } => {
                     let (exchange, routing_key) = (exchange.to_string(), routing_key.to_string());
-                    let (place, content) = self.delivered_content().await?;
+                    let (place, content) = self.delivered_content();
                     taken += 1;
                     goes_on &= see(Taken { place, delivery_tag, exchange, routing_key, content });
                 }
@@ -105,7 +105,7 @@ impl Amqp {
         while confirmed.contains(&false) {
             let (tag, multiple, fate) = match self.method().await? {
                 Method::BasicReturn { exchange, routing_key, .. } => {
-                    let returned = self.content().await?;
+                    let returned = self.content();
                     let destination =
                         Destination { exchange: exchange.to_string(), routing_key: routing_key.to_string() };
                     // The broker returns an unroutable message without its number, so this finds the message by its

@@ -179,7 +179,7 @@ async fn get(
         let Method::BasicGetOk { delivery_tag, redelivered, exchange, routing_key, message_count } = method else {
             break;
         };
-        let content = session.content().await?;
+        let content = session.content();
         bytes += content.body.len() + content.properties.as_bytes().len() + JSON_BYTES;
         last = Some(delivery_tag);
         let (payload, encoding) = payload_of(&content.body, truncate, body.encoding == "auto");
