@@ -2,5 +2,9 @@
 //!
 //! All tests are one program, since each further one would be linked again.
 
+mod client;
+mod failures;
 mod federation;
 mod parameters;
+mod peers;
+mod shovels;
