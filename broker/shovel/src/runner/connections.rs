@@ -158,7 +158,7 @@ impl Runner {
         if let Some(Err(failure)) = end.client().map(|client| client.tick(now_us)) {
             self.client_failed(side, failure);
         } else if end.late_at_us().is_some_and(|late_us| late_us <= now_us) {
-            let trouble = troubles::late(&end.name(), end.is_open(), end.patience_us().unwrap_or_default());
+            let trouble = troubles::late(&end.name(), end.is_open(), end.patience_us());
             self.lose(side, trouble, Loss::Broken);
         } else if end.unwritten_bytes() > most_unwritten {
             let trouble = troubles::does_not_read(&end.name());

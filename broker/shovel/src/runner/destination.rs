@@ -1,5 +1,7 @@
 //! The publisher: what it sends, what the answers mean, and when it tries again.
 
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_wire::Method;
 
 use super::connections::Loss;
@@ -246,6 +248,11 @@ impl Runner {
         } else if mandatory {
             self.destination.published += 1;
             self.held.published(number, self.destination.published);
+            #[cfg(feature = "mutants")]
+            if let Some(message) = self.held.get(number).filter(|_| is_planted(Mutant::AckedBeforeConfirm)) {
+                let origin = std::mem::replace(&mut message.origin, super::held::Origin::Forgotten);
+                self.settle(origin);
+            }
         } else {
             self.counts.forwarded += 1;
             self.arrived(number);

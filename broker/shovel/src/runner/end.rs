@@ -21,7 +21,7 @@ const FRAME_MAX: u32 = 1 << 20;
 /// For the dial and the handshake together, unless the URI has `connection_timeout`.
 const CONNECT_MS: u64 = 10_000;
 /// For each reply. A queue can elect a leader in this time.
-pub(super) const REPLY_US: u64 = 30_000_000;
+const REPLY_US: u64 = 30_000_000;
 /// The first pause before a new attempt. It doubles up to `reconnect-delay`.
 const FIRST_PAUSE_US: u64 = 100_000;
 /// A connection that has worked for so long was a success.
@@ -50,23 +50,29 @@ pub(super) struct Calls {
     pub(super) replies: Vec<Method>,
 }
 
+#[derive(Default)]
+struct Awaited {
+    count: usize,
+    /// When the wait for the first of them began.
+    since_us: u64,
+}
+
 /// What lasts as long as one connection.
 #[derive(Default)]
 pub(super) struct Session {
     sent: u64,
     pub(super) written: u64,
-    pub(super) has_calls_channel: bool,
+    has_calls_channel: bool,
     pub(super) calls: Option<Calls>,
     /// Whether the route has had no calls at some time.
     pub(super) is_prepared: bool,
-    /// Replies that are missing, on both channels.
-    awaited: [usize; 2],
-    /// When the dial, the handshake or the last wait for a reply began.
-    pub(super) waits_since_us: u64,
+    /// Replies that are missing, on either channel.
+    awaited: [Awaited; 2],
+    dialled_us: u64,
     /// Since when the connection does its work.
     pub(super) works_since_us: Option<u64>,
     /// Whether the link does not read, or the broker has said that it does not. Then no reply is late.
-    pub(super) is_held_up: bool,
+    is_held_up: bool,
     /// Whether either side has sent `connection.close`, after which no method may follow.
     pub(super) is_closed: bool,
 }
@@ -116,7 +122,7 @@ impl End {
     pub(super) fn dial_if_due(&mut self, now_us: u64, actions: &mut VecDeque<Action>) {
         if matches!(self.connection, Connection::None { until_us } if until_us <= now_us) {
             self.connection = Connection::Dialling;
-            self.session.waits_since_us = now_us;
+            self.session.dialled_us = now_us;
             actions.push_back(Action::Connect { side: self.side, uri: Box::new(self.uri().clone()) });
         }
     }
@@ -175,26 +181,26 @@ impl End {
 
     /// Sends a method whose reply must come in time.
     pub(super) fn ask(&mut self, now_us: u64, channel: u16, method: &Method) {
-        if self.session.awaited == [0, 0] {
-            self.session.waits_since_us = now_us;
+        let awaited = &mut self.session.awaited[usize::from(channel == CALLS)];
+        if awaited.count == 0 {
+            awaited.since_us = now_us;
         }
-        self.session.awaited[usize::from(channel == CALLS)] += 1;
+        awaited.count += 1;
         self.tell(channel, method);
     }
 
     /// Returns false if no reply was missing.
     pub(super) fn replied(&mut self, now_us: u64, channel: u16) -> bool {
-        self.session.waits_since_us = now_us;
         let awaited = &mut self.session.awaited[usize::from(channel == CALLS)];
-        awaited.checked_sub(1).map(|left| *awaited = left).is_some()
+        awaited.count.checked_sub(1).map(|count| *awaited = Awaited { count, since_us: now_us }).is_some()
     }
 
     pub(super) fn awaits_reply(&self, channel: u16) -> bool {
-        self.session.awaited[usize::from(channel == CALLS)] > 0
+        self.session.awaited[usize::from(channel == CALLS)].count > 0
     }
 
     pub(super) fn channel_closed(&mut self, channel: u16) {
-        self.session.awaited[usize::from(channel == CALLS)] = 0;
+        self.session.awaited[usize::from(channel == CALLS)].count = 0;
         self.session.has_calls_channel &= channel != CALLS;
     }
 
@@ -207,7 +213,8 @@ impl End {
     }
 
     pub(super) fn hold_up(&mut self, now_us: u64, is_held_up: bool) {
-        (self.session.is_held_up, self.session.waits_since_us) = (is_held_up, now_us);
+        self.session.is_held_up = is_held_up;
+        self.session.awaited.iter_mut().for_each(|awaited| awaited.since_us = now_us);
     }
 
     /// The connection does its work.
@@ -233,17 +240,19 @@ impl End {
     }
 
     /// How long the broker has for what the link waits for now.
-    pub(super) fn patience_us(&self) -> Option<u64> {
-        if self.is_open() {
-            (self.session.awaited != [0, 0] && !self.session.is_held_up).then_some(REPLY_US)
-        } else {
-            let limit_ms = self.uri().connection_timeout_ms.filter(|ms| *ms > 0).unwrap_or(CONNECT_MS);
-            (!self.is_unconnected()).then_some(limit_ms.saturating_mul(1000))
-        }
+    pub(super) fn patience_us(&self) -> u64 {
+        let connect_ms = self.uri().connection_timeout_ms.filter(|ms| *ms > 0).unwrap_or(CONNECT_MS);
+        if self.is_open() { REPLY_US } else { connect_ms.saturating_mul(1000) }
     }
 
     pub(super) fn late_at_us(&self) -> Option<u64> {
-        self.patience_us().map(|patience_us| self.session.waits_since_us.saturating_add(patience_us))
+        let since_us = if self.is_open() {
+            let awaited = self.session.awaited.iter().filter(|awaited| awaited.count > 0 && !self.session.is_held_up);
+            awaited.map(|awaited| awaited.since_us).min()
+        } else {
+            (!self.is_unconnected()).then_some(self.session.dialled_us)
+        };
+        since_us.map(|since_us| since_us.saturating_add(self.patience_us()))
     }
 
     /// Forgets the connection. Actions for it that the driver has not taken yet are void if it `is_gone`.

@@ -102,7 +102,7 @@ impl Runner {
                     end.call(self.now_us, Caller::Backlog, &[look_at_queue(consumer.queue.clone())]);
                     self.quota.count_at_us = None;
                 }
-                Some(_) if end.is_open() => self.quota.count_at_us = Some(self.now_us + COUNT_US),
+                Some(_) if end.is_open() => self.quota.count_at_us = self.quota.is_counted.then_some(now_us + COUNT_US),
                 _ => (self.quota.count_at_us, self.quota.backlog) = (None, None),
             }
         }

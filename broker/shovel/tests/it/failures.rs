@@ -248,6 +248,8 @@ fn a_peer_that_does_not_answer_is_given_up() {
 
     let mut world = World::new(json!({}));
     world.source.ignores = "basic.consume";
+    // The answers about its backlog do not count.
+    world.source.fill("a", 0..1);
     world.pass(30_000);
     world.shows(State::Down, &["has not answered a call in 30 s"]);
 
