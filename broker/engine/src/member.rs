@@ -342,6 +342,11 @@ impl Member {
         self.clients.queues_read()
     }
 
+    /// The number of sessions that each tick visits, for tests.
+    pub fn awake_sessions(&self) -> usize {
+        self.clients.awake_sessions()
+    }
+
     pub fn identity(&self) -> &Identity {
         &self.cluster.identity
     }

@@ -386,7 +386,7 @@ impl Process<'_> {
             zone: self.config.member.zone.clone(),
             advertise_peer: self.config.advertise.peer.clone(),
             advertise_others: self.config.advertise.others.clone(),
-            amqp_port: self.config.listeners.amqp.address().map_or(0, |address| address.port()),
+            amqp_port: self.config.listeners.amqp.address().map_or(5672, |address| address.port()),
             version: env!("CARGO_PKG_VERSION").into(),
             budgets: Budgets { connections, ..budgets },
             workers: self.workers(),

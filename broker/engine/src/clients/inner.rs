@@ -83,6 +83,10 @@ impl Clients {
         self.client_closed(conn, cluster, cx);
     }
 
+    pub(crate) fn awake_sessions(&self) -> usize {
+        self.connected.awake().len()
+    }
+
     pub(crate) fn has_inner_outputs(&self) -> bool {
         !self.inner_outputs.is_empty()
     }

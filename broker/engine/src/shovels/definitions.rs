@@ -27,13 +27,15 @@ pub(super) struct Definitions {
 }
 
 impl Definitions {
-    /// Reads the metadata, unless they still have the same index. Returns true if it did. Only a shovel that has changed
-    /// is parsed again.
-    pub(super) fn read(&mut self, meta: &MetaMachine, index: u64) -> bool {
+    /// Reads the metadata, unless they still have the same index. Only a shovel that has changed is parsed again.
+    pub(super) fn read(&mut self, meta: &MetaMachine, index: u64) {
         if std::mem::replace(&mut self.index, index) == index {
-            return false;
+            return;
         }
         let mut known = std::mem::take(&mut self.links);
+        if meta.link_parameters().next().is_none() {
+            return;
+        }
         let shovels = meta.link_parameters().filter(|(_, component, ..)| *component == Component::Shovel);
         let shovels = shovels.map(|(vhost, _, name, parameter)| {
             let name = LinkName { vhost: vhost.to_owned(), name: name.to_owned(), kind: LinkKind::Shovel };
@@ -43,7 +45,6 @@ impl Definitions {
             (name, Definition { plan, author: author.clone(), paused: *paused, revision: *revision })
         });
         self.links = shovels.chain(federated::links(meta)).collect();
-        true
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_queue::ids::MemberId;
 use holdfast_shovel::plan::LinkName;
-use holdfast_shovel::status::{State, Status};
+use holdfast_shovel::status::{State, Status, Trouble};
 
 use crate::api::Vhosts;
 use crate::cluster::Cluster;
@@ -62,12 +62,25 @@ impl Shovels {
     }
 }
 
+fn why_nobody_runs(cluster: &Cluster) -> Trouble {
+    let (cause, advice) = match cluster.closing() {
+        Some(_) => ("this cluster is handed over or superseded, and runs no links", "look at its successor"),
+        None => (
+            "no member runs the link: its local queue, or else the metadata, have no leader that answers",
+            "if this lasts for more than a few seconds, bring the missing members back",
+        ),
+    };
+    Trouble { cause: cause.into(), advice: advice.into() }
+}
+
 fn report_of(name: &LinkName, link: &Definition, own: Option<(MemberId, OwnLink)>, cluster: &Cluster) -> LinkReport {
     let member = own.as_ref().and_then(|(member, _)| cluster.name_of(*member));
     let (mut status, forwarded, since_ms) =
         own.map(|(_, it)| (it.status, it.forwarded, it.since_ms)).unwrap_or_default();
     if link.paused.is_some() {
         status.state = State::Paused;
+    } else if member.is_none() {
+        status.trouble = Some(why_nobody_runs(cluster));
     }
     if let (Ok(plan), true) = (&link.plan, status.source_uri.is_empty()) {
         (status.source_uri, status.destination_uri) = shown_uris(name, plan);

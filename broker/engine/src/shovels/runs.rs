@@ -235,11 +235,15 @@ impl Shovels {
                 Action::Close { side } => self.close(&mut run, side, clients, cluster, cx),
                 Action::Log { is_warning, text } => {
                     let severity = if is_warning { Severity::Warning } else { Severity::Info };
-                    if run.log.admits(&text, cx.now) {
+                    // The last lines may say that messages are lost.
+                    if run.is_stopping() || run.log.admits(&text, cx.now) {
                         self.log.write(&run.name, severity, &text, cx);
                     }
                 }
-                Action::Finished => run.delete_parameter(cluster),
+                Action::Finished => {
+                    self.log.write(&run.name, Severity::Info, "has moved all that it was to move, and is deleted", cx);
+                    run.delete_parameter(cluster);
+                }
                 Action::Stopped => has_stopped = true,
             }
         }

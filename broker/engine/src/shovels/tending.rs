@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_shovel::federation::Local;
 use holdfast_shovel::plan::{LinkKind, LinkName};
@@ -59,12 +60,11 @@ fn terms_of(
     name: &LinkName,
     definition: &Definition,
     seat: Seat,
-    cluster: &Cluster,
+    meta: &MetaMachine,
 ) -> Result<(Seat, Rights), (State, Option<Trouble>)> {
     if definition.paused.is_some() {
         return Err((State::Paused, None));
     }
-    let meta = cluster.metadata().ok_or((State::Starting, None))?;
     let plan = definition.plan.as_ref().map_err(Trouble::clone);
     let rights = plan.and_then(|plan| Rights::of(name, plan, &definition.author, meta));
     rights.map(|rights| (seat, rights)).map_err(|trouble| (State::Down, Some(trouble)))
@@ -110,13 +110,18 @@ impl Shovels {
 
     fn compare(&mut self, leave: Leave, cluster: &Cluster, cx: &mut Cx) {
         let is_gone = |(name, _): &(&LinkName, &RunId)| !self.definitions.links.contains_key(name);
-        let mut stops: Vec<_> = self.named.iter().filter(is_gone).map(|(_, id)| (*id, Ending::Deleted)).collect();
+        // A deleted federation link removes its queue at the upstream, so only fresh metadata can say that it is deleted.
+        let ending = match leave {
+            Leave::Begin => Some(Ending::Deleted),
+            Leave::GoOn => None,
+            Leave::None => Some(Ending::Moved),
+        };
+        let mut stops: Vec<_> = self.named.iter().filter(is_gone).filter_map(|(_, id)| Some((*id, ending?))).collect();
         let (mut starts, mut waiting) = (Vec::new(), BTreeMap::new());
-        let cluster_name = cluster.cluster_name();
+        let (meta, cluster_name) = (cluster.metadata().filter(|_| leave != Leave::None), cluster.cluster_name());
         for (name, definition) in &self.definitions.links {
-            let meta = cluster.metadata().filter(|_| leave != Leave::None);
             let seat = meta.and_then(|meta| Seat::of(name, definition.plan.as_ref().ok(), meta, cluster));
-            let mut terms = seat.map(|seat| terms_of(name, definition, seat, cluster));
+            let mut terms = seat.zip(meta).map(|(seat, meta)| terms_of(name, definition, seat, meta));
             if let Some((id, run)) = self.named.get(name).and_then(|id| Some((*id, self.runs.get(id)?))) {
                 let is_same = matches!(&terms, Some(Ok((seat, rights))) if run.terms.are(definition, *seat, rights));
                 // Federation names its queues, and finds loops, by the name of the cluster.

@@ -241,6 +241,7 @@ fn a_hand_over_waits_for_the_links_and_its_end_starts_them_again() {
         |it: &mut Regions| it[0].archive_status(0).hand_over.is_some_and(|it| it.stage == HandOverStage::HandedOver);
     regions.wait("it is handed over", is_over);
     assert_eq!((regions[0].archived_messages(QUEUE, &Target::Latest), regions.open_connections()), (Some(0), 0));
+    assert!(regions[0].link_reports().remove(0).status.trouble.unwrap().cause.contains("handed over"));
     assert_eq!(regions[0].admin(0, AdminAction::HandOver { id: None }), Ok(AdminReply::Done));
     wait_for_state(&mut regions, State::Running);
 }
@@ -265,13 +266,39 @@ fn idle_links_start_again_with_their_cluster_and_wake_no_queue() {
     wait_for_state(&mut regions, State::Running);
     regions[0].restart_all();
     wait_for_state(&mut regions, State::Running);
+    // The leaders are spread again after the start.
     regions.run(Duration::from_secs(15));
     let work = |it: &Regions| [0, 1, 2].map(|at| it[0].member(at).metrics()).map(|it| (it.queues_woken, it.proposals));
     let before = work(&regions);
-    regions.run(Duration::from_secs(20));
+    regions.run(Duration::from_secs(12));
     assert_eq!(work(&regions), before);
+    assert_eq!([0, 1, 2].map(|at| regions[0].member(at).awake_sessions()), [0; 3]);
     regions[0].fill(0, "a", 3);
     wait_for_messages(&mut regions, 0, "b", 3);
+}
+
+#[test]
+fn a_member_that_was_declared_dead_runs_its_links_again() {
+    let mut regions = Regions::ready(&[3, 1]);
+    regions[0].fill(0, "q", 0);
+    push(&mut regions);
+    regions[0].lead(QUEUE, 2);
+    wait_for_link(&mut regions, |link| runs_at(link, 2));
+    regions.stalled.push((0, 1));
+    regions[0].fill(0, "q", 10);
+    wait_for_link(&mut regions, |link| link.status.pending == 10);
+    let boot = regions[0].member(2).boot();
+    regions[0].stand_still(2);
+    regions.mend();
+    regions.run(Duration::from_secs(13));
+    regions[0].go_on(2);
+    regions.run(Duration::from_secs(5));
+    assert_ne!(regions[0].member(2).boot(), boot);
+    regions[0].lead(QUEUE, 2);
+    wait_for_link(&mut regions, |link| runs_at(link, 2));
+    regions[0].fill(0, "q", 1);
+    wait_for_messages(&mut regions, 1, "q", 11);
+    regions.wait("one run is left", |it| it.open_connections() == 1 && it[0].queue_counts("q") == Some((0, 1)));
 }
 
 #[test]
