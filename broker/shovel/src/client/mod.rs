@@ -167,16 +167,17 @@ impl Client {
         }
     }
 
-    /// A broker's text for people to read. A peer may repeat the password in it, which is taken out.
+    /// A broker's text for people to read, in one line. A peer may repeat the password in it, which is taken out.
     pub fn text_of(&self, text: &ShortStr) -> String {
         let text = text.to_string();
-        match &self.login.credentials {
+        let text = match &self.login.credentials {
             // A password that is also the user's name, or very short, would give itself away by the gaps that it leaves.
             Credentials::Plain { user, password } if password.0.len() >= 8 && password.0 != user.as_bytes() => {
                 text.replace(&*String::from_utf8_lossy(&password.0), "…")
             }
             _ => text,
-        }
+        };
+        text.replace(char::is_control, " ")
     }
 
     pub fn send(&mut self, channel: u16, method: &Method) {

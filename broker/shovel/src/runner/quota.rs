@@ -5,7 +5,7 @@ use std::time::Duration;
 use holdfast_wire::Method;
 
 use super::connections::Loss;
-use super::end::Caller;
+use super::end::{Caller, Connection};
 use super::ending::Goal;
 use super::source::Consuming;
 use super::{Runner, troubles};
@@ -16,6 +16,19 @@ use crate::status::Side;
 
 /// How often the queue is asked while messages flow. An idle queue is left alone.
 const COUNT_US: u64 = 2_000_000;
+/// In this time a broker notices that an earlier run of the shovel is dead, and takes back what that run has held.
+const DOUBT_US: u64 = 15_000_000;
+
+/// Whether the length that `queue-length` has measured may lack the messages of an earlier run.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Doubt {
+    #[default]
+    None,
+    /// The queue had other consumers. One of them may be that run.
+    Open { others: u32, until_us: u64 },
+    /// One of them has gone, so the queue is measured again before the shovel ends.
+    Proven,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Quota {
@@ -32,6 +45,7 @@ pub(super) struct Quota {
     pub(super) count_at_us: Option<u64>,
     /// Counts in a row that have found the queue empty, with no delivery between them.
     empty_counts: u8,
+    doubt: Doubt,
 }
 
 impl Quota {
@@ -107,8 +121,19 @@ impl Runner {
             }
         }
         let is_moved = self.quota.is_taken() && self.held.len() == 0 && self.source.consuming == Consuming::No;
-        if is_due(self.quota.ends_at_us) || (is_moved && self.has_proven_acks()) {
+        if is_due(self.quota.ends_at_us) {
             self.end_with(Goal::Finish);
+        } else if is_moved && self.has_proven_acks() {
+            match self.quota.doubt {
+                Doubt::None => self.end_with(Goal::Finish),
+                Doubt::Open { .. } => {}
+                // What the shovel has got beyond its count goes back only with the connection.
+                Doubt::Proven => {
+                    self.end(Side::Source).close();
+                    self.disconnect(Side::Source, false);
+                    self.end(Side::Source).connection = Connection::None { until_us: now_us + COUNT_US };
+                }
+            }
         }
     }
 
@@ -123,12 +148,19 @@ impl Runner {
             quota.count_at_us = Some(self.now_us + COUNT_US);
         }
         if by_length && is_first {
+            let (others, until_us) = (consumer_count, self.now_us + DOUBT_US);
+            quota.doubt = if others > 0 { Doubt::Open { others, until_us } } else { Doubt::None };
             // What a lost connection has held may not be back in the queue yet.
             quota.remaining = quota.remaining.max(Some(ready + quota.taken));
         } else if by_length {
+            let consumes = matches!(self.source.consuming, Consuming::Yes(..));
+            quota.doubt = match quota.doubt {
+                Doubt::Open { others, .. } if consumer_count.saturating_sub(consumes.into()) < others => Doubt::Proven,
+                Doubt::Open { until_us, .. } if until_us <= self.now_us => Doubt::None,
+                doubt => doubt,
+            };
             // Messages that have expired or were purged meanwhile never come. Another consumer may give some back.
-            let is_alone = consumer_count <= 1 && matches!(self.source.consuming, Consuming::Yes(..));
-            let is_empty = ready == 0 && is_alone && self.held.len() == 0;
+            let is_empty = ready == 0 && consumes && consumer_count <= 1 && self.held.len() == 0;
             quota.empty_counts = if is_empty { quota.empty_counts.saturating_add(1) } else { 0 };
             if quota.empty_counts >= 3 {
                 quota.remaining = Some(0);
@@ -139,7 +171,7 @@ impl Runner {
     /// Only `src-delete-after: queue-length` cannot do without the count.
     pub(super) fn count_refused(&mut self, code: u16, text: &str) {
         if self.quota.is_known() {
-            (self.quota.is_counted, self.quota.backlog) = (true, None);
+            (self.quota.is_counted, self.quota.backlog, self.quota.doubt) = (true, None, Doubt::None);
         } else {
             let trouble = troubles::consumer_refused(&self.end(Side::Source).name(), code, text);
             self.give_up(Side::Source, trouble, Loss::Refused);

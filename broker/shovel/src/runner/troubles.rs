@@ -79,11 +79,12 @@ pub(super) fn stalled(end: &str, limit_us: u64) -> Trouble {
 }
 
 fn target(Address { exchange, routing_key }: &Address) -> String {
-    if exchange.is_empty() {
+    let text = if exchange.is_empty() {
         format!("queue '{routing_key}'")
     } else {
         format!("exchange '{exchange}' with routing key '{routing_key}'")
-    }
+    };
+    text.replace(char::is_control, " ")
 }
 
 pub(super) fn nacked(end: &str, address: &Address) -> Trouble {

@@ -87,6 +87,7 @@ pub struct Broker {
     /// It answers the method of this name by closing the channel or the connection with this code.
     pub refuses: Option<(&'static str, u16)>,
     pub holds_confirms: bool,
+    pub other_consumers: u32,
     /// It refuses messages for a queue of this length.
     pub most_length: Option<usize>,
     /// It closes the channel at a message with this body.
@@ -205,7 +206,8 @@ impl Broker {
             Method::QueueDeclare { queue, .. } => {
                 let queue = if queue.is_empty() { short("own") } else { queue };
                 let message_count = self.queues.entry(queue.to_string()).or_default().len() as u32;
-                Method::QueueDeclareOk { queue, message_count, consumer_count: connection.consumer.is_some().into() }
+                let consumer_count = self.other_consumers + u32::from(connection.consumer.is_some());
+                Method::QueueDeclareOk { queue, message_count, consumer_count }
             }
             Method::ExchangeDeclare { exchange, .. } if self.bindings.iter().all(|it| exchange != *it.0) => {
                 return connection.refuse(channel, 404);
@@ -304,7 +306,7 @@ impl Broker {
 impl Connection {
     /// The text repeats the password, as no real broker does.
     fn refuse(&mut self, channel: u16, reply_code: u16) {
-        let (reply_text, class_id, method_id) = (short(&format!("NO - not with {PASSWORD}")), 0, 0);
+        let (reply_text, class_id, method_id) = (short(&format!("NO - not\nwith {PASSWORD}")), 0, 0);
         if channel == 0 {
             return Method::ConnectionClose { reply_code, reply_text, class_id, method_id }.encode(0, &mut self.out);
         }
@@ -406,7 +408,7 @@ impl World {
                 self.broker(side).disconnect();
             }
             Action::Log { text, .. } => {
-                assert!(!text.contains(PASSWORD), "{text}");
+                assert!(!text.contains(PASSWORD) && !text.contains('\n'), "{text}");
                 self.log.push(text);
             }
             Action::Finished | Action::Stopped => self.ends.push(action),

@@ -190,6 +190,21 @@ fn a_count_waits_for_messages_and_a_length_does_not() {
 }
 
 #[test]
+fn a_length_includes_what_a_dead_run_has_held() {
+    for (is_dead, moved) in [(true, 8), (false, 5)] {
+        let mut world = World::new(json!({ "src-delete-after": "queue-length" }));
+        world.source.other_consumers = 1;
+        world.source.fill("a", 0..5);
+        world.pass(10_000);
+        assert_eq!((world.destination.bodies("b"), world.ends.len()), (numbers(0..5), 0));
+        world.source.other_consumers = u32::from(!is_dead);
+        world.source.fill("a", 5..8);
+        world.pass(10_000);
+        assert_eq!((world.destination.bodies("b"), world.ends.len()), (numbers(0..moved), 1));
+    }
+}
+
+#[test]
 fn a_shovel_is_not_finished_before_the_source_has_its_acknowledgements() {
     let mut world = World::new(json!({ "src-delete-after": "queue-length" }));
     world.source.fill("a", 0..3);
