@@ -21,6 +21,7 @@ mod direct_replies;
 mod endings;
 mod failover;
 mod fan_out;
+mod federation;
 mod firehose;
 mod flow;
 mod forwarding;

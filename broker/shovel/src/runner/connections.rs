@@ -89,6 +89,10 @@ impl Runner {
     }
 
     pub(super) fn make_calls(&mut self, side: Side) {
+        // The next run may have begun, and would not see this one at the source: its consumer is cancelled.
+        if side == Side::Source && self.last_word.is_some() {
+            return;
+        }
         let end = &mut self.ends[side as usize];
         if !end.is_open() || end.session.calls.is_some() || !std::mem::take(&mut self.may_have_calls[side as usize]) {
             return;
