@@ -225,7 +225,7 @@ class Queues(Case):
         for down, up in (self.ours, self.rabbit), (self.rabbit, self.ours):
             sent = [f"{up.name} {number}" for number in range(200)]
             up.publish(self.v, "q", sent)
-            got = []
+            got: list[str] = []
             with down.channel(self.v) as channel:
                 channel.basic_qos(prefetch_count=1)
                 for method, _, body in channel.consume("q", inactivity_timeout=brokers.PATIENCE):

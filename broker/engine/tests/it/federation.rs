@@ -160,6 +160,7 @@ fn no_message_is_lost_or_doubled_while_a_link_restarts_moves_and_fails_over() {
         }
     }
     assert_eq!(arrived(&mut regions, 0, sent.len()), sent);
+    assert!(link(&mut regions, 0).status.counts.duplicates > 0, "the upstream has delivered some twice");
 }
 
 #[test]

@@ -142,7 +142,6 @@ fn a_queue_wants_messages_while_it_is_empty_and_a_client_has_room() {
         *priority = -1;
     }
     let steps = [
-        (create(), false),
         (of_a_link, false),
         (subscribe(consumer(2), 1), true),
         (publish("to the client"), false),
@@ -152,6 +151,7 @@ fn a_queue_wants_messages_while_it_is_empty_and_a_client_has_room() {
         (settle(consumer(2), 2, 2, Outcome::Ack), true),
     ];
     let mut group = Group::new(QueueMachine::new());
+    group.lead(create());
     for (at, (command, expected)) in steps.into_iter().enumerate() {
         group.send(HOME, vec![command]);
         assert_eq!(group.machine.wants_messages(QUEUE), expected, "step {at}");
