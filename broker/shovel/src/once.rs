@@ -67,13 +67,16 @@ impl Once {
         self.channel += 1;
     }
 
-    /// The arguments of each `basic.consume`, given the source's server properties and the link's own arguments.
-    pub fn consumer_arguments(&mut self, server_properties: &FieldTable, own: &FieldTable) -> FieldTable {
+    /// Call this for each new connection to the source.
+    pub fn source_opened(&mut self, server_properties: &FieldTable) {
+        self.source_marks = self.link.is_some() && has_capability(server_properties);
+    }
+
+    /// The arguments of each `basic.consume`, given the link's own.
+    pub fn consumer_arguments(&self, own: &FieldTable) -> FieldTable {
         let own = own.without(CONSUMER_ARGUMENT);
-        let link = self.link.as_ref().filter(|_| has_capability(server_properties));
-        let asking = link.and_then(|link| own.with(CONSUMER_ARGUMENT, FieldValue::text(link)).ok());
-        self.source_marks = asking.is_some();
-        asking.unwrap_or(own)
+        let link = self.link.as_ref().filter(|_| self.source_marks);
+        link.and_then(|link| own.with(CONSUMER_ARGUMENT, FieldValue::text(link)).ok()).unwrap_or(own)
     }
 
     /// Takes the mark off a delivery, before anything else reads its properties.

@@ -31,10 +31,11 @@ struct Held {
 /// Consumes from the queue `q`.
 fn source(cluster: &mut Cluster, at: usize, once: &mut Once) -> Client {
     let mut client = cluster.client(at);
+    once.source_opened(&client.server_properties);
     client.qos(cluster, 5);
     let mut method = consume("q", "link", false);
     if let Method::BasicConsume { arguments, .. } = &mut method {
-        *arguments = once.consumer_arguments(&client.server_properties, &FieldTable::default());
+        *arguments = once.consumer_arguments(&FieldTable::default());
     }
     assert!(matches!(client.call(cluster, 1, method), Method::BasicConsumeOk { .. }));
     client
@@ -260,7 +261,8 @@ fn a_publishers_header_is_no_mark_even_if_the_source_is_another_broker() {
     let (mut cluster, mut user) = filled(Cluster::ready(1), &[]);
     let mark = Mark { source: 1, message: 1, run: 1, number: 1, done_below: 1, is_repeated: true };
     let mut link = once();
-    assert_eq!(link.consumer_arguments(&FieldTable::default(), &FieldTable::default()), FieldTable::default());
+    link.source_opened(&FieldTable::default());
+    assert_eq!(link.consumer_arguments(&FieldTable::default()), FieldTable::default());
     let mut to = destination(&mut cluster, 0, &mut link);
     assert!(!link.repeats_nothing());
     for body in ["1", "2"] {

@@ -50,6 +50,9 @@ pub(super) struct Source {
 
 impl Runner {
     pub(super) fn source_opened(&mut self) {
+        if let Some(client) = self.ends[Side::Source as usize].client() {
+            self.once.source_opened(client.server_properties());
+        }
         self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &Method::ChannelOpen {});
         self.source.check_at_us = (self.setting.name.kind != LinkKind::Shovel).then_some(self.now_us + CHECK_US);
     }
@@ -235,7 +238,6 @@ impl Runner {
         if !no_ack && self.source.prefetch != Some(prefetch) {
             self.set_prefetch(prefetch);
         }
-        let Some(client) = self.ends[Side::Source as usize].client() else { return };
         let consume = Method::BasicConsume {
             queue: consumer.queue.clone(),
             consumer_tag: consumer.tag.clone(),
@@ -243,7 +245,7 @@ impl Runner {
             no_ack,
             exclusive: false,
             no_wait: false,
-            arguments: self.once.consumer_arguments(client.server_properties(), &consumer.arguments),
+            arguments: self.once.consumer_arguments(&consumer.arguments),
         };
         self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &consume);
         self.source.consuming = Consuming::Asked(consumer);
