@@ -1115,6 +1115,40 @@ spec:
                     minimum: 0.0
                     type: integer
                 type: object
+              shovels:
+                description: |-
+                  Where shovels and federation links may connect, and with which Secrets. The links themselves are defined as in
+                  RabbitMQ, for example in `definitions`.
+                nullable: true
+                properties:
+                  allow:
+                    description: |-
+                      The other brokers that policymakers may name, such as `*.mq.example.com:5671`, `10.8.0.0/16:5672-5675` or
+                      `[fd00::/8]:*`. Without ports: 5671 and 5672. Administrators need an entry only for loopback, link-local and
+                      metadata addresses, and for the numbers of the members' other ports. A change restarts the members one at a time.
+                    items:
+                      maxLength: 270
+                      minLength: 1
+                      type: string
+                    maxItems: 200
+                    type: array
+                  resumeAfterRestore:
+                    description: |-
+                      A cluster that begins with a backup has its links paused, so that it takes no messages from the original's sources.
+                      If this is true, the operator resumes them. Links that were paused by hand, or that a MessageQueueRestore has
+                      brought, stay paused. It restarts no pod.
+                    type: boolean
+                  secretNames:
+                    description: |-
+                      Secrets whose keys administrators may name in a URI as `SECRET/KEY`, with `cacertfile`, `certfile`, `keyfile` and
+                      `password_file`. A change of the list restarts the members one at a time; a change of a Secret does not.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 20
+                    type: array
+                type: object
               standby:
                 description: |-
                   Makes a new cluster a standby: it follows the archive of another one, and serves no clients until it is promoted.

@@ -153,6 +153,8 @@ pub trait BrokerAdmin: Send + Sync {
     fn apply_source<'a>(&'a self, endpoint: &'a Endpoint, request: &'a ApplySourceRequest) -> Call<'a, ()>;
     /// Makes a blank member delete what it has read of an archive.
     fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()>;
+    /// Resumes the shovels and federation links that a restore has paused, and no others.
+    fn resume_links<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()>;
 }
 
 pub struct HttpAdmin {
@@ -352,5 +354,9 @@ impl BrokerAdmin for HttpAdmin {
 
     fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
         self.tell(endpoint, calls::DiscardSource {}, COMMIT)
+    }
+
+    fn resume_links<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
+        self.tell(endpoint, calls::ResumeLinks {}, COMMIT)
     }
 }

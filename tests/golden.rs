@@ -186,6 +186,27 @@ fn limits_service_settings_and_inherited_metadata_reach_the_objects() {
 }
 
 #[test]
+fn the_secrets_of_links_reach_only_the_broker_beside_a_users_own_template() {
+    let objects = children(json!({
+        "members": 1,
+        "shovels": { "allow": ["*.mq.example.com:5671", "10.8.0.0/16"], "secretNames": ["upstream.tls", "vault"] },
+        "pod": { "spec": {
+            "volumes": [{ "name": "own", "csi": { "driver": "vault.example.org" } }],
+            "containers": [
+                { "name": "sidecar", "image": "other" },
+                { "name": "broker", "volumeMounts": [{ "name": "own", "mountPath": "/etc/holdfast/shovels/vault" }] },
+            ],
+        }},
+    }));
+    let set = objects.iter().find(|object| object.resource.kind == "StatefulSet").expect("a StatefulSet");
+    check_shape(set);
+    let pod = &set.body["spec"]["template"]["spec"];
+    let (broker, sidecar) = (&pod["containers"][0], &pod["containers"][1]);
+    let shown = json!({ "env": broker["env"], "mounts": broker["volumeMounts"], "sidecar": sidecar, "volumes": pod["volumes"] });
+    insta::assert_snapshot!("shovels", serde_saphyr::to_string(&shown).expect("YAML"));
+}
+
+#[test]
 fn each_node_port_belongs_to_its_listener() {
     let node_ports = json!({ "amqp": 1, "amqps": 2, "management": 3, "managementTLS": 4 });
     let objects = children(json!({ "listeners": { "service": { "type": "NodePort", "nodePorts": node_ports } } }));

@@ -531,4 +531,10 @@ impl BrokerAdmin for FakeBrokers {
     fn discard_source<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
         self.attempt("discard_source", endpoint, |state| state.discard_source(&endpoint.member))
     }
+
+    fn resume_links<'a>(&'a self, endpoint: &'a Endpoint) -> Call<'a, ()> {
+        self.change("resume_links", endpoint, |state| {
+            state.members.values_mut().for_each(|health| health.links_paused_by_restore = false);
+        })
+    }
 }

@@ -13,6 +13,7 @@ mod metadata;
 pub mod observe;
 mod origin;
 pub mod placement;
+pub mod shovels;
 pub mod sizes;
 mod too_old;
 pub mod validate;

@@ -14,6 +14,7 @@ mod apply;
 pub mod build;
 mod default_user;
 mod leave;
+mod links;
 mod metrics;
 pub mod plan;
 mod recover;

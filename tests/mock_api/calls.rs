@@ -75,4 +75,5 @@ witnessed! {
     read_source(order: &'a SourceOrder) -> ();
     apply_source(request: &'a ApplySourceRequest) -> ();
     discard_source() -> ();
+    resume_links() -> ();
 }

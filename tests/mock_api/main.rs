@@ -28,6 +28,7 @@ mod scheduler;
 mod schedules;
 mod services;
 mod settings;
+mod shovels;
 mod successors;
 mod support;
 mod volumes;

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{
     ArchiveSpec, BootstrapSpec, DefaultUserSpec, DefinitionsSpec, InheritedMetadata, LimitsSpec,
-    MessageQueueClusterStatus, ServiceSpec, StandbySpec, schema,
+    MessageQueueClusterStatus, ServiceSpec, ShovelsSpec, StandbySpec, schema,
 };
 
 /// A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own.
@@ -178,6 +178,11 @@ pub struct MessageQueueClusterSpec {
     /// Its own `archive` begins then. The field can stay in the spec afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub standby: Option<StandbySpec>,
+
+    /// Where shovels and federation links may connect, and with which Secrets. The links themselves are defined as in
+    /// RabbitMQ, for example in `definitions`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub shovels: Option<ShovelsSpec>,
 
     /// The default user's name and password, from a Secret of your own. Default: the operator generates them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

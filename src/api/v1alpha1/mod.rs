@@ -22,6 +22,7 @@ mod progress;
 mod reason;
 mod schema;
 mod service;
+mod shovels;
 
 pub use archive::*;
 pub use bootstrap::*;
@@ -43,3 +44,4 @@ pub use progress::ProgressStatus;
 pub use reason::{ConditionType, Reason};
 pub use schema::{chart_template, custom_resource_definitions};
 pub use service::*;
+pub use shovels::*;

@@ -33,6 +33,8 @@ pub enum ConditionType {
     Following,
     /// A standby has become the primary in this cluster's place. Present only while true.
     Superseded,
+    /// The cluster was restored, and its shovels or federation links have not been resumed. Present only while true.
+    LinksPaused,
 }
 
 impl fmt::Display for ConditionType {
@@ -249,6 +251,11 @@ pub enum Reason {
     Superseded,
     /// The store also has what a superseded cluster confirmed after its successor's point.
     TailArchived,
+
+    // Shovels and federation.
+    /// Links wait for `shovels.resumeAfterRestore`, or for `rabbitmqctl resume_links`.
+    PausedByRestore,
+    LinksResumed,
 
     // Restores into a running cluster.
     /// The cluster exists, but does not serve.

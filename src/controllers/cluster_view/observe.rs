@@ -74,6 +74,8 @@ pub struct ObservedCluster {
     pub zones_out_of_service: BTreeSet<String>,
     /// Which Secrets and ConfigMaps that the pods need are missing; None if all are there.
     pub missing_reference: Option<String>,
+    /// Which Secrets of `shovels.secretNames` are missing. Pods start without them.
+    pub missing_for_links: Option<String>,
     /// What is wrong with the Secrets and claims of archives.
     pub archive_problems: archives::ArchiveProblems,
     /// Objects of a deleted cluster with this name, and objects that are being deleted, as `PersistentVolumeClaim
@@ -429,6 +431,7 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.lost = lost::observe(ctx, mqc, &observed, now).await;
     observed.definitions = definitions::read(ctx, mqc).await?;
     observed.missing_reference = references::missing(ctx, mqc).await?;
+    observed.missing_for_links = references::missing_for_links(ctx, mqc).await?;
     observed.archive_problems = archives::problems(ctx, mqc, &observed).await?;
     obstacles::note(ctx, mqc, &mut observed, now).await;
     Ok(observed)

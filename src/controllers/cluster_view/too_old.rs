@@ -4,6 +4,7 @@ use super::{
     super::blocker::Blocker,
     archives::{self, Beginning},
     observe::ObservedCluster,
+    shovels,
     validate::ValidatedCluster,
 };
 use crate::api::v1alpha1::Reason;
@@ -18,6 +19,7 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.archive.is_some(), "archive", archives::FEATURE),
         (matches!(beginning, Beginning::Standby { .. }), "standby", archives::FEATURE),
         (matches!(beginning, Beginning::Restore { .. }), "bootstrap.recovery", archives::FEATURE),
+        (template.shovels.is_some() || cluster.resumes_links, "shovels", shovels::FEATURE),
     ];
     let image = &template.image;
     let staying =

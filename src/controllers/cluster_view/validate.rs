@@ -25,6 +25,7 @@ use super::{
     observe::{MemberFacts, ObservedCluster, authority_name},
     origin,
     placement::{Placement, Places, Succession},
+    shovels::{self, Shovels},
     sizes, too_old,
 };
 use crate::{
@@ -86,6 +87,8 @@ pub struct ValidatedCluster {
     pub frozen: bool,
     /// Does the cluster exist to verify a backup? Every snapshot is then read completely.
     pub proves_backup: bool,
+    /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
+    pub resumes_links: bool,
     pub places: Places,
     pub archives: Archives,
 }
@@ -116,6 +119,8 @@ pub struct Template {
     pub settings: BrokerSettings,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<OwnArchive>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shovels: Option<Shovels>,
     /// The labels and annotations of all objects of the cluster.
     #[serde(skip_serializing_if = "Metadata::is_empty")]
     pub inherited: Metadata,
@@ -234,11 +239,14 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
         blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.clone() });
     }
     let mut of_template = broker_settings::check(&mqc.spec);
+    of_template.extend(shovels::check(mqc));
     let inherited = Metadata::inherited(&mqc.spec, &mut of_template);
     frozen |= !of_template.is_empty() && !mqc.spec.hibernate;
     blockers.extend(of_template);
     let (archives, are_unusable) = Archives::of(mqc, &members, observed, &mut blockers);
     frozen |= are_unusable;
+    blockers
+        .extend(observed.missing_for_links.clone().map(|message| Blocker { reason: Reason::SecretMissing, message }));
     let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
@@ -247,6 +255,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     let cluster = unmade.map_or(Ok(()), Err).and_then(|()| {
         let storage_size = sizes::storage_size(mqc, &members, observed, &mut blockers)?;
         let wanted_factor = wanted_factor(mqc);
+        let proves_backup = mqc.labels().contains_key(VERIFICATION_LABEL);
         let places = Places::find(&mqc.spec.placement, &mqc.names(), &members, Succession::of(mqc), observed);
         Ok(ValidatedCluster {
             names: mqc.names(),
@@ -275,7 +284,8 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             paused: mqc.spec.paused,
             template: template(mqc, observed, settings, inherited),
             frozen,
-            proves_backup: mqc.labels().contains_key(VERIFICATION_LABEL),
+            proves_backup,
+            resumes_links: !proves_backup && mqc.spec.shovels.as_ref().is_some_and(|it| it.resume_after_restore),
         })
     });
     let cluster = match cluster {
@@ -443,6 +453,7 @@ fn template(
         certificate_login: CertificateLogin::of(&spec.listeners, observed),
         settings: BrokerSettings::of(spec),
         archive: OwnArchive::of(mqc),
+        shovels: Shovels::of(spec),
         inherited,
         overrides: spec.pod.clone(),
     }

@@ -418,6 +418,7 @@ mod tests {
                 "resources": { "limits": { "memory": "1Gi" } },
                 "inheritedMetadata": { "labels": { "app": "orders" }, "annotations": { "owner": "shop" } },
                 "defaultUser": { "secretName": "own" }, "limits": { "queues": 1 },
+                "shovels": { "secretNames": ["upstream"], "resumeAfterRestore": true },
                 "pod": {
                     "metadata": { "labels": { "app": "orders" }, "annotations": { "inject": "no" } },
                     "spec": { "tolerations": [{ "key": "dedicated", "operator": "Exists" }] },
@@ -437,6 +438,7 @@ mod tests {
         assert_eq!(spec.pod, Some(pod));
         assert_eq!(json!(spec.inherited_metadata), json!({ "annotations": { "owner": "shop" } }));
         assert_eq!((spec.default_user, spec.limits), (None, None), "neither may keep a good backup from its proof");
+        assert_eq!(spec.shovels, None, "its links must not take the original's messages");
         let plain = json!({ "spec": { "priorityClassName": "low" } });
         assert_eq!(without_labels(plain.clone()), plain);
     }

@@ -22,7 +22,7 @@ use super::{
         messagequeuebackup::orphans, object::Object, ownership,
     },
     build::Children,
-    default_user, leave,
+    default_user, leave, links,
     observe::{DefinitionsFile, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, restore::Restore},
     recover, remove,
@@ -112,6 +112,9 @@ pub async fn apply(
             tell_archives::tell(ctx, cluster, observed, plan, &children, &mut outcome).await;
         }
         tell_brokers(ctx, mqc, observed, plan, &children, &written, &mut outcome).await?;
+        if let (BootstrapGuard::Founded { .. }, Some(cluster)) = (&plan.guard, &validation.cluster) {
+            links::resume(ctx, cluster, observed, &mut outcome).await;
+        }
         if let (Some(step), Some(cluster)) = (&plan.leave, &validation.cluster) {
             leave::leave(ctx, cluster, observed, step, &mut outcome).await?;
         }

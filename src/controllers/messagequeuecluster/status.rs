@@ -17,7 +17,7 @@ use super::{
         status::{event, publish, write_status},
     },
     apply::ApplyOutcome,
-    default_user, drained_zones,
+    default_user, drained_zones, links,
     observe::{MemberFacts, ObservedCluster},
     plan::{BootstrapGuard, ClusterPlan, LeaveStep},
     validate::{ValidatedCluster, Validation},
@@ -119,6 +119,7 @@ fn is_urgent(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStat
         || differs(ConditionType::Ready)
         || differs(ConditionType::Available)
         || differs(ConditionType::Stalled)
+        || differs(ConditionType::LinksPaused)
 }
 
 /// How far a removal is. Once only the replica of the metadata is left, the member's pod is restarted, and can no longer
@@ -233,7 +234,9 @@ pub fn next(
         status.progress = Some(progress);
     }
     status.applied_spec = if conditions::is_in_effect(&picture) { Some(asked_for) } else { in_effect };
-    status.conditions = merged(&status.conditions, conditions::all(&picture), mqc.metadata.generation, now);
+    let mut verdicts = conditions::all(&picture);
+    verdicts.extend(cluster.and_then(|cluster| links::paused(mqc, cluster, observed, outcome)));
+    status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
     status
 }
 
@@ -459,7 +462,7 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
         }
         _ => {}
     }
-    for type_ in [ConditionType::Degraded, ConditionType::Stalled] {
+    for type_ in [ConditionType::Degraded, ConditionType::Stalled, ConditionType::LinksPaused] {
         let Some(now) = after.condition(type_).filter(|c| c.status == "True") else { continue };
         let said =
             events.iter().any(|e: &Event| e.reason == now.reason) || now.reason == Reason::MemberLost.to_string();

@@ -182,6 +182,11 @@ impl Ledger {
         self.lock().ledger.verdict()
     }
 
+    /// Ends the check of the order.
+    pub fn order_does_not_matter(&self) {
+        self.lock().ledger.order_does_not_matter();
+    }
+
     /// Up to ten confirmed messages that no consumer received and settled, for a report.
     #[must_use]
     pub fn some_lost(&self) -> Vec<MessageId> {

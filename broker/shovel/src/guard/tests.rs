@@ -140,10 +140,9 @@ fn the_entry_that_a_refusal_advises_works() {
 }
 
 #[test]
-fn a_wrong_entry_is_refused() {
-    let wrong = ": :1 a: a:0 a:65536 a:2-1 a:1- a:amqp amqp://a amqp://a:1 a/b a.*.b *a.b *. *.10 10.8.*.* 10.8/16 \
-                 10.8.0.0/33 010.8.0.1 ::1 fd00::/8 [::1 [fd00::/129] [a] user@a a,b ä";
-    for entry in wrong.split_whitespace().chain(["", "a b"]) {
-        assert!(entry.parse::<Rule>().is_err(), "{entry}");
+fn entries_are_judged_as_the_operator_does() {
+    for line in include_str!("../../../../tests/shovels-allow.txt").lines().filter(|line| !line.starts_with('#')) {
+        let (verdict, entries) = line.split_once(' ').unwrap();
+        entries.split(' ').for_each(|entry| assert_eq!(entry.parse::<Rule>().is_ok(), verdict == "valid", "{entry}"));
     }
 }

@@ -6,7 +6,10 @@ use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::Api;
 use serde_json::Value;
 
-use super::super::super::{Context, Doing, Error};
+use super::super::{
+    super::{Context, Doing, Error},
+    shovels,
+};
 use crate::api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec};
 
 /// This driver creates Secrets only when a pod mounts its volume.
@@ -55,6 +58,24 @@ pub(super) async fn missing(ctx: &Context, mqc: &MessageQueueCluster) -> Result<
     Ok((!missing.is_empty()).then(|| {
         let all = Vec::from_iter(missing).join("; ");
         format!("{all}. No pod could start, so no member is created or restarted: create what is missing in namespace {}, or correct the spec", names.namespace)
+    }))
+}
+
+/// As [`missing`], for the Secrets of links.
+pub(super) async fn missing_for_links(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Option<String>, Error> {
+    if mqc.spec.hibernate || secrets_come_with_pods(&mqc.spec) {
+        return Ok(None);
+    }
+    let (namespace, mut missing) = (mqc.namespace_or_default(), Vec::new());
+    // The operator writes the connection Secret before any pod.
+    for name in shovels::needed_secrets(&mqc.spec).into_iter().filter(|name| *name != mqc.connection_secret()) {
+        if read_keys(ctx, &namespace, Kind::Secret, name).await?.is_none() {
+            missing.push(format!("Secret {name} (shovels.secretNames) does not exist"));
+        }
+    }
+    Ok((!missing.is_empty()).then(|| {
+        let all = missing.join("; ");
+        format!("{all}. Links that name its files cannot connect: create what is missing in namespace {namespace}, or correct the spec")
     }))
 }
 

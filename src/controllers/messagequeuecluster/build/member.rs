@@ -173,6 +173,9 @@ fn pod_spec(cluster: &ValidatedCluster, number: u32) -> Value {
     if let Some(archive) = &cluster.template.archive {
         archive.add_to(&mut spec);
     }
+    if let Some(shovels) = &cluster.template.shovels {
+        shovels.add_to(&mut spec);
+    }
     if let Some(source) = cluster.archives.source_of(number) {
         source.add_to(&mut spec);
     }

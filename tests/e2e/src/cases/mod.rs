@@ -29,6 +29,7 @@ mod retain;
 mod roll;
 mod scale_down;
 mod seed;
+mod shovel;
 mod standby;
 
 use std::time::{Duration, Instant};
@@ -211,6 +212,12 @@ pub const CASES: &[Case] = &[
         shows: "a failover fences the primary, and its last messages are fetched; a switchover leads back; nothing is lost",
         by_name_only: false,
         run: |c| Box::pin(standby::run(c)),
+    },
+    Case {
+        name: "shovel",
+        shows: "a shovel with TLS from a Secret outlives its member; in a restored cluster it waits until the spec resumes it",
+        by_name_only: false,
+        run: |c| Box::pin(shovel::run(c)),
     },
     Case {
         name: "recovery",

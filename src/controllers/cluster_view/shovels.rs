@@ -1,0 +1,138 @@
+//! Checks `spec.shovels`, and adds it to a pod. The section of the broker's configuration is an environment variable,
+//! which older brokers ignore.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::validate::invalid;
+use crate::{
+    api::v1alpha1::{BROKER_CONTAINER, MessageQueueCluster, MessageQueueClusterSpec},
+    controllers::blocker::Blocker,
+};
+
+/// What a broker lists in its health if it knows shovels.
+pub const FEATURE: &str = "shovels";
+const VARIABLE: &str = "HOLDFAST_SHOVELS";
+/// The brokers' default of `shovels.secretsPath`.
+const PATH: &str = "/etc/holdfast/shovels";
+
+/// The section, as an input of the pod template. Another order of its lists restarts no pod.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Shovels {
+    allow: BTreeSet<String>,
+    secret_names: BTreeSet<String>,
+}
+
+impl Shovels {
+    /// None if the pods need nothing.
+    pub fn of(spec: &MessageQueueClusterSpec) -> Option<Self> {
+        let given = spec.shovels.clone().filter(|it| !it.allow.is_empty() || !it.secret_names.is_empty())?;
+        Some(Self { allow: given.allow.into_iter().collect(), secret_names: given.secret_names.into_iter().collect() })
+    }
+
+    /// Adds the variable and the Secrets to the spec of a pod whose first container is the broker.
+    pub fn add_to(&self, pod: &mut Value) {
+        let mut push = |list: &str, item: Value| {
+            if let Some(list) = pod.pointer_mut(list).and_then(Value::as_array_mut) {
+                list.push(item);
+            }
+        };
+        // Kubernetes would expand `$(NAME)`, but no valid entry has a `$`.
+        push("/containers/0/env", json!({ "name": VARIABLE, "value": json!(self).to_string() }));
+        for (number, name) in self.secret_names.iter().enumerate() {
+            // The name of a Secret may be too long for a volume.
+            let volume = format!("shovels-{number}");
+            push("/containers/0/volumeMounts", json!({ "name": volume, "mountPath": path(name), "readOnly": true }));
+            // A member must serve whatever happens to a link.
+            let secret = json!({ "secretName": name, "defaultMode": 0o440, "optional": true });
+            push("/volumes", json!({ "name": volume, "secret": secret }));
+        }
+    }
+}
+
+fn path(secret: &str) -> String {
+    format!("{PATH}/{secret}")
+}
+
+/// The Secrets that must exist: those in whose place `spec.pod` mounts no volume of its own.
+pub(super) fn needed_secrets(spec: &MessageQueueClusterSpec) -> BTreeSet<&str> {
+    let names = spec.shovels.iter().flat_map(|it| &it.secret_names).map(String::as_str);
+    names.filter(|name| !of_own_broker(spec, "volumeMounts").any(|it| it["mountPath"] == path(name))).collect()
+}
+
+/// A list of the broker's container in `spec.pod`.
+fn of_own_broker<'a>(spec: &'a MessageQueueClusterSpec, list: &'a str) -> impl Iterator<Item = &'a Value> {
+    let containers = spec.pod.iter().filter_map(|pod| pod["spec"]["containers"].as_array()).flatten();
+    containers.filter(|it| it["name"] == BROKER_CONTAINER).filter_map(move |it| it[list].as_array()).flatten()
+}
+
+/// Refuses what would keep a broker from starting, or have no effect.
+pub fn check(mqc: &MessageQueueCluster) -> Vec<Blocker> {
+    let Some(Shovels { allow, secret_names }) = Shovels::of(&mqc.spec) else { return Vec::new() };
+    let entries = allow.iter().filter(|entry| !is_entry(entry)).map(|entry| {
+        format!(
+            "shovels.allow has '{entry}': write a name, an address or a network with its ports, such as *.mq.example.com:5671, 10.8.0.0/16:5672-5675 or [fd00::/8]:*"
+        )
+    });
+    let own = [mqc.names().authority_secret(), mqc.names().tls_secret()];
+    let secrets = secret_names.iter().filter_map(|name| match own.contains(name) {
+        true => Some(format!(
+            "shovels.secretNames has {name}, whose key opens this cluster's admin API and could be sent to another host: put what the link needs into a Secret of its own"
+        )),
+        false => (!is_secret_name(name))
+            .then(|| format!("shovels.secretNames has '{name}': write the name of a Secret in the cluster's namespace")),
+    });
+    let is_overridden = of_own_broker(&mqc.spec, "env").any(|it| it["name"] == VARIABLE);
+    let overridden =
+        is_overridden.then(|| format!("shovels has no effect, since pod sets {VARIABLE}: remove one of them"));
+    entries.chain(secrets).chain(overridden).map(invalid).collect()
+}
+
+fn is_secret_name(name: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
+    name.split('.').all(|part| !part.is_empty() && part.trim_matches('-') == part && part.chars().all(is_plain))
+}
+
+/// Would a broker take this entry of `allow`? `tests/shovels-allow.txt` holds both to the same answers.
+fn is_entry(entry: &str) -> bool {
+    let (hosts, ports) = entry.rsplit_once(':').filter(|_| !entry.ends_with(']')).unwrap_or((entry, "*"));
+    let (first, last) = ports.split_once('-').unwrap_or((ports, ports));
+    let is_range = matches!((first.parse::<u16>(), last.parse::<u16>()), (Ok(first @ 1..), Ok(last)) if first <= last);
+    let bracketed = hosts.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let is_network = bracketed.or(Some(hosts).filter(|it| !it.contains(':'))).is_some_and(is_network);
+    (ports == "*" || is_range)
+        && (hosts == "*" || is_network || is_host_name(hosts.strip_prefix("*.").unwrap_or(hosts)))
+}
+
+fn is_network(text: &str) -> bool {
+    let (address, length) = text.split_once('/').unwrap_or((text, "0"));
+    let (Ok(address), Ok(length)) = (address.parse::<IpAddr>(), length.parse::<u8>()) else { return false };
+    length <= if address.is_ipv4() { 32 } else { 128 }
+}
+
+/// Resolvers read a name that ends in a number as an address.
+fn is_host_name(text: &str) -> bool {
+    let name = text.strip_suffix('.').unwrap_or(text).to_ascii_lowercase();
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
+    let last = name.rsplit('.').next().unwrap_or_default();
+    let (digits, radix) = last.strip_prefix("0x").map_or((last, 10), |digits| (digits, 16));
+    name.len() <= 253
+        && name.split('.').all(|label| (1..=63).contains(&label.len()) && label.chars().all(is_plain))
+        && !digits.chars().all(|c| c.is_digit(radix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn entries_are_judged_as_the_brokers_do() {
+        for line in include_str!("../../../tests/shovels-allow.txt").lines().filter(|line| !line.starts_with('#')) {
+            let (verdict, entries) = line.split_once(' ').expect("a verdict and entries");
+            entries.split(' ').for_each(|entry| assert_eq!(is_entry(entry), verdict == "valid", "{entry}"));
+        }
+    }
+}
