@@ -43,7 +43,8 @@ pub(super) async fn dial(
 ) -> Result<Dialled, Trouble> {
     guard.check_uri(uri, standing)?;
     let patience = uri.connection_timeout_ms.map_or(PATIENCE, Duration::from_millis);
-    let deadline = Instant::now() + patience.min(MOST_PATIENCE);
+    // The link gives up after the same time. The dial ends earlier, since its error names the step that took too long.
+    let deadline = Instant::now() + patience.min(MOST_PATIENCE) * 9 / 10;
     let secrets = Secrets::read(guard, uri, deadline).await?;
     let handshake = uri.tls.as_ref().map(|options| tls::Handshake::new(host_of(uri), options, &secrets)).transpose()?;
     let addresses = resolve(network, uri, deadline).await?;
