@@ -5,6 +5,7 @@
 use super::effect::{MetaReply, Refusal};
 use super::machine::{MetaMachine, Outcome};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
+use crate::ids::GroupId;
 use crate::version::MachineVersion;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -238,6 +239,13 @@ impl MetaMachine {
     pub(super) fn pause_links_after_restore(&mut self) {
         self.links.is_restored = self.version >= MachineVersion::LINKS;
         self.links.set_pauses(None, |was| was.or(Some(Pause::Restore)));
+    }
+
+    /// Call this when the machine version gets links. An earlier one could not record a restore, but its metadata show
+    /// it: only a restore gives them a new incarnation without a new epoch.
+    pub(super) fn note_earlier_restore(&mut self) {
+        let is_reborn = self.groups.get(&GroupId::META).is_some_and(|group| group.incarnation.counter > 0);
+        self.links.is_restored = is_reborn && self.cluster.as_ref().is_some_and(|cluster| cluster.epoch == 1);
     }
 
     pub(super) fn run_links(&mut self, command: LinkCommand) -> Outcome {

@@ -23,6 +23,9 @@ impl MetaMachine {
 
     pub(super) fn raise_version(&mut self, version: MachineVersion, changes: &mut Vec<Change>) -> Outcome {
         if version > self.version {
+            if self.version < MachineVersion::LINKS && version >= MachineVersion::LINKS {
+                self.note_earlier_restore();
+            }
             self.outgrown.insert(self.version, self.last_group);
             self.version = version;
             for vhost in self.vhosts.keys().cloned().collect::<Vec<_>>() {

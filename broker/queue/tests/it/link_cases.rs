@@ -187,3 +187,17 @@ fn an_older_machine_version_has_no_links_and_keeps_its_snapshot_format() {
     group.machine.refound(&wanted).unwrap();
     assert_eq!([group.machine.snapshot()[0], cluster().machine.snapshot()[0]], [format; 2]);
 }
+
+#[test]
+fn links_begin_paused_in_a_cluster_that_was_restored_before_it_could_have_any() {
+    for is_restored in [false, true] {
+        let mut group = cluster_in(MetaMachine::new().of_version(MachineVersion::MANAGEMENT));
+        if is_restored {
+            let groups = [(GroupId::META, 9)].into();
+            group.machine.refound(&Restoration { cluster_id: "new".into(), groups, ..Restoration::default() }).unwrap();
+        }
+        group.lead(MetaCommand::RaiseVersion { version: MachineVersion::LINKS });
+        run(&mut group, put(shovel("s"), "1", None));
+        assert_eq!(group.machine.links_paused_by_restore(), is_restored);
+    }
+}
