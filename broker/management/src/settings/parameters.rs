@@ -153,9 +153,7 @@ async fn put_parameter(
     if let Some(name) = of_link((&component, &vhost, &name)) {
         caller.makes_policies_in(&vhost)?;
         let was_there = management.link_parameter(&name).await?.is_some();
-        // The error for a body of another type would quote it, with its passwords.
-        let body: Json = parse(&body)?;
-        management.put_link_parameter(&caller, name, &body["value"]).await?;
+        management.put_link_parameter(&caller, name, &parse::<ParameterBody>(&body)?.value).await?;
         return put(was_there);
     }
     caller.need_administrator()?;

@@ -20,6 +20,8 @@ use serde_json::json;
 
 use crate::backup::copy;
 use crate::cluster::{Cluster, PATIENCE, eventually, program, uri};
+use crate::link_parameters::set_upstream;
+use crate::management::guest;
 use crate::needs::{Need, lacks};
 
 const ID: &str = "hourly-7";
@@ -267,6 +269,7 @@ async fn a_vhost_is_restored_with_its_bindings_and_permissions() {
     amqp.queue_bind("orders".into(), "amq.topic".into(), "eu.*".into(), Default::default(), FieldTable::default())
         .await
         .unwrap();
+    set_upstream(&cluster).await;
     let backup = Backup::of(&cluster, ID).await;
     let manifest = backup.hold().join("manifest.json");
     let vhost = ["vhost", "--vhost", "/", "--new-name", "copy"];
@@ -283,4 +286,5 @@ async fn a_vhost_is_restored_with_its_bindings_and_permissions() {
     assert!(sent.unwrap().await.unwrap().is_ack());
     let got = copied.basic_get("orders".into(), BasicGetOptions::default()).await.unwrap().expect("by its binding");
     assert_eq!(got.data, b"routed");
+    guest(cluster.members()[0].management).get("parameters/federation-upstream/copy/kept").await;
 }

@@ -13,6 +13,7 @@ mod disk_under_another_name;
 mod full_disk;
 mod in_place;
 mod journal;
+mod link_parameters;
 mod management;
 mod management_guards;
 mod members;

@@ -4,6 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
+use holdfast_admin::calls;
 use holdfast_e2e::pika;
 use http::Method;
 use lapin::options::{
@@ -15,6 +16,7 @@ use serde_json::{Value, json};
 
 use crate::backup::copy;
 use crate::cluster::{Cluster, DevMember, PATIENCE, program, uri};
+use crate::link_parameters::set_upstream;
 use crate::needs::{Need, lacks};
 use crate::newcomers::Newcomers;
 
@@ -55,6 +57,7 @@ pub async fn backed_up() -> Left {
     cluster.call(&members[0], Method::PUT, "/v1/policies/%2F/wide", Some(&policy), PATIENCE).await.unwrap();
     let user = json!({ "password": "secret" });
     cluster.call(&members[0], Method::PUT, "/v1/users/clerk", Some(&user), PATIENCE).await.unwrap();
+    set_upstream(&cluster).await;
     let answer = take_backup(&cluster, &members[1]).await;
     assert_eq!(answer["totals"]["messages"], ORDERS + OTHERS, "{answer}");
     pika::publish(&uri(members[0].amqp), "late", 5).await.unwrap();
@@ -161,6 +164,9 @@ async fn a_backup_restores_a_smaller_cluster_with_other_names() {
     new.ready(2).await;
     assert_eq!(pika::consume(&new.uri(1), "orders", 20).await.unwrap(), 20);
     users_exchanges_bindings_and_policies_are_there(&new).await;
+    assert_eq!(new.answers(0).await["linksPausedByRestore"], true);
+    new.client(0).ask(calls::ResumeLinks {}, PATIENCE).await.unwrap();
+    assert_eq!(new.answers(0).await["linksPausedByRestore"], Value::Null);
 }
 
 async fn users_exchanges_bindings_and_policies_are_there(new: &Newcomers) {

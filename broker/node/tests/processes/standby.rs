@@ -12,6 +12,7 @@ use serde_json::json;
 use crate::archive::{QUEUE, archived, assert_holds, consume_slowly, json_of, produce, publish, run, text};
 use crate::cluster::{Cluster, PATIENCE, eventually, program, uri};
 use crate::in_place::{ended, told};
+use crate::link_parameters::set_upstream;
 use crate::management::guest;
 
 /// Runs `standby status` or `standby promote` as `dev` has printed it, with more options.
@@ -41,6 +42,7 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
     for queue in [QUEUE, "handled"] {
         declare_durable_queue(&first.endpoints(), queue, PATIENCE).await.unwrap();
     }
+    set_upstream(&first).await;
     publish(&first, &ledger, (1, QUEUE, 100)).await;
     assert_holds(first.endpoints(), QUEUE, &ledger).await;
     publish(&first, &ledger, (2, QUEUE, 100)).await;
@@ -62,6 +64,9 @@ async fn a_failover_its_lost_messages_and_the_way_back_lose_and_repeat_nothing()
         &["promoted to cluster", "2 queues with 100 messages"],
     );
     second.ready().await;
+    let promoted = &second.members()[0];
+    guest(promoted.management).get("parameters/federation-upstream/%2F/kept").await;
+    assert_eq!(second.get(promoted, "/v1/health").await.unwrap()["linksPausedByRestore"], json!(null));
     ended(&run(&mut lost_orders()), 75, &["has not archived all", "--allow-partial"]);
     let early = |more: &[&str]| lost(&[&["queue", "--queue", QUEUE, "--new-name", "early"], more].concat());
     ended(&run(&mut early(&["--allow-partial"])), 0, &["may have more"]);

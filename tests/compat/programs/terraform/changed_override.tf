@@ -1,5 +1,5 @@
-# What changes. Terraform merges these blocks into those of objects.tf. It replaces exchanges, queues and bindings, and
-# changes the others.
+# What changes. Terraform merges these blocks into those of objects.tf. It replaces exchanges, queues, bindings and
+# shovels, and changes the others.
 resource "rabbitmq_user" "clerk" {
   password = "new secret"
   tags     = ["monitoring"]
@@ -63,5 +63,27 @@ resource "rabbitmq_operator_policy" "limits" {
     definition = {
       "expires" = 3600000
     }
+  }
+}
+
+resource "rabbitmq_shovel" "bills" {
+  info {
+    source_uri           = "amqp:///shop%2Feu"
+    source_queue         = rabbitmq_queue.orders.name
+    source_delete_after  = "never"
+    destination_uri      = "amqp://guest:guest@${var.amqp_address}/%2F"
+    destination_exchange = "amq.fanout"
+    ack_mode             = "on-publish"
+    reconnect_delay      = 3
+  }
+}
+
+resource "rabbitmq_federation_upstream" "west" {
+  definition {
+    uri           = "amqp://guest:guest@${var.amqp_address}/%2F"
+    max_hops      = 2
+    expires       = 3600000
+    message_ttl   = 60000
+    trust_user_id = true
   }
 }

@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
 from collections import defaultdict
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -16,6 +17,7 @@ from management import ask
 
 HERE = Path(__file__).resolve().parent
 API = urlsplit(os.environ["MANAGEMENT_URL"]).netloc
+AMQP = urlsplit(os.environ["AMQP_URL"]).netloc.rpartition("@")[2]
 # Without this file, Terraform would look for the provider in its registry, and for newer versions of itself.
 CONFIGURATION = f"""
 disable_checkpoint = true
@@ -59,6 +61,8 @@ CREATED = {
     "policies": [{"name": "short", "pattern": "^orders$", "priority": 1, "definition": {"max-length": 100, "overflow": "reject-publish"}}],
     "parameters": [
         {"name": "limits", "value": {"pattern": ".*", "priority": 0, "apply-to": "queues", "definition": {"max-length": 5000}}},
+        {"name": "bills", "component": "shovel"},
+        {"name": "west", "component": "federation-upstream"},
     ],
 }
 CHANGED = {
@@ -147,8 +151,14 @@ def main() -> None:
         lacking = missing(CREATED)
         assert not lacking, f"missing: {lacking}"
 
+    with check("the shovel runs"):
+        deadline = time.monotonic() + 60
+        while (found := ask(API, "shovels/vhost/shop%2Feu/bills")[1]).get("state") != "running":
+            assert time.monotonic() < deadline, found
+            time.sleep(0.1)
+
     shutil.copy(HERE / "changed_override.tf", ".")
-    replaced = ("exchange", "queue", "binding")
+    replaced = ("exchange", "queue", "binding", "shovel")
     apply("change", {it: "replace" if kind(it) in replaced else "update" for it in addresses("changed_override.tf")})
     with check("changed objects exist"):
         lacking = missing(CHANGED)
@@ -174,4 +184,5 @@ with tempfile.TemporaryDirectory() as work:
     os.chdir(work)
     Path("terraformrc").write_text(CONFIGURATION)
     os.environ |= {"TF_CLI_CONFIG_FILE": f"{work}/terraformrc", "TF_VAR_endpoint": os.environ["MANAGEMENT_URL"]}
+    os.environ["TF_VAR_amqp_address"] = AMQP
     main()

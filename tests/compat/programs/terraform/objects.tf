@@ -1,4 +1,4 @@
-# Every resource and data source of the provider, except for shovels and federation, which Holdfast does not support.
+# Every resource and data source of the provider.
 terraform {
   required_providers {
     rabbitmq = {
@@ -8,6 +8,8 @@ terraform {
 }
 
 variable "endpoint" {}
+
+variable "amqp_address" {}
 
 provider "rabbitmq" {
   endpoint = var.endpoint
@@ -164,6 +166,30 @@ resource "rabbitmq_operator_policy" "limits" {
     definition = {
       "max-length" = 5000
     }
+  }
+}
+
+# The provider reads URIs back, and would replace a shovel whose password it does not find there.
+resource "rabbitmq_shovel" "bills" {
+  name  = "bills"
+  vhost = rabbitmq_vhost.shop.name
+  info {
+    source_uri                      = "amqp:///shop%2Feu"
+    source_queue                    = rabbitmq_queue.orders.name
+    source_prefetch_count           = 50
+    destination_uri                 = "amqp://guest:guest@${var.amqp_address}/shop%2Feu"
+    destination_exchange            = "amq.topic"
+    destination_exchange_key        = "bills"
+    destination_add_forward_headers = true
+  }
+}
+
+resource "rabbitmq_federation_upstream" "west" {
+  name  = "west"
+  vhost = rabbitmq_vhost.shop.name
+  definition {
+    uri      = "amqp://guest:guest@${var.amqp_address}/%2F"
+    exchange = "amq.topic"
   }
 }
 
