@@ -27,14 +27,14 @@ mod users;
 
 use std::net::SocketAddr;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, Request, State};
 use axum::http::{StatusCode, Uri};
 use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
-use holdfast_engine::admin::{AdminAction, Ask, ManagementAction};
+use holdfast_engine::admin::{AdminAction, Ask, DryRun, ManagementAction};
 use holdfast_member::network::clients::Clients;
 use holdfast_member::network::listen::client_listeners;
 use holdfast_member::run::Running;
@@ -51,10 +51,11 @@ use crate::monitoring::expiration::{TlsListener, tls_listeners};
 use crate::requests::admission::{Admission, admit};
 use crate::requests::caller::RefusedCallers;
 
+#[derive(Clone)]
 struct Management {
     inbox: Inbox,
     passwords: Passwords,
-    refused: RefusedCallers,
+    refused: Arc<RefusedCallers>,
     clients: Clients,
     member: String,
     /// The listeners of this member, by RabbitMQ's names of their protocols.
@@ -63,6 +64,8 @@ struct Management {
     tls_listeners: Vec<TlsListener>,
     tls: CurrentTls,
     guard: Arc<Guard>,
+    /// If set, changes are made here instead of in the cluster.
+    dry_run: Option<Arc<Mutex<DryRun>>>,
 }
 
 type Shared = State<Arc<Management>>;
@@ -74,13 +77,14 @@ pub fn start(running: Running<'_>) -> Router {
     let management = Arc::new(Management {
         inbox,
         passwords,
-        refused: RefusedCallers::new(clock),
+        refused: Arc::new(RefusedCallers::new(clock)),
         clients,
         member: config.member.name.clone(),
         listeners: client_listeners(config),
         tls_listeners: tls_listeners(config),
         tls,
         guard,
+        dry_run: None,
     });
     if let Some(file) = config.definitions().map(Path::to_path_buf) {
         let management = management.clone();
@@ -143,6 +147,13 @@ fn without_last_slash(mut request: Request) -> Request {
 
 impl Management {
     async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+        match &self.dry_run {
+            Some(copy) => self.ask_in_dry_run(copy, ask).await,
+            None => self.ask_member(ask).await,
+        }
+    }
+
+    async fn ask_member<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
         match self.inbox.ask(None, ask).await {
             Ok(answer) => answer.map_err(Refusal::from),
             Err(_) => Err(Refusal::unavailable("this member is stopping")),

@@ -3,11 +3,10 @@
 use bytes::Bytes;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
-use holdfast_queue::ids::SessionId;
+use holdfast_queue::ids::{BootId, SessionId};
 use holdfast_queue::meta::{Binding, Destination, MetaCommand, MetaMachine, PolicyKind, QueueType, Vhost};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication};
-use holdfast_session::Refusal;
 
 use crate::admin::gathering::{ExchangeCounts, Wanted};
 use crate::admin::imported_bindings::as_declared;
@@ -18,6 +17,7 @@ use crate::admin::{
 use crate::api::refused;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
+use crate::cluster::admin_requests::link_command;
 use crate::cluster::gateway::Gateway;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
@@ -198,6 +198,7 @@ impl Member {
                     self.cluster.listed_link_parameters(&vhosts, only.as_ref()),
                 ));
             }
+            ManagementAction::CopyMetadata => return now(ManagementReply::Metadata(self.copy_metadata())),
             ManagementAction::GlobalParameters => {
                 return now(ManagementReply::GlobalParameters(self.cluster.global_parameters()));
             }
@@ -217,8 +218,8 @@ impl Member {
                 return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
             }
             ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
-            ManagementAction::ChangeLinks(command) => self.cluster.link_command(command)?,
-            action => self.cluster.access_command(action)?,
+            ManagementAction::ChangeLinks(command) => link_command(self.cluster.metadata(), command)?,
+            action => access_command(self.cluster.metadata(), action)?,
         };
         self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
         Ok(None)
@@ -248,117 +249,131 @@ impl Member {
     }
 }
 
-impl Cluster {
-    /// Checks a change of users, permissions or virtual hosts, and returns the command that makes it.
-    fn access_command(&self, action: ManagementAction) -> Result<MetaCommand, AdminError> {
-        let meta = self.metadata();
-        let version = meta.map(|meta| meta.version()).unwrap_or_default();
-        let need_vhost = |name: &str| match meta.is_some_and(|meta| meta.vhost(name).is_some()) {
-            true => Ok(()),
-            false => Err(missing(format!("there is no vhost '{name}'"))),
-        };
-        let need_user = |name: &str| match meta.is_some_and(|meta| meta.user(name).is_some()) {
-            true => Ok(()),
-            false => Err(missing(format!("there is no user '{name}'"))),
-        };
-        match action {
-            ManagementAction::PutVhost { name } if name.is_empty() || name.len() > MOST_NAME_BYTES => {
-                Err(bad(format!("the name of a vhost has 1 to {MOST_NAME_BYTES} bytes")))
-            }
-            ManagementAction::PutVhost { name } => Ok(MetaCommand::PutVhost { name }),
-            ManagementAction::DeleteVhost { name } => need_vhost(&name).map(|()| MetaCommand::DeleteVhost { name }),
-            ManagementAction::PutUser(user) if user.name.is_empty() => Err(bad("the name of the user is empty")),
-            ManagementAction::PutUser(user) => {
-                // A member of an older build could not check a password against a hash in RabbitMQ's format.
-                let is_foreign = !user.hash.is_empty() && !user.hash.starts_with('$');
-                if is_foreign && version < MachineVersion::MANAGEMENT {
-                    let error = "hashes of RabbitMQ can be used once all members run this release";
-                    return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
-                }
-                Ok(MetaCommand::PutUser { user })
-            }
-            ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }) => {
-                need_vhost(&vhost)?;
-                need_user(&user)?;
-                Ok(MetaCommand::SetPermissions { vhost, user, configure, write, read })
-            }
-            ManagementAction::ClearPermissions { vhost, user } => {
-                need_vhost(&vhost)?;
-                if meta.is_some_and(|meta| meta.permissions(&user, &vhost).is_none()) {
-                    return Err(missing(format!("user '{user}' has no permissions in vhost '{vhost}'")));
-                }
-                Ok(MetaCommand::ClearPermissions { vhost, user })
-            }
-            _ if version < MachineVersion::MANAGEMENT => {
-                let error =
-                    "limits, topic permissions and global parameters can be set once all members run this release";
-                Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"))
-            }
-            ManagementAction::SetTopicPermission(permission) => {
-                need_vhost(&permission.vhost)?;
-                need_user(&permission.user)?;
-                Ok(MetaCommand::SetTopicPermission { permission })
-            }
-            ManagementAction::ClearTopicPermissions { vhost, user, exchange } => {
-                need_vhost(&vhost)?;
-                need_user(&user)?;
-                Ok(MetaCommand::ClearTopicPermissions { vhost, user, exchange })
-            }
-            ManagementAction::SetVhostLimits { vhost, limits } => {
-                need_vhost(&vhost).map(|()| MetaCommand::SetVhostLimits { vhost, limits })
-            }
-            ManagementAction::SetUserLimits { user, limits } => {
-                need_user(&user).map(|()| MetaCommand::SetUserLimits { user, limits })
-            }
-            ManagementAction::SetVhostDetails { vhost, details } => {
-                need_vhost(&vhost).map(|()| MetaCommand::SetVhostDetails { vhost, details })
-            }
-            ManagementAction::SetTracing { vhost, is_on } => {
-                need_vhost(&vhost).map(|()| MetaCommand::SetTracing { vhost, is_on })
-            }
-            ManagementAction::SetGlobalParameter { name, value } => {
-                // The metadata machine checks this again, but a value of several megabytes must not get into its log.
-                let checked = meta.map_or(Ok(()), |meta| meta.check_global_parameter(&name, &value));
-                checked.map_err(|refusal| bad(refusal.text))?;
-                Ok(MetaCommand::SetGlobalParameter { name, value })
-            }
-            ManagementAction::ClearGlobalParameter { name } => Ok(MetaCommand::ClearGlobalParameter { name }),
-            other => Err(bad(format!("this changes nothing: {other:?}"))),
+/// Checks a change of users, permissions or virtual hosts, and returns the command that makes it.
+pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementAction) -> Result<MetaCommand, AdminError> {
+    let version = meta.map(|meta| meta.version()).unwrap_or_default();
+    let need_vhost = |name: &str| match meta.is_some_and(|meta| meta.vhost(name).is_some()) {
+        true => Ok(()),
+        false => Err(missing(format!("there is no vhost '{name}'"))),
+    };
+    let need_user = |name: &str| match meta.is_some_and(|meta| meta.user(name).is_some()) {
+        true => Ok(()),
+        false => Err(missing(format!("there is no user '{name}'"))),
+    };
+    match action {
+        ManagementAction::PutVhost { name } if name.is_empty() || name.len() > MOST_NAME_BYTES => {
+            Err(bad(format!("the name of a vhost has 1 to {MOST_NAME_BYTES} bytes")))
         }
+        ManagementAction::PutVhost { name } => Ok(MetaCommand::PutVhost { name }),
+        ManagementAction::DeleteVhost { name } => need_vhost(&name).map(|()| MetaCommand::DeleteVhost { name }),
+        ManagementAction::PutUser(user) if user.name.is_empty() => Err(bad("the name of the user is empty")),
+        ManagementAction::PutUser(user) => {
+            // A member of an older build could not check a password against a hash in RabbitMQ's format.
+            let is_foreign = !user.hash.is_empty() && !user.hash.starts_with('$');
+            if is_foreign && version < MachineVersion::MANAGEMENT {
+                let error = "hashes of RabbitMQ can be used once all members run this release";
+                return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
+            }
+            Ok(MetaCommand::PutUser { user })
+        }
+        ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }) => {
+            need_vhost(&vhost)?;
+            need_user(&user)?;
+            Ok(MetaCommand::SetPermissions { vhost, user, configure, write, read })
+        }
+        ManagementAction::ClearPermissions { vhost, user } => {
+            need_vhost(&vhost)?;
+            if meta.is_some_and(|meta| meta.permissions(&user, &vhost).is_none()) {
+                return Err(missing(format!("user '{user}' has no permissions in vhost '{vhost}'")));
+            }
+            Ok(MetaCommand::ClearPermissions { vhost, user })
+        }
+        _ if version < MachineVersion::MANAGEMENT => {
+            let error = "limits, topic permissions and global parameters can be set once all members run this release";
+            Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"))
+        }
+        ManagementAction::SetTopicPermission(permission) => {
+            need_vhost(&permission.vhost)?;
+            need_user(&permission.user)?;
+            Ok(MetaCommand::SetTopicPermission { permission })
+        }
+        ManagementAction::ClearTopicPermissions { vhost, user, exchange } => {
+            need_vhost(&vhost)?;
+            need_user(&user)?;
+            Ok(MetaCommand::ClearTopicPermissions { vhost, user, exchange })
+        }
+        ManagementAction::SetVhostLimits { vhost, limits } => {
+            need_vhost(&vhost).map(|()| MetaCommand::SetVhostLimits { vhost, limits })
+        }
+        ManagementAction::SetUserLimits { user, limits } => {
+            need_user(&user).map(|()| MetaCommand::SetUserLimits { user, limits })
+        }
+        ManagementAction::SetVhostDetails { vhost, details } => {
+            need_vhost(&vhost).map(|()| MetaCommand::SetVhostDetails { vhost, details })
+        }
+        ManagementAction::SetTracing { vhost, is_on } => {
+            need_vhost(&vhost).map(|()| MetaCommand::SetTracing { vhost, is_on })
+        }
+        ManagementAction::SetGlobalParameter { name, value } => {
+            // The metadata machine checks this again, but a value of several megabytes must not get into its log.
+            let checked = meta.map_or(Ok(()), |meta| meta.check_global_parameter(&name, &value));
+            checked.map_err(|refusal| bad(refusal.text))?;
+            Ok(MetaCommand::SetGlobalParameter { name, value })
+        }
+        ManagementAction::ClearGlobalParameter { name } => Ok(MetaCommand::ClearGlobalParameter { name }),
+        other => Err(bad(format!("this changes nothing: {other:?}"))),
     }
+}
 
-    /// Returns the command that declares an exchange, queue or binding. Checks the limits that apply to clients.
+/// Returns the command that declares an exchange, queue or binding.
+pub(super) fn declaration(
+    meta: &MetaMachine,
+    boot: BootId,
+    vhost: String,
+    what: Declared,
+) -> Result<MetaCommand, AdminError> {
+    let Some(known) = meta.vhost(&vhost) else { return Err(missing(format!("there is no vhost '{vhost}'"))) };
+    // An imported object has no client. Its command still names a session, so use one that belongs to no connection.
+    let session = SessionId { boot, conn: u64::MAX };
+    check_sizes(&what)?;
+    Ok(match what {
+        Declared::Exchange { name, kind, durable, auto_delete, internal, arguments } => {
+            MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments }
+        }
+        Declared::Queue { name, durable, auto_delete, mut arguments } => {
+            QueueType::drop_undefined(&mut arguments);
+            if durable
+                && !known.queues.contains_key(&name)
+                && let Some(kind) = meta.vhost_details(&vhost).default_queue_type
+            {
+                kind.add_as_default(&mut arguments);
+            }
+            MetaCommand::DeclareQueue { vhost, name, durable, exclusive: false, auto_delete, arguments, session }
+        }
+        Declared::Binding(binding) => {
+            let present = known.bindings.get(&binding.destination);
+            let binding = as_declared(binding, |from| present?.range::<Binding, _>(from..).next());
+            MetaCommand::Bind { vhost, binding, session }
+        }
+    })
+}
+
+impl Cluster {
+    /// As [`declaration`], and checks the limits that apply to clients.
     fn declaration(&mut self, vhost: String, what: Declared, cx: &mut Cx) -> Result<MetaCommand, AdminError> {
-        if self.metadata().is_some_and(|meta| meta.vhost(&vhost).is_none()) {
-            return Err(missing(format!("there is no vhost '{vhost}'")));
-        }
-        // An imported object has no client. Its command still names a session, so use one that belongs to no
-        // connection.
-        let session = SessionId { boot: self.boot, conn: u64::MAX };
-        let refusal = |refusal: Refusal| bad(refusal.text);
-        check_sizes(&what)?;
-        match what {
-            Declared::Exchange { name, kind, durable, auto_delete, internal, arguments } => {
-                self.check_room_for_exchange(&vhost, &name, durable && !auto_delete, cx).map_err(refusal)?;
-                Ok(MetaCommand::DeclareExchange { vhost, name, kind, durable, auto_delete, internal, arguments })
+        let command =
+            declaration(self.metadata().ok_or_else(|| missing("there are no metadata"))?, self.boot, vhost, what)?;
+        let room = match &command {
+            MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, .. } => {
+                self.check_room_for_exchange(vhost, name, *durable && !auto_delete, cx)
             }
-            Declared::Queue { name, durable, auto_delete, mut arguments } => {
-                QueueType::drop_undefined(&mut arguments);
-                let known = self.metadata().and_then(|meta| meta.vhost(&vhost)?.queues.get(&name));
-                if durable && known.is_none() {
-                    self.add_default_type(&vhost, &mut arguments);
-                }
-                self.check_room_for_queue(&vhost, &name, durable && !auto_delete, cx).map_err(refusal)?;
-                let exclusive = false;
-                Ok(MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session })
+            MetaCommand::DeclareQueue { vhost, name, durable, auto_delete, .. } => {
+                self.check_room_for_queue(vhost, name, *durable && !auto_delete, cx)
             }
-            Declared::Binding(binding) => {
-                let present = self.metadata().and_then(|meta| meta.vhost(&vhost)?.bindings.get(&binding.destination));
-                let binding = as_declared(binding, |from| present?.range::<Binding, _>(from..).next());
-                self.check_room_for_binding(&vhost, &binding, cx).map_err(refusal)?;
-                Ok(MetaCommand::Bind { vhost, binding, session })
-            }
-        }
+            MetaCommand::Bind { vhost, binding, .. } => self.check_room_for_binding(vhost, binding, cx),
+            _ => Ok(()),
+        };
+        room.map(|()| command).map_err(|refusal| bad(refusal.text))
     }
 
     /// Returns the names of the queues that a message with this routing key and these headers would reach. The message

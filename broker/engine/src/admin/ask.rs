@@ -125,6 +125,7 @@ pub mod manage {
         AccessOf { users: Which, vhosts: Which } -> admin::AccessReport: ManagementReply::Access(report) => report;
         May { user: String, vhost: String, permission: Permission, name: String } -> bool:
             ManagementReply::May(may) => may;
+        CopyMetadata -> Box<admin::MetadataCopy>: ManagementReply::Metadata(copy) => copy;
         GlobalParameters -> admin::GlobalParametersReport: ManagementReply::GlobalParameters(report) => report;
         Exchanges { vhosts: Vhosts, counted: bool } -> Vec<admin::ExchangeDetail>:
             ManagementReply::Exchanges(exchanges) => exchanges;

@@ -49,6 +49,7 @@ impl ManagementAction {
             | Self::Messages { .. }
             | Self::Reach { .. }
             | Self::Clients
+            | Self::CopyMetadata
             | Self::Links { .. }
             | Self::LinkParameters { only: None, .. }
             | Self::Consumers { .. }

@@ -5,12 +5,14 @@
 //! `zone_faults` puts this into words. `imported_bindings` recognises a binding that exists already, and
 //! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
 //! permissions, and `link_parameters` lists what defines shovels and federation. `effort` tells the driver
-//! which requests are much work, and `ask` which reply each request gets.
+//! which requests are much work, and `ask` which reply each request gets. `dry_run` makes changes in a copy of the
+//! metadata.
 
 mod access;
 mod access_reports;
 pub mod ask;
 mod conditional_delete;
+mod dry_run;
 mod effort;
 pub(crate) mod gathering;
 mod imported_bindings;
@@ -27,9 +29,10 @@ mod zone_risks;
 pub use crate::api::{
     AccessReport, AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, Caller, ClientsReport, Declared,
     ExchangeDetail, ExpectedMember, Failover, GlobalParametersReport, GroupCounts, GroupReport, Health,
-    ManagementAction, ManagementReply, MemberHealth, MemberState, MemberStatus, MembersReport, MoveReport, MoveState,
-    OwnQueue, PermissionRecord, PolicyReport, QueueAction, QueueDetail, QueueName, QueueReplica, QueueReport,
-    RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which, ZoneFault,
+    ManagementAction, ManagementReply, MemberHealth, MemberState, MemberStatus, MembersReport, MetadataCopy,
+    MoveReport, MoveState, OwnQueue, PermissionRecord, PolicyReport, QueueAction, QueueDetail, QueueName, QueueReplica,
+    QueueReport, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which,
+    ZoneFault,
 };
 pub use crate::figures::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
@@ -39,4 +42,5 @@ pub use crate::figures::{
     Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
 pub use ask::Ask;
+pub use dry_run::DryRun;
 pub use effort::Effort;

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{
-    ExpectedMember as MetaExpected, MetaCommand, MetaReply, NewMember, NewUser, Standing, keys_not_honoured,
+    ExpectedMember as MetaExpected, MetaCommand, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal,
+    Standing, keys_not_honoured,
 };
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
@@ -35,6 +36,31 @@ pub(crate) struct AdminState {
     pub(super) gatherings: Gatherings,
     pub(crate) last_failover: Option<Failover>,
     pub(crate) failovers: u64,
+}
+
+/// Returns the command that sets a policy, if all members would honour it.
+pub(super) fn policy_command(
+    version: MachineVersion,
+    kind: PolicyKind,
+    (vhost, name): (String, String),
+    policy: NewPolicy,
+) -> Result<MetaCommand, AdminError> {
+    let ignored = keys_not_honoured(&policy.definition, version);
+    if !ignored.is_empty() {
+        let keys = ignored.join(", ");
+        let error = format!("members of an earlier version belong to the cluster, and would ignore {keys}");
+        return Err(refused(AdminErrorKind::BadRequest, error, "try again once all are upgraded"));
+    }
+    Ok(MetaCommand::PutPolicy { kind, vhost, name, policy })
+}
+
+pub(super) fn refusal_of_metadata(refusal: Refusal) -> AdminError {
+    let kind = match refusal.code {
+        404 => AdminErrorKind::NotFound,
+        406 => AdminErrorKind::Conflict,
+        _ => AdminErrorKind::BadRequest,
+    };
+    refused(kind, refusal.text, "")
 }
 
 impl Cluster {
@@ -135,14 +161,7 @@ impl Cluster {
             return; // The request was already answered with a time-out error.
         }
         let reply = match reply {
-            MetaReply::Refused { refusal } => {
-                let kind = match refusal.code {
-                    404 => AdminErrorKind::NotFound,
-                    406 => AdminErrorKind::Conflict,
-                    _ => AdminErrorKind::BadRequest,
-                };
-                Err(refused(kind, refusal.text, ""))
-            }
+            MetaReply::Refused { refusal } => Err(refusal_of_metadata(refusal)),
             _ => Ok(AdminReply::Done),
         };
         self.admin_reply(request, reply, cx);
@@ -329,13 +348,7 @@ impl Member {
             AdminAction::PutUser(user) => self.cluster.put_user(request, user, &self.cx).map(|()| None),
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 let version = self.cluster.metadata().map(|meta| meta.version()).unwrap_or_default();
-                let ignored = keys_not_honoured(&policy.definition, version);
-                if !ignored.is_empty() {
-                    let keys = ignored.join(", ");
-                    let error = format!("members of an earlier version belong to the cluster, and would ignore {keys}");
-                    return Err(refused(AdminErrorKind::BadRequest, error, "try again once all are upgraded"));
-                }
-                let command = MetaCommand::PutPolicy { kind, vhost, name, policy };
+                let command = policy_command(version, kind, (vhost, name), policy)?;
                 self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }

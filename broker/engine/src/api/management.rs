@@ -1,7 +1,8 @@
 //! The requests of the management API as types. The node maps them to RabbitMQ's paths and JSON.
 
+use holdfast_queue::Machine;
 use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::{MessageRef, QueueId};
+use holdfast_queue::ids::{BootId, MessageRef, QueueId};
 use holdfast_queue::meta::{
     Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewUser,
     ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
@@ -200,6 +201,8 @@ pub enum ManagementAction {
     },
     /// Changes such parameters. The engine checks neither their values nor any permission here.
     ChangeLinks(LinkCommand),
+    /// Returns a copy of the metadata, for a dry run.
+    CopyMetadata,
     /// Closes one client's connection to the member of this name.
     CloseClient {
         member: String,
@@ -262,6 +265,25 @@ pub enum Declared {
     Binding(Binding),
 }
 
+/// The metadata, and what else the member's checks of a change depend on.
+#[derive(Clone, Debug)]
+pub struct MetadataCopy {
+    pub(crate) meta: MetaMachine,
+    pub(crate) boot: BootId,
+    /// The limits of durable queues in the cluster, and of replicas on a member.
+    pub(crate) most_queues: u64,
+    pub(crate) most_replicas: u64,
+}
+
+impl PartialEq for MetadataCopy {
+    fn eq(&self, other: &Self) -> bool {
+        let parts = |it: &Self| (it.meta.snapshot(), it.boot, it.most_queues, it.most_replicas);
+        parts(self) == parts(other)
+    }
+}
+
+impl Eq for MetadataCopy {}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ManagementReply {
     Caller(Caller),
@@ -291,6 +313,7 @@ pub enum ManagementReply {
     /// Each member's name, and the counts of the messages that its clients have published and received.
     Paths(Vec<(String, MessagePaths)>),
     GlobalParameters(GlobalParametersReport),
+    Metadata(Box<MetadataCopy>),
     Links(Vec<LinkReport>),
     OwnLinks(Vec<OwnLink>),
     LinkParameters(Vec<(ParameterName, LinkParameter)>),

@@ -29,8 +29,8 @@ use queue_plan::{QueuePlan, QueueScope};
 
 pub use management::{
     AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
-    ManagementReply, MemberStatus, MembersReport, OwnQueue, PermissionRecord, QueueDetail, QueueName, VhostReport,
-    VhostTotals, Vhosts, Which,
+    ManagementReply, MemberStatus, MembersReport, MetadataCopy, OwnQueue, PermissionRecord, QueueDetail, QueueName,
+    VhostReport, VhostTotals, Vhosts, Which,
 };
 
 /// A member that the operator expects.

@@ -1,6 +1,6 @@
 //! The admin requests that wait for an answer. Any part may give the answer.
 
-use holdfast_queue::meta::{LinkCommand, MetaCommand};
+use holdfast_queue::meta::{LinkCommand, MetaCommand, MetaMachine};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -12,6 +12,22 @@ use crate::waiting::Waiter;
 
 /// The time after which requests that need a quorum are answered with an error.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+/// Checks a change of the parameters of shovels and federation. A command that some member cannot read, or a value
+/// that is too large, must not get into the log.
+pub(crate) fn link_command(meta: Option<&MetaMachine>, command: LinkCommand) -> Result<MetaCommand, AdminError> {
+    let Some(meta) = meta.filter(|meta| meta.version() >= MachineVersion::LINKS) else {
+        let error = "shovels and federation can be used once all members run this release";
+        return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
+    };
+    if let LinkCommand::Put { name, parameter } = &command {
+        meta.check_link_parameter(name, &parameter.json).map_err(|refusal| {
+            let kind = if refusal.code == 404 { AdminErrorKind::NotFound } else { AdminErrorKind::BadRequest };
+            refused(kind, refusal.text, "")
+        })?;
+    }
+    Ok(MetaCommand::Links { command })
+}
 
 impl Cluster {
     pub(crate) fn need_metadata(&self) -> Result<(), AdminError> {
@@ -47,22 +63,6 @@ impl Cluster {
         self.admin_deadlines.insert(request, cx.now + ANSWER_WITHIN);
         self.ask_metadata(command, waiter.map_or(Waiter::AdminStep(request), Waiter::Admin));
         Ok(())
-    }
-
-    /// Checks a change of the parameters of shovels and federation. A command that some member cannot read, or a value
-    /// that is too large, must not get into the log.
-    pub(crate) fn link_command(&self, command: LinkCommand) -> Result<MetaCommand, AdminError> {
-        let Some(meta) = self.metadata().filter(|meta| meta.version() >= MachineVersion::LINKS) else {
-            let error = "shovels and federation can be used once all members run this release";
-            return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
-        };
-        if let LinkCommand::Put { name, parameter } = &command {
-            meta.check_link_parameter(name, &parameter.json).map_err(|refusal| {
-                let kind = if refusal.code == 404 { AdminErrorKind::NotFound } else { AdminErrorKind::BadRequest };
-                refused(kind, refusal.text, "")
-            })?;
-        }
-        Ok(MetaCommand::Links { command })
     }
 
     /// Returns the requests whose deadlines have come.

@@ -17,7 +17,7 @@
 //! | `versions` | excludes members whose builds do not support the cluster's machine version |
 //! | `admin_requests`, `names` | the admin requests that wait for an answer; the names of members and queues |
 
-mod admin_requests;
+pub(crate) mod admin_requests;
 pub(crate) mod alarms;
 pub(crate) mod clocks;
 mod epochs;

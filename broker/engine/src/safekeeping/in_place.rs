@@ -12,6 +12,7 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
+use crate::cluster::admin_requests::link_command;
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -101,7 +102,7 @@ impl InPlace<'_> {
             }
             RestoreStep::Link { target: RestoreTarget { vhost, id, .. }, component, name, parameter } => {
                 let name = ParameterName { vhost, component, name };
-                self.cluster.link_command(LinkCommand::Restore { id, name, parameter })?
+                link_command(self.cluster.metadata(), LinkCommand::Restore { id, name, parameter })?
             }
             RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
             RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),

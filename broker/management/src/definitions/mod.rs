@@ -1,6 +1,7 @@
 //! Definitions: users, virtual hosts, permissions, policies, exchanges, queues and bindings in one JSON document, as
 //! RabbitMQ exports and imports it.
 
+mod dry_run;
 pub(crate) mod files;
 mod importing;
 pub(crate) mod lists;
@@ -13,7 +14,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::http::HeaderMap;
-use axum::routing::get;
+use axum::routing::{get, post};
 use holdfast_engine::admin::Vhosts;
 use holdfast_member::RABBITMQ_VERSION;
 use holdfast_member::admin::policies::policy as policy_json;
@@ -35,6 +36,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()
         .route("/definitions", get(export).post(import))
         .route("/definitions/{vhost}", get(export_vhost).post(import_vhost))
+        .route("/holdfast/definitions/check", post(dry_run::check))
 }
 
 async fn export(State(management): Shared, caller: Caller) -> Answer {

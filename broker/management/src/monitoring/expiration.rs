@@ -17,6 +17,7 @@ use crate::{Answer, Shared};
 
 const DAY_S: i64 = 86_400;
 
+#[derive(Clone)]
 pub struct TlsListener {
     pub protocol: &'static str,
     pub address: SocketAddr,

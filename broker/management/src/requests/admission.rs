@@ -45,7 +45,7 @@ enum Need {
 /// Returns the rules of a route. `path` is below `/api`.
 fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
     match (method.as_str(), path) {
-        ("POST", ["definitions", ..]) => (Need::Administrator, Limit::Definitions),
+        ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) => (Need::Administrator, Limit::Definitions),
         ("POST", ["exchanges", _, _, "publish"]) => (Need::Exchange(Permission::Write), Limit::Message),
         ("PUT", ["queues", _, _]) => (Need::Queue(Permission::Configure), Limit::Table),
         ("PUT", ["exchanges", _, _]) => (Need::Exchange(Permission::Configure), Limit::Table),

@@ -124,6 +124,14 @@ impl MetaMachine {
             .collect()
     }
 
+    /// Applies a command outside of any log. This is only for a copy of the machine, which is thrown away afterwards.
+    pub fn try_out(&mut self, command: MetaCommand) -> Result<(), Refusal> {
+        match self.apply_command(&ApplyMeta::default(), command, &mut Vec::new()) {
+            MetaReply::Refused { refusal } => Err(refusal),
+            _ => Ok(()),
+        }
+    }
+
     fn apply_batch(&mut self, meta: &ApplyMeta, batch: Batch<Positioned<MetaCommand>>, effects: &mut Vec<MetaEffect>) {
         let Some(origin) = batch.origin else {
             for one in batch.commands {

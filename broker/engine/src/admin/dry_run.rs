@@ -1,0 +1,53 @@
+//! Makes the changes of an import in a copy of the metadata, with the checks that the real ones get.
+
+use holdfast_queue::Machine;
+use holdfast_queue::meta::{MetaCommand, MetaMachine};
+
+use crate::admin::access::{access_command, declaration};
+use crate::admin::requests::{policy_command, refusal_of_metadata};
+use crate::admin::{AdminAction, AdminError, AdminErrorKind, ManagementAction, MetadataCopy};
+use crate::api::refused;
+use crate::cluster::admin_requests::link_command;
+use crate::cx::budgets::QueueLimit;
+use crate::member::Member;
+
+impl Member {
+    pub(super) fn copy_metadata(&self) -> Box<MetadataCopy> {
+        let (most_queues, most_replicas) = match self.cx.config.budgets.queues {
+            QueueLimit::Queues(most) => (most, u64::MAX),
+            QueueLimit::Replicas(most) => (u64::MAX, most),
+        };
+        let meta = self.cluster.metadata().cloned().unwrap_or_default();
+        Box::new(MetadataCopy { meta, boot: self.cluster.boot, most_queues, most_replicas })
+    }
+}
+
+pub struct DryRun(pub MetadataCopy);
+
+impl DryRun {
+    /// Carries out an action in the copy. What depends on the members' present use of memory is not checked.
+    pub fn change(&mut self, action: AdminAction) -> Result<(), AdminError> {
+        let MetadataCopy { ref meta, boot, most_queues, most_replicas } = self.0;
+        let command = match action {
+            AdminAction::PutPolicy { kind, vhost, name, policy } => {
+                policy_command(meta.version(), kind, (vhost, name), policy)?
+            }
+            AdminAction::Manage(ManagementAction::Declare { vhost, what }) => declaration(meta, boot, vhost, what)?,
+            AdminAction::Manage(ManagementAction::ChangeLinks(command)) => link_command(Some(meta), command)?,
+            AdminAction::Manage(action) => access_command(Some(meta), action)?,
+            _ => return Err(refused(AdminErrorKind::BadRequest, "this has no dry run", "")),
+        };
+        if let MetaCommand::DeclareQueue { vhost, name, durable: true, auto_delete: false, .. } = &command
+            && meta.vhost(vhost).is_some_and(|vhost| !vhost.queues.contains_key(name))
+            && let Some(why) =
+                QueueLimit::Queues(most_queues).reached(meta).or(QueueLimit::Replicas(most_replicas).reached(meta))
+        {
+            return Err(refused(AdminErrorKind::BadRequest, why, ""));
+        }
+        self.0.meta.try_out(command).map_err(refusal_of_metadata)
+    }
+
+    pub fn metadata(&self) -> &MetaMachine {
+        &self.0.meta
+    }
+}

@@ -1,0 +1,87 @@
+//! The dry run of an import. It is the import itself, with its changes led into a copy of the metadata. It has a route
+//! of its own, since an older member would ignore an option, and import.
+
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use axum::body::Bytes;
+use axum::extract::State;
+use axum::http::HeaderMap;
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, Ask, DryRun, ManagementAction};
+use holdfast_queue::meta::MetaMachine;
+use serde_json::{Value as Json, json};
+
+use crate::answers::lists::Asked;
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::definitions::files;
+use crate::definitions::importing::Import;
+use crate::requests::caller::Caller;
+use crate::{Answer, Management, Shared, json as answer};
+
+pub(super) async fn check(
+    State(real): Shared,
+    caller: Caller,
+    asked: Asked,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Answer {
+    caller.need_administrator()?;
+    let definitions = files::sent(&headers, body).await?;
+    let copy = Arc::new(Mutex::new(DryRun(*real.ask(manage::CopyMetadata {}).await?)));
+    let management = Arc::new(Management { dry_run: Some(copy.clone()), ..Management::clone(&real) });
+    let imported = Import::new(&management, &caller, &asked, &headers)?.run(&definitions).await?;
+    let queues = queues(copy.lock().unwrap_or_else(PoisonError::into_inner).metadata());
+    answer(
+        json!({ "taken": imported.taken, "not_taken": imported.not_taken, "refused": imported.refused, "queues": queues }),
+    )
+}
+
+/// The queues with their policies, as `GET /api/queues` would list them.
+fn queues(meta: &MetaMachine) -> Vec<Json> {
+    let described = meta.queues().map(|(id, queue)| {
+        let policy = meta.policy_of(id);
+        json!({
+            "vhost": queue.vhost, "name": queue.name, "durable": queue.durable, "auto_delete": queue.auto_delete,
+            "exclusive": queue.exclusive.is_some(), "arguments": tables::to_json(&queue.arguments),
+            "policy": policy.and_then(|policy| policy.user.as_ref()),
+            "effective_policy_definition": policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition)),
+        })
+    });
+    described.collect()
+}
+
+/// The action of an `A`, which was looked at.
+struct Unpacked<A>(AdminAction, PhantomData<fn() -> A>);
+
+impl<A: Ask> Ask for Unpacked<A> {
+    type Reply = A::Reply;
+
+    fn into_action(self) -> AdminAction {
+        self.0
+    }
+
+    fn reply(answer: AdminReply) -> Result<A::Reply, AdminError> {
+        A::reply(answer)
+    }
+}
+
+impl Management {
+    /// Only requests that are known to change nothing reach the member.
+    pub(crate) async fn ask_in_dry_run<A: Ask>(&self, copy: &Mutex<DryRun>, ask: A) -> Result<A::Reply, Refusal> {
+        match ask.into_action() {
+            action @ AdminAction::Manage(
+                ManagementAction::Access
+                | ManagementAction::Exchanges { .. }
+                | ManagementAction::Queues { .. }
+                | ManagementAction::GlobalParameters
+                | ManagementAction::LinkParameters { .. },
+            ) => self.ask_member(Unpacked::<A>(action, PhantomData)).await,
+            action => {
+                copy.lock().unwrap_or_else(PoisonError::into_inner).change(action)?;
+                Ok(A::reply(AdminReply::Done)?)
+            }
+        }
+    }
+}
