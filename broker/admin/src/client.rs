@@ -17,10 +17,10 @@ use rustls::pki_types::ServerName;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use socket2::{SockRef, TcpKeepalive};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
-use tokio_rustls::client::TlsStream;
 
 use crate::{Call, CallError};
 
@@ -36,13 +36,17 @@ const SILENCE: Duration = Duration::from_secs(15);
 
 type Failure = Box<dyn std::error::Error + Send + Sync>;
 
+trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
 /// Sends requests to one member. Each request takes at most the `patience` that it is given.
 #[derive(Clone)]
 pub struct AdminClient {
     address: Address,
     /// The host that the member's certificate must be valid for.
     host: String,
-    tls: Arc<ClientConfig>,
+    /// `None` only for a management API without TLS.
+    tls: Option<Arc<ClientConfig>>,
     token: Option<u64>,
     most_answer_bytes: usize,
 }
@@ -73,15 +77,20 @@ impl Answer {
 impl AdminClient {
     /// A client of the member at `address`, whose certificate must be valid for `host`.
     pub fn at(address: SocketAddr, host: impl Into<String>, tls: Arc<ClientConfig>) -> Self {
-        Self::new(Address::Known(address), host.into(), tls)
+        Self::new(Address::Known(address), host.into(), Some(tls))
     }
 
     /// A client of the member at any address of `host`.
     pub fn of_host(host: impl Into<String>, port: u16, tls: Arc<ClientConfig>) -> Self {
-        Self::new(Address::PortOfHost(port), host.into(), tls)
+        Self::new(Address::PortOfHost(port), host.into(), Some(tls))
     }
 
-    fn new(address: Address, host: String, tls: Arc<ClientConfig>) -> Self {
+    /// A client of a management API that has no TLS.
+    pub fn without_tls(host: impl Into<String>, port: u16) -> Self {
+        Self::new(Address::PortOfHost(port), host.into(), None)
+    }
+
+    fn new(address: Address, host: String, tls: Option<Arc<ClientConfig>>) -> Self {
         Self { address, host, tls, token: None, most_answer_bytes: usize::MAX }
     }
 
@@ -150,7 +159,7 @@ impl AdminClient {
     where
         B: Body<Data = Bytes, Error: Into<Failure>> + 'static,
     {
-        let mut head = head.header(HOST, &self.host).header(CONTENT_TYPE, "application/json");
+        let mut head = head.header(HOST, self.authority()).header(CONTENT_TYPE, "application/json");
         if let Some(token) = self.token {
             head = head.header(TOKEN_HEADER, token);
         }
@@ -173,14 +182,20 @@ impl AdminClient {
         answer.await.map_err(|error| ended.err().map_or(error, Failure::from))
     }
 
-    async fn connect(&self) -> Result<TlsStream<TcpStream>, Failure> {
+    /// The value of the `Host` header, in which an IPv6 address has brackets.
+    fn authority(&self) -> String {
+        if self.host.contains(':') { format!("[{}]", self.host) } else { self.host.clone() }
+    }
+
+    async fn connect(&self) -> Result<Box<dyn Stream>, Failure> {
         let name = ServerName::try_from(self.host.clone())?;
         let socket = match self.address {
             Address::Known(address) => TcpStream::connect(address).await?,
             Address::PortOfHost(port) => TcpStream::connect((self.host.as_str(), port)).await?,
         };
         keep_alive(&socket)?;
-        Ok(TlsConnector::from(self.tls.clone()).connect(name, socket).await?)
+        let Some(tls) = &self.tls else { return Ok(Box::new(socket)) };
+        Ok(Box::new(TlsConnector::from(tls.clone()).connect(name, socket).await?))
     }
 }
 

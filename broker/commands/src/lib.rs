@@ -1,5 +1,5 @@
 //! The commands of `holdfast-broker` besides `run`: tools for the data directories of stopped members, for backups and
-//! archives, `rabbitmqctl` and its relatives, `pre-stop`, `dev` and `single`. They reach a running member only through
+//! archives, `rabbitmqctl` and its relatives, `migrate`, `pre-stop`, `dev` and `single`. They reach a running member only through
 //! its HTTP APIs.
 
 pub mod archive;
@@ -7,6 +7,7 @@ pub mod backup;
 pub mod dev;
 pub mod journal;
 mod members;
+pub mod migrate;
 pub mod pre_stop;
 pub mod rabbitmqctl;
 pub mod recovery;

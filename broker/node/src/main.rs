@@ -10,6 +10,7 @@ use holdfast_commands::archive::standby::{self, StandbyCommand};
 use holdfast_commands::archive::{self, ArchiveCommand};
 use holdfast_commands::backup::restore::{self, RestoreCommand};
 use holdfast_commands::journal::{self, JournalCommand};
+use holdfast_commands::migrate::{self, MigrateArgs};
 use holdfast_commands::rabbitmqctl::{self, Tool};
 use holdfast_commands::recovery::cluster::{self, RecoverCommand};
 use holdfast_commands::{dev, pre_stop, single};
@@ -84,6 +85,8 @@ enum Command {
         #[command(subcommand)]
         command: StandbyCommand,
     },
+    /// Move from RabbitMQ: report what comes over, import the definitions, and drain the queues.
+    Migrate(Box<MigrateArgs>),
     /// Print the version.
     Version,
     /// Read a password from standard input and print its hash.
@@ -169,6 +172,9 @@ fn carry_out(command: Command) -> Result<ExitCode, Failure> {
         Command::Restore { command } => restore::restore(&command),
         Command::Archive { command } => archive::archive(&command),
         Command::Standby { command } => standby::standby(&command),
+        Command::Migrate(args) => {
+            return small_runtime()?.block_on(migrate::migrate(&args)).map(|done| ExitCode::from(u8::from(!done)));
+        }
         Command::Version => {
             println!("holdfast-broker {}", env!("CARGO_PKG_VERSION"));
             Ok(())

@@ -17,6 +17,7 @@ mod link_parameters;
 mod management;
 mod management_guards;
 mod members;
+mod migrate;
 mod monitoring;
 mod needs;
 mod newcomers;

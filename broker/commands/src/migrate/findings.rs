@@ -1,0 +1,262 @@
+//! What the report says about definitions and queues, and so which queues are drained.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::meta::Pattern;
+use serde_json::Value as Json;
+
+use super::import::Rehearsed;
+use super::names::{Name, counted, items, shown, text};
+use super::plugins;
+use super::queues::{Queue, QueueName};
+use super::report::{Report, Section};
+use super::selection::{Fate, Selection, chosen, left_out};
+use super::shovels::{self, SourceAddress};
+use super::survey::Survey;
+
+/// The keys of policies that decide whether a message stays in its queue.
+const DROPPING: [&str; 6] =
+    ["message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", "dead-letter-exchange"];
+
+/// A queue of the old cluster.
+#[derive(Clone)]
+pub struct Source {
+    pub name: QueueName,
+    /// As it was last seen.
+    pub queue: Queue,
+    pub obstacle: Option<Obstacle>,
+    /// Whether its messages may have other routing keys than its name.
+    pub has_own_keys: bool,
+}
+
+/// Why a queue is not drained.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    Stream,
+    Exclusive,
+    AutoDelete,
+    OfFederation,
+    NotReadable,
+    Refused,
+    NotDurable,
+    /// It was declared after the report.
+    New,
+}
+
+impl Obstacle {
+    /// An obstacle that a queue has wherever it is to go.
+    pub fn of(queue: &Queue) -> Option<Self> {
+        match left_out("queues", &queue.0) {
+            _ if queue.kind() == "stream" => Some(Self::Stream),
+            _ if queue.is("exclusive") => Some(Self::Exclusive),
+            Some(Fate::OfFederation) => Some(Self::OfFederation),
+            fate => fate.map(|_| Self::AutoDelete),
+        }
+    }
+
+    /// Whether the user can remove it, so that the next run drains the queue.
+    pub fn can_be_removed(self) -> bool {
+        matches!(self, Self::NotReadable | Self::Refused | Self::NotDurable | Self::New)
+    }
+
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::Stream => "Streams keep their messages, and Holdfast has none.",
+            Self::Exclusive => {
+                "Exclusive queues belong to one connection, whose client declares a new one in Holdfast."
+            }
+            Self::AutoDelete => {
+                "RabbitMQ would delete an auto-delete queue when the shovel leaves. It is not imported either: its \
+                 client declares it in Holdfast."
+            }
+            Self::OfFederation => {
+                "Another cluster federates through this. Let its link catch up, then give it Holdfast as its upstream."
+            }
+            Self::NotReadable => {
+                "The user of the shovels may not read this queue in RabbitMQ. Permit it: \
+                 rabbitmqctl set_permissions -p VHOST USER '.*' '' '.*'"
+            }
+            Self::Refused => "Holdfast refuses this queue. Declare one of its name there, and run the command again.",
+            Self::NotDurable => "Holdfast has a queue of this name that would not keep the messages. Delete it there.",
+            Self::New => "It is newer than the report. Run the command again.",
+        }
+    }
+}
+
+/// `source` is `None` if no messages are moved.
+pub fn of(
+    survey: &Survey,
+    selection: &Selection,
+    rehearsed: &Rehearsed,
+    source: Option<&SourceAddress>,
+) -> (Report, Vec<Source>) {
+    let mut report = Report::default();
+    add_definitions(survey, selection, rehearsed, &mut report);
+    plugins::add_findings(survey, &mut report);
+    let sources = sources(survey, rehearsed, source.map_or(&survey.user, |source| &source.user));
+    let mut consumers = BTreeMap::new();
+    for consumer in items(&survey.consumers).iter().filter(|it| it["consumer_tag"] != shovels::CONSUMER) {
+        *consumers.entry(QueueName::of(&consumer["queue"])).or_default() += 1;
+    }
+    for Source { name, queue, obstacle, .. } in &sources {
+        match (obstacle, rehearsed.queues.get(name)) {
+            (Some(obstacle), _) => {
+                let remark =
+                    queue.count("messages").map_or("not counted".to_owned(), |count| counted(count, "message"));
+                report.add_with(Section::Undrained, obstacle.explanation(), name.in_report(), &remark);
+            }
+            (None, Some(new)) => add_queue(name, queue, new, consumers.get(name).copied(), &mut report),
+            (None, None) => {}
+        }
+    }
+    for shovel in
+        survey.chosen(&survey.new_definitions["parameters"]).filter(|it| text(it, "name").starts_with(shovels::PREFIX))
+    {
+        let why = "Shovels of an earlier run still drain RabbitMQ. This run takes them over if it moves messages.";
+        report.add(Section::Differs, why, Name::of("parameters", shovel));
+    }
+    add_delayed(survey, &mut report);
+    if !survey.is_from_holdfast() {
+        let text = "All durable queues are replicated, and consumers have no timeout unless an argument or a policy sets \
+                    one. The cluster keeps its own name. rabbitmq.conf is not read.";
+        report.note(Section::Differs, text);
+    }
+    let text = "A moved message keeps its body, properties and routing key, but not the name of its exchange. After a \
+                failure, some may arrive twice.";
+    report.note(Section::Differs, text);
+    report.complete(selection.fates.iter().filter(|(_, fate)| *fate == Fate::Copied).map(|(name, _)| name.clone()));
+    (report, sources)
+}
+
+fn add_definitions(survey: &Survey, selection: &Selection, rehearsed: &Rehearsed, report: &mut Report) {
+    let present = |list| items(&survey.new_definitions[list]).iter().map(move |object| Name::of(list, object));
+    let present: BTreeSet<Name> = present("queues").chain(present("exchanges")).collect();
+    for (name, reason) in &rehearsed.refused {
+        match present.contains(name) {
+            true => {
+                report.add(Section::Differs, &format!("Holdfast keeps the one that it has: {reason}"), name.clone())
+            }
+            false => report.add(Section::Unsupported, reason, name.clone()),
+        }
+    }
+    for (name, fate) in selection.fates.iter().filter(|(name, _)| !rehearsed.refused.contains_key(name)) {
+        let why = match (fate, name.kind) {
+            (Fate::Kept, "users") => "Holdfast has a user of this name, who keeps the password and the tags there.",
+            (Fate::Kept, _) => "Holdfast keeps the one that it has, with other settings.",
+            (Fate::Guest, _) => {
+                "Not imported: in Holdfast it could log in from any host. Create it if clients need it."
+            }
+            (Fate::Widened, _) => "The user of --to gets all permissions, which the shovels need.",
+            (Fate::OfFederation, "exchanges") => "Not imported: the federation link of another cluster has made it.",
+            (Fate::Copied, "shovels" | "upstreams") => {
+                "Links arrive paused. Check their URIs, end them in RabbitMQ, and then run `rabbitmqctl resume_links`."
+            }
+            _ => continue,
+        };
+        report.add(Section::Differs, why, name.clone());
+    }
+    for user in chosen(survey, "users").filter(|user| text(user, "password_hash").is_empty()) {
+        let why = "Users without a password can only log in with a certificate, if Holdfast is configured for that.";
+        report.add(Section::Differs, why, Name::of("users", user));
+    }
+}
+
+fn sources(survey: &Survey, rehearsed: &Rehearsed, user: &str) -> Vec<Source> {
+    // The permissions of a user of a log-in back end are unknown.
+    let is_known = items(&survey.definitions["users"]).iter().any(|it| it["name"] == user);
+    let permissions = survey.chosen(&survey.definitions["permissions"]).filter(|it| it["user"] == user);
+    let reads: BTreeMap<&str, _> =
+        permissions.map(|it| (text(it, "vhost"), Pattern::bounded(text(it, "read")))).collect();
+    let may_read = |queue: &QueueName| match reads.get(queue.vhost.as_str()) {
+        Some(Ok(pattern)) => !pattern.text().is_empty() && pattern.matches(&queue.name),
+        Some(Err(_)) => true,
+        None => !is_known,
+    };
+    let with_own_keys = with_own_keys(survey);
+    let source = |(name, queue): (&QueueName, &Queue)| {
+        let obstacle = Obstacle::of(queue).or_else(|| match rehearsed.queues.get(name) {
+            None => Some(Obstacle::Refused),
+            Some(new) if new.is("exclusive") || new.is("auto_delete") || queue.is("durable") && !new.is("durable") => {
+                Some(Obstacle::NotDurable)
+            }
+            Some(_) => (!may_read(name)).then_some(Obstacle::NotReadable),
+        });
+        Source { name: name.clone(), queue: queue.clone(), obstacle, has_own_keys: with_own_keys.contains(name) }
+    };
+    survey.queues.iter().map(source).collect()
+}
+
+/// The queues with a binding that lets other routing keys than the queue's name through.
+fn with_own_keys(survey: &Survey) -> BTreeSet<QueueName> {
+    let direct = chosen(survey, "exchanges").filter(|exchange| exchange["type"] == "direct");
+    let direct: BTreeSet<_> = direct.map(|exchange| (text(exchange, "vhost"), text(exchange, "name"))).collect();
+    let is_by_name = |binding: &Json| {
+        let source = (text(binding, "vhost"), text(binding, "source"));
+        binding["routing_key"] == binding["destination"] && (source.1 == "amq.direct" || direct.contains(&source))
+    };
+    let bindings = chosen(survey, "bindings").filter(|it| it["destination_type"] == "queue" && !is_by_name(it));
+    bindings
+        .map(|it| QueueName { vhost: text(it, "vhost").to_owned(), name: text(it, "destination").to_owned() })
+        .collect()
+}
+
+/// What the move does to a queue that is drained.
+fn add_queue(name: &QueueName, old: &Queue, new: &Queue, consumers: Option<u64>, report: &mut Report) {
+    let mut add = |why: &str, remark: Option<String>| match remark {
+        Some(remark) => report.add_with(Section::Differs, why, name.in_report(), &remark),
+        None => report.add(Section::Differs, why, name.in_report()),
+    };
+    let seconds = |ms: u64| Some(format!("{} s", ms as f64 / 1000.0));
+    if let Some(count) = consumers {
+        let why =
+            "Consumers still read from RabbitMQ. They are served before the shovel, and what they hold stays there.";
+        add(why, Some(counted(count, "consumer")));
+    }
+    if let Some(ms) = new.limit("message-ttl") {
+        add("The time to live of moved messages begins anew, so they expire or are retried later.", seconds(ms));
+    }
+    if let Some(ms) = new.limit("expires") {
+        let why = "Holdfast deletes this queue with the moved messages, unless a consumer comes within this time.";
+        add(why, seconds(ms));
+    }
+    if new.limit("max-length").or(new.limit("max-length-bytes")).is_some() {
+        add("This queue has a length limit. It is drained when its messages fit, so that none is pushed out.", None);
+    }
+    if let Some(limit) = old.limit("delivery-limit") {
+        let why = "A message that a failed shovel gives back to RabbitMQ counts as delivered there. In Holdfast the count \
+                   of deliveries begins anew.";
+        add(why, Some(format!("limit {limit}")));
+    } else if old.count("delivery_limit").is_some() && new.setting("delivery-limit").is_none() {
+        add(
+            "RabbitMQ 4 gives a message up after 20 deliveries. Holdfast has no limit unless `delivery-limit` sets one.",
+            None,
+        );
+    }
+    if old.kind() == "quorum" && new.setting("max-priority").is_none() {
+        add("Quorum queues have 32 strict priorities. This changes the order if publishers set `priority`.", None);
+    }
+    let [before, after] = [old, new].map(|queue| &queue.0["effective_policy_definition"]);
+    let gained: Vec<&str> = DROPPING.into_iter().filter(|key| before[*key] != after[*key]).collect();
+    if !before.is_null() && !gained.is_empty() {
+        let why = "Policies give this queue other settings than in RabbitMQ, which skips a policy with a key that the \
+                   queue's type lacks. Check them before messages arrive.";
+        let policy = new.0["policy"].as_str().map_or("no policy".to_owned(), |name| format!("policy {}", shown(name)));
+        add(why, Some(format!("{policy}: {}", gained.join(" "))));
+    }
+}
+
+fn add_delayed(survey: &Survey, report: &mut Report) {
+    let waiting = items(&survey.exchanges)
+        .iter()
+        .filter_map(|it| Some((Name::of("exchanges", it), it["messages_delayed"].as_u64()?)));
+    let waiting: BTreeMap<Name, u64> = waiting.collect();
+    for exchange in chosen(survey, "exchanges").filter(|exchange| exchange["type"] == "x-delayed-message") {
+        let name = Name::of("exchanges", exchange);
+        let remark = waiting.get(&name).map_or("not counted".to_owned(), |count| counted(*count, "message"));
+        let why = "Delayed messages wait where no shovel can read them. Keep RabbitMQ running with --follow until they are due.";
+        report.add_with(Section::Undrained, why, name, &remark);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,157 @@
+use serde_json::json;
+
+use super::*;
+use crate::migrate::queues::by_name;
+use Section::{Differs, Same, Undrained, Unsupported};
+
+fn merged(mut object: Json, more: &Json) -> Json {
+    object.as_object_mut().unwrap().extend(more.as_object().cloned().unwrap_or_default());
+    object
+}
+
+fn queue(more: &Json) -> Json {
+    merged(json!({ "vhost": "/", "name": "q", "type": "classic", "durable": true, "messages": 7 }), more)
+}
+
+/// A cluster whose user `admin` may read the queues that begin with `q`.
+fn survey(definitions: Json) -> Survey {
+    let base = json!({
+        "vhosts": [{ "name": "/" }], "users": [{ "name": "admin", "password_hash": "x" }],
+        "permissions": [{ "vhost": "/", "user": "admin", "read": "^q" }],
+    });
+    let definitions = merged(base, &definitions);
+    Survey { user: "admin".into(), queues: by_name(&definitions["queues"]), definitions, ..Survey::default() }
+}
+
+fn report(survey: &Survey, rehearsed: &Rehearsed) -> (Report, Vec<Source>) {
+    of(survey, &Selection::of(survey), rehearsed, None)
+}
+
+/// Checks that `name` is in the report once, in this section and with these words.
+#[track_caller]
+fn assert_says(report: &Report, section: Section, words: &str, name: &str) {
+    let bare = name.split(" (").next().unwrap();
+    let all = [Same, Differs, Unsupported, Undrained].map(|it| report.findings(it).map(move |finding| (it, finding)));
+    let found: Vec<_> = all.into_iter().flatten().filter(|(_, (_, it))| it.split(" (").next() == Some(bare)).collect();
+    let is_expected = matches!(found[..], [(at, (why, it))] if at == section && why.contains(words) && it == name);
+    assert!(is_expected, "{name}: {words}: {report}");
+}
+
+#[test]
+fn each_queue_is_named_with_what_the_move_does_to_it() {
+    let policy = |definition: Json| json!({ "policy": "p", "effective_policy_definition": definition });
+    let arguments = |arguments: Json| json!({ "arguments": arguments });
+    let same = Json::Null;
+    // The queue in RabbitMQ, and what is different in Holdfast.
+    let cases = [
+        (json!({}), same.clone(), Same, "", "q"),
+        (json!({ "durable": false }), same.clone(), Same, "", "q"),
+        (json!({ "type": "stream" }), same.clone(), Undrained, "Streams", "q (7 messages)"),
+        (json!({ "exclusive": true, "messages": null }), same.clone(), Undrained, "Exclusive", "q (not counted)"),
+        (json!({ "auto_delete": true }), same.clone(), Undrained, "would delete", "q (7 messages)"),
+        (
+            arguments(json!({ "x-internal-purpose": "federation" })),
+            same.clone(),
+            Undrained,
+            "federates",
+            "q (7 messages)",
+        ),
+        (json!({ "name": "other" }), same.clone(), Undrained, "may not read", "other (7 messages)"),
+        (json!({ "vhost": "closed" }), same.clone(), Undrained, "may not read", "q (7 messages)"),
+        (json!({}), json!({ "name": "missing" }), Undrained, "refuses", "q (7 messages)"),
+        (json!({}), json!({ "durable": false }), Undrained, "would not keep", "q (7 messages)"),
+        (arguments(json!({ "x-message-ttl": 1500 })), same.clone(), Differs, "begins anew", "q (1.5 s)"),
+        (policy(json!({ "expires": 60000 })), same.clone(), Differs, "deletes this queue", "q (60 s)"),
+        (policy(json!({ "max-length-bytes": 9 })), same.clone(), Differs, "length limit", "q"),
+        (arguments(json!({ "x-delivery-limit": 1 })), same.clone(), Differs, "gives back", "q (limit 1)"),
+        (json!({ "delivery_limit": 20 }), same.clone(), Differs, "20 deliveries", "q"),
+        (json!({ "type": "quorum" }), same.clone(), Differs, "priorities", "q"),
+        (policy(json!({})), policy(json!({ "delivery-limit": 3 })), Differs, "skips", "q (policy p: delivery-limit)"),
+        (json!({}), policy(json!({ "delivery-limit": 3 })), Same, "", "q"),
+    ];
+    for (old, new, section, words, name) in cases {
+        let rehearsed = Rehearsed { queues: by_name(&json!([merged(queue(&old), &new)])), ..Rehearsed::default() };
+        let (report, sources) = report(&survey(json!({ "queues": [queue(&old)] })), &rehearsed);
+        assert_says(&report, section, words, name);
+        assert_eq!(sources[0].obstacle.is_some(), section == Undrained, "{old}");
+    }
+}
+
+#[test]
+fn the_shovels_of_an_earlier_run_are_no_old_consumers() {
+    let consumer = |tag| json!({ "queue": { "vhost": "/", "name": "q" }, "consumer_tag": tag });
+    let survey = Survey {
+        consumers: json!([consumer("app"), consumer(shovels::CONSUMER)]),
+        ..survey(json!({ "queues": [queue(&json!({}))] }))
+    };
+    let rehearsed = Rehearsed { queues: survey.queues.clone(), ..Rehearsed::default() };
+    assert_says(&report(&survey, &rehearsed).0, Differs, "still read", "q (1 consumer)");
+}
+
+#[test]
+fn definitions_are_named_with_their_fate() {
+    let exchange = |name, kind| json!({ "vhost": "/", "name": name, "type": kind });
+    let mut survey = survey(json!({
+        "users": [{ "name": "app", "password_hash": "x" }, { "name": "robot" }, { "name": "root", "password_hash": "x" }],
+        "parameters": [{ "vhost": "/", "component": "shovel", "name": "out", "value": {} }],
+        "exchanges": [exchange("history", "x-recent-history"), exchange("later", "x-delayed-message"), exchange("old", "topic")],
+    }));
+    survey.new_definitions = json!({ "users": [{ "name": "root" }], "exchanges": [exchange("old", "direct")] });
+    survey.exchanges = json!([{ "vhost": "/", "name": "later", "messages_delayed": 1200 }]);
+    let refused = [("history", "unknown type"), ("old", "inequivalent")];
+    let refused = refused.map(|(name, why)| (Name::in_vhost("exchanges", "/", name), why.to_owned())).into();
+    let (report, _) = report(&survey, &Rehearsed { refused, ..Rehearsed::default() });
+    let expected = [
+        (Same, "", "app"),
+        (Differs, "without a password", "robot"),
+        (Differs, "keeps the password", "root"),
+        (Differs, "paused", "out"),
+        (Differs, "keeps the one that it has: inequivalent", "old"),
+        (Unsupported, "unknown type", "history"),
+        (Undrained, "Delayed", "later (1,200 messages)"),
+    ];
+    for (section, words, name) in expected {
+        assert_says(&report, section, words, name);
+    }
+}
+
+#[test]
+fn plugins_protocols_and_back_ends_are_named() {
+    let plugins = ["rabbitmq_shovel_management", "rabbitmq_web_mqtt", "rabbitmq_auth_backend_ldap", "own"];
+    let connection = |user, protocol| json!({ "vhost": "/", "user": user, "protocol": protocol });
+    let listeners = ["amqp/ssl", "https", "http/prometheus", "http/web-mqtt"].map(|it| json!({ "protocol": it }));
+    let survey = Survey {
+        nodes: json!([{ "enabled_plugins": plugins }, {}]),
+        overview: json!({ "listeners": listeners }),
+        connections: json!([
+            connection("jo", "AMQP 0-9-1"),
+            connection("none", "Direct 0-9-1"),
+            connection("admin", "AMQP 1-0")
+        ]),
+        shovels: json!([{ "name": "fixed", "type": "static" }, { "name": "loose", "type": "dynamic" }]),
+        ..survey(json!({ "permissions": [] }))
+    };
+    let (report, _) = report(&survey, &Rehearsed::default());
+    let found: Vec<_> = report.findings(Unsupported).map(|(why, name)| (&why[..6], name)).collect();
+    let expected = [
+        ("Holdfa", "own"),
+        ("Log-in", "jo"),
+        ("Log-in", "rabbitmq_auth_backend_ldap"),
+        ("Other ", "http/web-mqtt"),
+        ("Other ", "rabbitmq_web_mqtt"),
+        ("Other ", "admin (1 connection with \"AMQP 1-0\")"),
+        ("Shovel", "fixed"),
+    ];
+    assert_eq!(found, expected);
+}
+
+#[test]
+fn only_a_direct_binding_by_name_leaves_the_name_as_the_only_key() {
+    let exchanges =
+        [("d", "direct"), ("f", "fanout")].map(|(name, kind)| json!({ "vhost": "/", "name": name, "type": kind }));
+    for (source, key, expected) in [("d", "q", false), ("amq.direct", "q", false), ("d", "k", true), ("f", "q", true)] {
+        let binding = json!({ "vhost": "/", "source": source, "destination": "q", "destination_type": "queue", "routing_key": key });
+        let survey = survey(json!({ "exchanges": exchanges, "bindings": [binding] }));
+        assert_eq!(!with_own_keys(&survey).is_empty(), expected, "{source} {key}");
+    }
+}

@@ -1,0 +1,83 @@
+//! What the old cluster has besides its definitions: plugins, protocols and log-in back ends.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::names::{Name, counted, items, shown, text};
+use super::report::{Report, Section};
+use super::survey::Survey;
+
+/// Plugins whose work Holdfast does, without `rabbitmq_`. One that begins with such a name belongs to it.
+const BUILT_IN: [&str; 13] = [
+    "auth_mechanism_ssl",
+    "consistent_hash_exchange",
+    "delayed_message_exchange",
+    "exchange_federation",
+    "federation",
+    "management",
+    "peer_discovery",
+    "prometheus",
+    "queue_federation",
+    "random_exchange",
+    "shovel",
+    "web_dispatch",
+    "aws",
+];
+const OF_PROTOCOLS: [&str; 6] = ["amqp1_0", "mqtt", "stomp", "stream", "web_mqtt", "web_stomp"];
+/// Listeners, by the beginning of their protocol.
+const SERVED: [&str; 3] = ["amqp", "clustering", "http/prometheus"];
+
+const PROTOCOL: &str = "Other protocols than AMQP 0-9-1. Their clients cannot switch.";
+const BACK_END: &str = "Log-in back ends. Only Holdfast's own users can log in: create those that the back end has.";
+
+pub fn add_findings(survey: &Survey, report: &mut Report) {
+    let lists: Vec<_> = items(&survey.nodes).iter().filter_map(|node| node["enabled_plugins"].as_array()).collect();
+    if lists.is_empty() && !survey.is_from_holdfast() {
+        report.note(Section::Unsupported, "RabbitMQ does not list its plugins: see `rabbitmq-plugins list --enabled`.");
+    }
+    for plugin in lists.into_iter().flatten().filter_map(|plugin| plugin.as_str()) {
+        let short = plugin.strip_prefix("rabbitmq_").unwrap_or(plugin);
+        let is_in = |names: &[&str]| names.iter().any(|name| short.starts_with(name));
+        let (section, why) = match short {
+            _ if is_in(&BUILT_IN) => continue,
+            _ if is_in(&OF_PROTOCOLS) => (Section::Unsupported, PROTOCOL),
+            _ if short.starts_with("auth_backend") => (Section::Unsupported, BACK_END),
+            "message_deduplication" => (Section::Differs, "Queues drop duplicates, but exchanges do not."),
+            _ => (Section::Unsupported, "Holdfast has no plugins, and nothing in place of these."),
+        };
+        report.add(section, why, Name::global("plugins", plugin));
+    }
+    for protocol in items(&survey.overview["listeners"]).iter().map(|listener| text(listener, "protocol")) {
+        let is_served = ["http", "https", "https/prometheus"].contains(&protocol);
+        if !is_served && !SERVED.iter().any(|name| protocol.starts_with(name)) {
+            report.add(Section::Unsupported, PROTOCOL, Name::global("listeners", protocol));
+        }
+    }
+    add_clients(survey, report);
+    for shovel in items(&survey.shovels).iter().filter(|shovel| shovel["type"] == "static") {
+        let why = "Shovels in RabbitMQ's configuration file. Define them as parameters.";
+        report.add(Section::Unsupported, why, Name::global("shovels", text(shovel, "name")));
+    }
+}
+
+/// Names the clients that could not connect to Holdfast. RabbitMQ 4 speaks AMQP 1.0 without a plugin.
+fn add_clients(survey: &Survey, report: &mut Report) {
+    let users: BTreeSet<&str> = items(&survey.definitions["users"]).iter().map(|user| text(user, "name")).collect();
+    let mut others = BTreeMap::new();
+    for connection in survey.chosen(&survey.connections) {
+        let [vhost, user, protocol] = ["vhost", "user", "protocol"].map(|key| text(connection, key));
+        // Plugins of RabbitMQ itself have direct connections.
+        if protocol.is_empty() || protocol.starts_with("Direct") {
+            continue;
+        }
+        if protocol != "AMQP 0-9-1" {
+            *others.entry((vhost, user, protocol)).or_default() += 1;
+        }
+        if !users.contains(user) {
+            report.add(Section::Unsupported, BACK_END, Name::global("connected users", user));
+        }
+    }
+    for ((vhost, user, protocol), count) in others {
+        let remark = format!("{} with {}", counted(count, "connection"), shown(protocol));
+        report.add_with(Section::Unsupported, PROTOCOL, Name::in_vhost("clients", vhost, user), &remark);
+    }
+}

@@ -1,0 +1,202 @@
+//! A *turn* is the time in which a queue has a shovel. These rules say when one may begin, and when it is over.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value as Json;
+
+use super::names::{counted, grouped, one_line, text};
+use super::queues::Queue;
+
+/// How long a turn goes on after it has moved what the queue had at first.
+const OVERTIME: Duration = Duration::from_secs(10);
+
+#[derive(Clone, Copy)]
+pub struct Pace {
+    pub at_once: usize,
+    pub patience: Duration,
+    pub follows: bool,
+}
+
+/// A shovel as `GET /api/links` describes it.
+#[derive(Clone, Debug, Default)]
+pub struct Link {
+    pub state: String,
+    pub forwarded: u64,
+    pub pending: u64,
+    pub backlog: Option<u64>,
+    pub is_from_holdfast: bool,
+    /// The last error, with the advice.
+    pub trouble: String,
+}
+
+impl Link {
+    pub fn of(link: &Json) -> Self {
+        let said: Vec<&str> =
+            ["error", "advice"].into_iter().map(|key| text(link, key)).filter(|it| !it.is_empty()).collect();
+        Self {
+            state: one_line(text(link, "state")),
+            forwarded: link["forwarded"].as_u64().unwrap_or_default(),
+            pending: link["pending"].as_u64().unwrap_or_default(),
+            backlog: link["backlog"].as_u64(),
+            is_from_holdfast: link["repeats_nothing"] == true,
+            trouble: one_line(&said.join(". ")),
+        }
+    }
+
+    /// Why it moves nothing, if it knows.
+    pub fn cause(&self) -> Option<String> {
+        match (self.state.as_str(), self.trouble.as_str()) {
+            ("running" | "starting" | "", _) => None,
+            ("paused", _) => Some("its shovel is paused; run `rabbitmqctl resume_links`".to_owned()),
+            (state, "") => Some(format!("its shovel is {state}")),
+            (state, trouble) => Some(format!("its shovel is {state}: {trouble}")),
+        }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Moves,
+    Empty,
+    /// Publishers keep the queue from becoming empty.
+    Overtaken,
+    Stuck(String),
+}
+
+pub struct Turn {
+    /// What the queue had when the turn began.
+    pub expected: u64,
+    pub moved: u64,
+    /// As it was last seen.
+    pub link: Link,
+    progressed: Instant,
+    /// When it had moved what was expected.
+    fulfilled: Option<Instant>,
+}
+
+impl Turn {
+    /// `link` is the shovel that an earlier run has left, or else the default.
+    pub fn new(expected: u64, link: Link, now: Instant) -> Self {
+        Self { expected, moved: 0, link, progressed: now, fulfilled: None }
+    }
+
+    /// Returns how many messages were moved since the last call.
+    pub fn observe(&mut self, link: Link, now: Instant) -> u64 {
+        // The count begins anew on another member. It is also 0 while the shovel's member does not answer.
+        let is_silent = link.state == "starting" && link.forwarded == 0;
+        let forwarded = if is_silent { self.link.forwarded } else { link.forwarded };
+        let moved = forwarded.checked_sub(self.link.forwarded).unwrap_or(forwarded);
+        self.link = Link { forwarded, ..link };
+        self.moved += moved;
+        if moved > 0 {
+            self.progressed = now;
+        }
+        if self.moved >= self.expected {
+            self.fulfilled.get_or_insert(now);
+        }
+        moved
+    }
+
+    /// `ready` is what the old cluster counts. It and the backlog may be old: a turn that ends too early for that is
+    /// followed by another.
+    pub fn verdict(&mut self, ready: Option<u64>, patience: Duration, now: Instant) -> Verdict {
+        let link = &self.link;
+        if link.pending == 0 && (ready == Some(0) || link.state == "running" && link.backlog == Some(0)) {
+            self.progressed = now;
+            return Verdict::Empty;
+        }
+        if now - self.progressed >= patience {
+            let unknown = match link.state.as_str() {
+                "running" if link.pending > 0 => "Holdfast does not confirm its messages",
+                "running" => "RabbitMQ gives the shovel nothing: another consumer may be the single active one",
+                _ => "its shovel does not start",
+            };
+            return Verdict::Stuck(link.cause().unwrap_or_else(|| unknown.to_owned()));
+        }
+        let is_over_time = self.fulfilled.is_some_and(|since| now - since >= OVERTIME);
+        if is_over_time && link.state == "running" { Verdict::Overtaken } else { Verdict::Moves }
+    }
+}
+
+/// Says why the messages of `old` do not fit into `new` now. A full queue would push messages out, or dead-letter a
+/// copy at each of the shovel's attempts. If it only refuses them, the shovel can wait for its consumers.
+pub fn lack_of_room(old: &Queue, new: &Queue) -> Option<String> {
+    let only_refuses = new.setting("overflow").is_some_and(|overflow| overflow == "reject-publish");
+    if only_refuses && new.count("consumers").is_some_and(|count| count > 0) {
+        return None;
+    }
+    let limits = [("max-length", "messages_ready", "message"), ("max-length-bytes", "message_bytes_ready", "byte")];
+    limits.into_iter().find_map(|(key, count, unit)| {
+        let (limit, coming, there) = (new.limit(key)?, old.count(count)?, new.count(count).unwrap_or_default());
+        (coming.saturating_add(there) > limit).then(|| {
+            let (limit, coming, there) = (grouped(limit), counted(coming, unit), grouped(there));
+            format!("full: its {key} in Holdfast is {limit}, it has {there}, and {coming} would come; consume them, or raise the limit")
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    const PATIENCE: Duration = Duration::from_secs(60);
+
+    fn link(state: &str, forwarded: u64, pending: u64, backlog: Option<u64>) -> Link {
+        Link { state: state.into(), forwarded, pending, backlog, trouble: "refused".into(), ..Link::default() }
+    }
+
+    #[test]
+    fn a_turn_is_over_when_its_queue_is_empty_overtaken_or_stuck() {
+        let stuck = |cause: &str| Verdict::Stuck(cause.into());
+        // The shovel was like this after a second, and still is so many seconds later.
+        let cases = [
+            (link("running", 50, 0, Some(50)), Some(50), 59, Verdict::Moves),
+            (link("running", 90, 10, Some(0)), Some(0), 0, Verdict::Moves),
+            (link("running", 100, 0, None), Some(0), 0, Verdict::Empty),
+            (link("running", 70, 0, Some(0)), Some(100), 600, Verdict::Empty),
+            (link("down", 0, 0, Some(0)), None, 0, Verdict::Moves),
+            (link("running", 150, 5, Some(9)), Some(9), 9, Verdict::Moves),
+            (link("running", 150, 5, Some(9)), Some(9), 10, Verdict::Overtaken),
+            (link("blocked", 150, 5, Some(9)), Some(9), 10, Verdict::Moves),
+            (link("blocked", 50, 50, Some(0)), Some(0), 60, stuck("its shovel is blocked: refused")),
+            (link("starting", 0, 0, None), Some(100), 60, stuck("its shovel does not start")),
+        ];
+        for (link, ready, later, expected) in cases {
+            let start = Instant::now();
+            let (mut turn, seen) = (Turn::new(100, Link::default(), start), start + Duration::from_secs(1));
+            turn.observe(link.clone(), seen);
+            assert_eq!(turn.verdict(ready, PATIENCE, seen + Duration::from_secs(later)), expected, "{link:?}");
+        }
+    }
+
+    #[test]
+    fn moved_messages_are_counted_across_runs_and_members() {
+        let now = Instant::now();
+        let mut turn = Turn::new(100, link("running", 500, 0, None), now);
+        let seen = [("running", 510), ("starting", 0), ("running", 520), ("starting", 0), ("running", 7)];
+        assert_eq!(
+            seen.map(|(state, forwarded)| turn.observe(link(state, forwarded, 0, None), now)),
+            [10, 0, 10, 0, 7]
+        );
+    }
+
+    #[test]
+    fn messages_wait_until_they_fit() {
+        let old = Queue(json!({ "messages_ready": 6, "message_bytes_ready": 600 }));
+        let cases = [
+            (json!({}), 0, true),
+            (json!({ "x-max-length": 10 }), 0, true),
+            (json!({ "x-max-length": 9 }), 1, false),
+            (json!({ "x-max-length-bytes": 999 }), 0, false),
+            (json!({ "x-max-length": 9, "x-overflow": "reject-publish" }), 0, false),
+            (json!({ "x-max-length": 9, "x-overflow": "reject-publish" }), 1, true),
+            (json!({ "x-max-length": 9, "x-overflow": "reject-publish-dlx" }), 1, false),
+        ];
+        for (arguments, consumers, fits) in cases {
+            let new = json!({ "arguments": arguments, "consumers": consumers, "messages_ready": 4, "message_bytes_ready": 400 });
+            assert_eq!(lack_of_room(&old, &Queue(new)).is_none(), fits, "{arguments} {consumers}");
+        }
+    }
+}
