@@ -13,12 +13,6 @@ import { RemoteTable } from "../table.js";
 /** @type {Record<string, string>} */
 const LEVELS = { running: "good", down: "bad", blocked: "bad" };
 
-/** @type {Record<string, string>} Why a link is paused, and what to do. */
-const PAUSES = {
-  restore: "This cluster was restored. Resume the link only if no other cluster still runs it.",
-  import: "It was imported paused. Resume it once the old cluster does not run it any more.",
-};
-
 /** The links that are down or blocked. During an upgrade, a member that does not know this path may answer. */
 export async function troubledLinks() {
   const all = await get("links?columns=name,state").catch((error) => {
@@ -72,7 +66,6 @@ function state(it) {
     h("span", { class: `state ${LEVELS[it.state] ?? "warn"}` }, it.state),
     it.error && below(h("span", { class: "long" }, isOver ? `Last error: ${it.error}` : it.error)),
     it.advice && !isOver && below(h("b", { class: "long" }, it.advice)),
-    PAUSES[it.paused] && below(h("b", {}, PAUSES[it.paused])),
     isOver && !it.repeats_nothing && below("may repeat messages after a failure"),
   ];
 }
