@@ -131,6 +131,7 @@ impl Campaign {
         let name = match run.profile {
             Profile::Clients => "sim-clients",
             Profile::Archive => "sim-archive",
+            Profile::Shovels => "sim-shovels",
             _ => "sim",
         };
         report(&outcome, name);

@@ -104,6 +104,8 @@ pub struct Client {
     /// A number that no other client has.
     pub id: u32,
     pub queue: String,
+    /// The exchange to which it publishes, with the name of a queue as the key.
+    pub exchange: &'static str,
     pub role: Role,
     stage: Stage,
     decoder: FrameDecoder,
@@ -168,6 +170,7 @@ impl Client {
             board: board.clone(),
             id,
             queue: queue.to_owned(),
+            exchange: "",
             role,
             stage: Stage::Disconnected,
             decoder: FrameDecoder::new(),

@@ -20,6 +20,7 @@
 //! | `membership` | members that come, go, are replaced and have damaged disks, under load and other faults |
 //! | `backups` | backups under load and other faults, with slow copies of the held files |
 //! | `archive` | an archive in a store that fails: every point is checked; standbys, switchovers, failovers |
+//! | `shovels` | two clusters, which shovels and federation join: each message arrives exactly once |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `panics` | which panics a run expects, and does not print |
@@ -49,6 +50,7 @@ pub mod replicas;
 pub mod restored;
 pub mod rng;
 pub mod run;
+pub mod shovels;
 pub mod trace;
 pub mod world;
 

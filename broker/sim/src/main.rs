@@ -35,6 +35,8 @@ enum Named {
     Backups,
     /// An archive in a store that fails, with standbys. The clients' ledger judges every point.
     Archive,
+    /// Two clusters, which shovels and federation join. Each message must arrive exactly once.
+    Shovels,
     /// Whole members whose replication policies change while they die and are cut off.
     Policies,
     /// A member that joins three busy ones and takes its share.
@@ -124,6 +126,7 @@ impl Arguments {
             (None, Some(Named::Storm)) => Profile::Storm,
             (None, Some(Named::Clients)) => Profile::Clients,
             (None, Some(Named::Archive)) => Profile::Archive,
+            (None, Some(Named::Shovels)) => Profile::Shovels,
             (None, _) => Profile::Mixed,
         };
         Run { profile, seed, cut: self.cut(), mutation }
@@ -151,7 +154,13 @@ impl Arguments {
             Named::Halves => Some(Drawn::Members(Kind::Halves)),
             Named::Backups => Some(Drawn::Backups),
             Named::Replicas => Some(Drawn::Replicas),
-            Named::Small | Named::Mixed | Named::Rot | Named::Storm | Named::Clients | Named::Archive => {
+            Named::Small
+            | Named::Mixed
+            | Named::Rot
+            | Named::Storm
+            | Named::Clients
+            | Named::Archive
+            | Named::Shovels => {
                 fault.filter(|fault| matches!(fault.how, How::OfMembership(_))).map(|_| Drawn::Members(Kind::Members))
             }
         }

@@ -213,6 +213,18 @@ pub enum Mutation {
     /// After a forced recovery, the points of the archive go on in the group's earlier incarnation.
     #[cfg(feature = "mutants")]
     IncarnationIgnored,
+    /// A link acknowledges a message at its source before its destination has confirmed it.
+    #[cfg(feature = "mutants")]
+    AckedBeforeConfirm,
+    /// A queue forgets a repeated message once it is acknowledged, and stores the late copy of a link's earlier run.
+    #[cfg(feature = "mutants")]
+    OldRunAccepted,
+    /// The source of a link tells its destination to forget messages that are not acknowledged yet.
+    #[cfg(feature = "mutants")]
+    ForgottenBeforeAcked,
+    /// A link does not say that it has published a message on an earlier channel.
+    #[cfg(feature = "mutants")]
+    RepeatNotMarked,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -343,6 +355,14 @@ impl Mutation {
         Self::SilentLeaderNotBehind,
         #[cfg(feature = "mutants")]
         Self::IncarnationIgnored,
+        #[cfg(feature = "mutants")]
+        Self::AckedBeforeConfirm,
+        #[cfg(feature = "mutants")]
+        Self::OldRunAccepted,
+        #[cfg(feature = "mutants")]
+        Self::ForgottenBeforeAcked,
+        #[cfg(feature = "mutants")]
+        Self::RepeatNotMarked,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -385,6 +405,10 @@ impl Mutation {
             #[cfg(feature = "mutants")]
             Self::GateIgnored | Self::LateAnswerCounted | Self::SilentLeaderNotBehind | Self::IncarnationIgnored => {
                 Profile::Archive
+            }
+            #[cfg(feature = "mutants")]
+            Self::AckedBeforeConfirm | Self::OldRunAccepted | Self::ForgottenBeforeAcked | Self::RepeatNotMarked => {
+                Profile::Shovels
             }
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
@@ -502,6 +526,10 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::LateAnswerCounted) => Some(Mutant::LateAnswerCounted),
             Some(Mutation::SilentLeaderNotBehind) => Some(Mutant::SilentLeaderNotBehind),
             Some(Mutation::IncarnationIgnored) => Some(Mutant::IncarnationIgnored),
+            Some(Mutation::AckedBeforeConfirm) => Some(Mutant::AckedBeforeConfirm),
+            Some(Mutation::OldRunAccepted) => Some(Mutant::OldRunAccepted),
+            Some(Mutation::ForgottenBeforeAcked) => Some(Mutant::ForgottenBeforeAcked),
+            Some(Mutation::RepeatNotMarked) => Some(Mutant::RepeatNotMarked),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });

@@ -10,6 +10,7 @@ use crate::client::Role;
 use crate::disk::Damage;
 use crate::network::{Slowness, UNTIL_HEALED};
 use crate::rng::Rng;
+use crate::shovels::LinkStrike;
 use crate::world::{Event, MEMBERS, RotIn, World};
 
 /// The target of a strike. Roles are looked up when the strike begins.
@@ -83,6 +84,8 @@ pub enum Strike {
     Halve,
     /// Something happens to the archive's store or its standbys, or is asked of the archive.
     Archive(ArchiveStrike),
+    /// A fault in a run with two clusters, which [`crate::shovels`] carries out.
+    Links(LinkStrike),
     /// A consumer begins on a queue that had none.
     Open { queue: &'static str },
     /// All faults end that would not end by themselves.

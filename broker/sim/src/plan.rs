@@ -28,6 +28,8 @@ pub enum Profile {
     Clients,
     /// The cluster writes an archive, which standbys follow.
     Archive,
+    /// Two clusters, which shovels and federation join.
+    Shovels,
     /// One fault of the fault list, by its number.
     Fault(u8),
 }
@@ -137,6 +139,7 @@ impl Profile {
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng),
             Self::Archive => archive::plan(seed, &mut rng),
+            Self::Shovels => crate::shovels::plan(seed, &mut rng),
             Self::Fault(number) => faults::plan(number, &mut rng),
         };
         if plan.min_in_sync > 1 {
@@ -157,6 +160,7 @@ impl Profile {
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
             Self::Archive => "--profile archive".to_owned(),
+            Self::Shovels => "--profile shovels".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),
         }
     }

@@ -119,6 +119,8 @@ pub struct Running {
     pub writing: Vec<Batch>,
     /// When the earliest scheduled tick fires.
     pub tick_at_us: u64,
+    /// The ticks in a row after which the member has asked for the next one at once.
+    pub restless_ticks: u32,
     /// The addresses that the member wants to dial, each with its back-off.
     pub dials: BTreeMap<String, u64>,
     /// The member's links, each with its key in `World::links`.
@@ -244,6 +246,7 @@ impl Process {
             archive_jobs: BTreeMap::new(),
             writing: Vec::new(),
             tick_at_us: 0,
+            restless_ticks: 0,
             dials: BTreeMap::new(),
             links: BTreeMap::new(),
         });

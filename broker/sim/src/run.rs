@@ -91,6 +91,9 @@ impl Run {
     /// The broken invariant with the trace that led to it.
     pub fn play(&self, live: Option<Watch>) -> Result<Summary, Box<Failure>> {
         let (plan, mut rng) = (self.plan(), Rng::new(self.seed));
+        if self.profile == Profile::Shovels {
+            return crate::shovels::play(self.seed, &plan, self.mutation, live);
+        }
         in_world(self.seed, self.mutation, &mut rng, &plan, live, |world, _| play(world, &plan))
     }
 }

@@ -9,11 +9,14 @@ pub struct Trace {
     lines: VecDeque<String>,
     /// Print every line immediately.
     pub live: bool,
+    /// Begins each line, in a run with two clusters.
+    pub cluster: Option<&'static str>,
 }
 
 impl Trace {
     pub fn note(&mut self, now_us: u64, line: String) {
-        let line = format!("{:>10.3} s  {line}", now_us as f64 / 1e6);
+        let cluster = self.cluster.map(|name| format!("{name}  ")).unwrap_or_default();
+        let line = format!("{:>10.3} s  {cluster}{line}", now_us as f64 / 1e6);
         if self.live {
             println!("{line}");
         }

@@ -1,5 +1,6 @@
 //! The world of one run: three machines, a network, clients, and an agenda of events in virtual time.
 
+mod abroad;
 mod archive;
 mod checks;
 mod clients;
@@ -16,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use holdfast_engine::admin::{AdminAction, AdminRequest};
+use holdfast_engine::admin::{AdminAction, AdminRequest, LinkReport};
 use holdfast_engine::{AdminRequestId, Encoded, Input, Output, Reading};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::BootId;
@@ -34,6 +35,7 @@ use crate::plan::Plan;
 use crate::process::{Process, small_limits};
 use crate::rng::Rng;
 
+pub use abroad::{FIRST_GUEST, Leaving};
 pub use rot::{Repairs, RotIn};
 
 pub const MEMBERS: usize = 3;
@@ -45,6 +47,9 @@ const CLIENT_TICK_US: u64 = 10_000;
 const LINK_BREAKS_AFTER_US: u64 = 3_000_000;
 /// When a machine has lost its power, the links that it left silent are reset within this time after it is back.
 const RESET_WITHIN_US: u64 = 1_500_000;
+
+/// How often in a row a member may ask for its next tick at once.
+const MOST_RESTLESS_TICKS: u32 = 1_000;
 
 /// How long it takes to encode the state of a queue or of the metadata; the values are used in turn.
 const ENCODING_US: [u64; 5] = [500, 40_000, 3_000, 900_000, 12_000];
@@ -90,6 +95,8 @@ pub enum Event {
     HoldRead { member: usize, life: u64, described: Box<holds::Described> },
     /// A process that took too much memory takes less.
     MemoryFreed { member: usize },
+    /// Something arrives from another cluster.
+    Arrival { member: usize, life: u64, input: Box<Input> },
     /// A step of the archive.
     Archive(archive::ArchiveEvent),
     /// A member scrubs its sealed segments. `again` is the number of later scrubs.
@@ -108,6 +115,10 @@ struct Attached {
 
 pub struct World {
     pub now_us: u64,
+    pub cluster_id: &'static str,
+    /// Whether a member gets only the ticks that it still wants, and must rest between them. Otherwise it also gets
+    /// those of deadlines that have moved, which could hide a deadline that it forgot to ask for.
+    pub has_exact_ticks: bool,
     agenda: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
@@ -174,6 +185,10 @@ pub struct World {
     /// The times from a strike to such a first confirm.
     pub service_gaps_us: Vec<u64>,
     admin_answers: BTreeMap<u64, Result<(), String>>,
+    /// The last answer to a request for the reports of shovels and federation.
+    pub link_reports: Vec<LinkReport>,
+    /// What has left each member for another cluster, and was not fetched yet.
+    pub leaving: Vec<(usize, Leaving)>,
     pub steps: u64,
 }
 
@@ -193,6 +208,8 @@ impl World {
     pub fn on(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, disks: Vec<SimDisk>) -> Result<Self, String> {
         let mut world = Self {
             now_us: 1_000_000,
+            cluster_id: "simulated",
+            has_exact_ticks: false,
             agenda: BinaryHeap::new(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -236,6 +253,8 @@ impl World {
             unanswered_strikes: Vec::new(),
             service_gaps_us: Vec::new(),
             admin_answers: BTreeMap::new(),
+            link_reports: Vec::new(),
+            leaving: Vec::new(),
             steps: 0,
         };
         for (process, disk) in world.processes.iter_mut().zip(disks) {
@@ -366,6 +385,7 @@ impl World {
             }
         }
         self.end_clients_of(member);
+        self.leaving.push((member, Leaving::Ended { power_loss }));
     }
 
     /// Asks a process to end in an orderly way (SIGTERM). It has 8 s for that, and starts again `down_us` later.
@@ -442,6 +462,7 @@ impl World {
                 Ok(())
             }
             Event::HoldRead { member, life, described } => self.hold_read(member, life, &described),
+            Event::Arrival { member, life, input } => self.arrive(member, life, *input),
             Event::Archive(event) => self.archive_event(event),
             Event::MemoryFreed { member } => self.see_memory(member, 0),
             Event::Scrub { member, life, again } => {
@@ -478,10 +499,17 @@ impl World {
             return Ok(());
         }
         let Some(running) = &mut process.running else { return Ok(()) };
+        if self.has_exact_ticks && running.tick_at_us > now {
+            return Ok(());
+        }
         running.tick_at_us = 0;
         self.touched[member] = true;
         running.member.tick(Instant(now), wall);
         running.member.flush(Instant(now));
+        running.restless_ticks = if running.member.next_deadline().0 > now { 0 } else { running.restless_ticks + 1 };
+        if self.has_exact_ticks && running.restless_ticks > MOST_RESTLESS_TICKS {
+            return Err(format!("m{member} keeps a core busy: its deadline stays in the past"));
+        }
         self.end_round(member)
     }
 
@@ -515,6 +543,12 @@ impl World {
 
     fn output(&mut self, member: usize, output: Output) -> Result<(), String> {
         match output {
+            Output::ClientSend { conn, .. } | Output::ClientClose { conn } | Output::ClientPause { conn, .. }
+                if conn.0 >= FIRST_GUEST =>
+            {
+                self.leaving.push((member, Leaving::Output(Box::new(output))));
+            }
+            Output::Remote(_) => self.leaving.push((member, Leaving::Output(Box::new(output)))),
             Output::ClientSend { conn, bytes } => self.send_to_client(member, conn, Some(bytes)),
             Output::ClientClose { conn } => self.send_to_client(member, conn, None),
             Output::ClientPause { .. } => {}
@@ -555,7 +589,6 @@ impl World {
                     running.handed += 1;
                 }
             }
-            Output::Remote(_) => {}
             Output::Hold(order) => return self.hold(member, order),
             Output::Archive(job) => return self.archive_job(member, job),
             Output::Encode(encoding) => {
@@ -573,7 +606,8 @@ impl World {
                 return self.give(member, Input::PasswordChecked { token, ok });
             }
             Output::AdminReply { request, reply } => {
-                self.admin_answers.insert(request.0, reply.map(|_| ()).map_err(|error| error.error));
+                let reply = reply.map(|reply| self.keep_link_reports(reply));
+                self.admin_answers.insert(request.0, reply.map_err(|error| error.error));
             }
             Output::Event(event) => self.trace.note(self.now_us, format!("m{member}: {event}")),
             Output::Exit { clean: true, .. } => self.crash(member, false),

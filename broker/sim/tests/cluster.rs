@@ -24,6 +24,14 @@ fn a_cluster_keeps_its_guarantees_under_random_faults() {
     }
 }
 
+/// A shovel that pushes, one to several queues, and an exchange that is federated both ways.
+#[test]
+fn links_between_two_clusters_lose_and_repeat_nothing() {
+    for seed in [10, 5, 8] {
+        passes(Profile::Shovels, seed);
+    }
+}
+
 #[test]
 fn most_damage_on_running_members_is_repaired_in_place() {
     let mut repaired = 0;

@@ -49,7 +49,7 @@ impl Client {
         let body = encode_body(id, self.rng.range(16, largest) as usize);
         let routing_key = ShortStr::truncated(queue);
         self.send(&Method::BasicPublish {
-            exchange: ShortStr::default(),
+            exchange: ShortStr::from_static(self.exchange),
             routing_key,
             mandatory: false,
             immediate: false,

@@ -19,7 +19,7 @@ impl World {
         let is_broken = self.mutation == Some(Mutation::CopiesNotAwaited);
         let default_min_in_sync_replicas = if is_broken { 0 } else { self.min_in_sync };
         let action = AdminAction::Bootstrap {
-            cluster_id: "simulated".into(),
+            cluster_id: self.cluster_id.into(),
             members,
             user,
             default_replication_factor: 3,

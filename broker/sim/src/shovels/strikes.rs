@@ -1,0 +1,179 @@
+//! The faults of links, and of the members that have a part in them.
+
+use holdfast_engine::admin::AdminAction;
+use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_queue::meta::ApplyTo;
+
+use super::flows::{self, GATE, Kind, Link, Region};
+use super::line::{ACCEPTOR, Cut, DIALLER, Machine};
+use super::regions::Regions;
+use crate::nemesis::{self, Strike, Who};
+use crate::world::Event;
+
+/// The part that a member has in a link. It is looked up when the strike begins.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    Runner,
+    /// The member of the other cluster to which the runner is connected.
+    Gateway,
+    /// The leader of this queue.
+    Leader(&'static str),
+}
+
+/// What happens to one member.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Blow {
+    Kill,
+    PowerLoss,
+    Shutdown,
+    Pause,
+    /// It is cut off from its own cluster, and still reaches the other one.
+    Isolate,
+    /// It is cut off from the other cluster.
+    CutOff,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum LinkStrike {
+    /// A fault of one cluster, whatever its links do.
+    Within {
+        region: Region,
+        strike: Box<Strike>,
+    },
+    Member {
+        link: &'static Link,
+        part: Part,
+        blow: Blow,
+        for_us: u64,
+    },
+    /// Nothing passes between the clusters, or nothing to one of them.
+    Apart {
+        towards: Option<Region>,
+        for_us: u64,
+    },
+    /// What the runner's member sends on its present connections is late; with `inward`, what it gets.
+    Late {
+        link: &'static Link,
+        inward: bool,
+        for_us: u64,
+    },
+    /// The connections of the runner's member break, and only some of their ends are told.
+    Reset {
+        link: &'static Link,
+        tells_runner: bool,
+        tells_gateway: bool,
+    },
+    /// A user restarts the link.
+    Restart {
+        link: &'static Link,
+    },
+    /// A queue refuses messages while it has `length`. The request goes to this member.
+    Limit {
+        queue: &'static str,
+        length: i64,
+        member: usize,
+    },
+    /// See [`GATE`].
+    OpenGate {
+        member: usize,
+    },
+}
+
+/// A length that no queue reaches.
+pub const NO_LIMIT: i64 = 1 << 30;
+
+fn runner(regions: &Regions, link: &Link) -> Machine {
+    regions.leader(link.region, link.local_queue())
+}
+
+pub fn strike(regions: &mut Regions, strike: &LinkStrike) -> Result<(), String> {
+    let now_us = regions.now_us();
+    if !matches!(strike, LinkStrike::Within { .. }) {
+        regions.worlds[0].note(format!("strike: {strike:?}"));
+    }
+    match *strike {
+        LinkStrike::Within { region, ref strike } => return nemesis::strike(regions.world_mut(region), strike),
+        LinkStrike::Member { link, part, blow, for_us } => {
+            let runner = runner(regions, link);
+            let machine = match part {
+                Part::Runner => runner,
+                Part::Gateway => regions.line.gateway_of(runner).unwrap_or(runner),
+                Part::Leader(queue) => regions.leader(Region::of(queue), Some(queue)),
+            };
+            return hit(regions, machine, blow, for_us);
+        }
+        LinkStrike::Apart { towards, for_us } => {
+            regions.line.cuts.push(Cut { machine: None, towards, until_us: now_us + for_us });
+        }
+        LinkStrike::Late { link, inward, for_us } => {
+            regions.line.hold(runner(regions, link), if inward { DIALLER } else { ACCEPTOR }, now_us + for_us);
+        }
+        LinkStrike::Reset { link, tells_runner, tells_gateway } => {
+            regions.line.reset(runner(regions, link), [tells_runner, tells_gateway], now_us);
+        }
+        LinkStrike::Restart { link } => request(regions, runner(regions, link), link.restart()),
+        LinkStrike::Limit { queue, length, member } => {
+            let action = limit(regions, queue, length);
+            request(regions, Machine { region: Region::of(queue), member }, action);
+        }
+        LinkStrike::OpenGate { member } => {
+            request(regions, Machine { region: Region::of(GATE), member }, flows::open_gate());
+        }
+    }
+    Ok(())
+}
+
+fn hit(regions: &mut Regions, machine: Machine, blow: Blow, for_us: u64) -> Result<(), String> {
+    let who = Who::Member(machine.member);
+    let strike = match blow {
+        Blow::Kill => Strike::Kill { who, power_loss: false, down_us: for_us },
+        Blow::PowerLoss => Strike::Kill { who, power_loss: true, down_us: for_us },
+        Blow::Shutdown => Strike::Shutdown { who, down_us: 0 },
+        Blow::Pause => Strike::Pause { who, for_us },
+        Blow::Isolate => Strike::Isolate { who, for_us },
+        Blow::CutOff => {
+            let until_us = regions.now_us() + for_us;
+            regions.line.cuts.push(Cut { machine: Some(machine), towards: None, until_us });
+            return Ok(());
+        }
+    };
+    nemesis::strike(regions.world_mut(machine.region), &strike)
+}
+
+/// Sends a request that may fail.
+fn request(regions: &mut Regions, Machine { region, member }: Machine, action: AdminAction) {
+    let world = regions.world_mut(region);
+    world.schedule(world.now_us, Event::Admin { member, action: Box::new(action) });
+}
+
+fn limit(regions: &Regions, queue: &str, length: i64) -> AdminAction {
+    let mut definition =
+        Arguments::from([("max-length", Value::I64(length)), ("overflow", Value::string("reject-publish"))]);
+    // A queue has one policy, so this one must also do what federates the queue.
+    let mut links = regions.flows.iter().flat_map(|flow| flow.links);
+    if let Some(link) = links.find(|link| link.kind == Kind::FederatedQueue && link.to == queue) {
+        definition.0.push(("federation-upstream".into(), Value::string(link.name)));
+    }
+    flows::policy(queue, ApplyTo::Queues, definition)
+}
+
+/// Ends all faults, and lets every destination take messages. Bytes that are late stay so.
+pub fn heal(regions: &mut Regions) -> Result<(), String> {
+    regions.line.cuts.clear();
+    for world in &mut regions.worlds {
+        nemesis::heal(world);
+        world.resume_all()?;
+        world.note("the faults have stopped".to_owned());
+    }
+    regions.wait_until_ready()?;
+    for flow in regions.flows.clone() {
+        for queue in flow.destinations {
+            let action = limit(regions, queue, NO_LIMIT);
+            regions.ask(Region::of(queue), &action)?;
+        }
+        if flow.has_gate() {
+            regions.ask(Region::of(GATE), &flows::open_gate())?;
+        }
+    }
+    Ok(())
+}
