@@ -111,13 +111,13 @@ impl ShovelRoute {
         };
         let advice = match (refusal.code, &end.place) {
             (404, Place::Queue { .. }) if end.is_predeclared => {
-                format!("Declare the {what}, or remove `{prefix}-predeclared`. The shovel waits for it.")
+                format!("declare the {what}, or remove `{prefix}-predeclared`; the shovel waits for it")
             }
-            (404, _) => format!("Make sure that the {what} exists there. The shovel waits for it."),
-            (403, _) => format!("Give the user of `{prefix}-uri` the permission that is named."),
-            (405, _) => "A shovel cannot use the exclusive queue of another connection. Name another queue.".to_owned(),
-            (_, Place::Queue { .. }) => format!("Correct `{prefix}-queue-args`, or declare the queue yourself."),
-            _ => "Look into the log of that broker.".to_owned(),
+            (404, _) => format!("make sure that the {what} exists there; the shovel waits for it"),
+            (403, _) => format!("give the user of `{prefix}-uri` the permission that is named"),
+            (405, _) => "a shovel cannot use the exclusive queue of another connection; name another queue".to_owned(),
+            (_, Place::Queue { .. }) => format!("correct `{prefix}-queue-args`, or declare the queue yourself"),
+            _ => "look into the log of that broker".to_owned(),
         };
         let uri = &self.uris[side as usize];
         Trouble { cause: format!("the {side} {uri} refuses the {what}: {} {}", refusal.code, refusal.text), advice }

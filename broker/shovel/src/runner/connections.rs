@@ -173,7 +173,7 @@ impl Runner {
     /// Closes a connection that is in order, but of no use.
     pub(super) fn give_up(&mut self, side: Side, trouble: Trouble, loss: Loss) {
         if side == Side::Source {
-            self.acknowledge();
+            self.acknowledge(true);
         }
         self.end(side).close();
         self.lose(side, trouble, loss);

@@ -155,7 +155,7 @@ impl Runner {
         if !self.is_closing() {
             SIDES.into_iter().for_each(|side| self.make_calls(side));
             self.publish();
-            self.acknowledge();
+            self.acknowledge(self.ending.is_some());
             self.watch_quota();
             self.steer_consumer();
             // The route may have been checked.
@@ -234,7 +234,7 @@ impl Runner {
             source_uri: source.uri().to_string(),
             destination_uri: destination.uri().to_string(),
             counts: self.counts,
-            pending: self.held.len() as u64,
+            pending: (self.held.len() + self.source.unacknowledged()) as u64,
             backlog: self.quota.backlog,
             remaining: self.quota.remaining,
             repeats_nothing: self.once.repeats_nothing(),
@@ -251,7 +251,7 @@ impl Runner {
         // A peer can cause many troubles with the bytes of one read.
         if !is_repeated && self.actions.len() < 16 {
             (self.logged_us, self.owes_good_news) = (self.now_us, true);
-            let text = format!("{}. {}", trouble.cause, trouble.advice);
+            let text = format!("{}; {}", trouble.cause, trouble.advice);
             self.actions.push_back(Action::Log { is_warning: true, text });
         }
         self.last_trouble = Some(trouble);

@@ -48,6 +48,13 @@ pub(super) struct Source {
     pub(super) check_at_us: Option<u64>,
 }
 
+impl Source {
+    /// Messages that the destination has, and whose acknowledgements wait for an earlier message.
+    pub(super) fn unacknowledged(&self) -> usize {
+        self.settled.len()
+    }
+}
+
 impl Runner {
     pub(super) fn source_opened(&mut self) {
         if let Some(client) = self.ends[Side::Source as usize].client() {
@@ -171,7 +178,8 @@ impl Runner {
     }
 
     /// One `basic.ack` covers all tags below the lowest that is still held. Each above it needs its own.
-    pub(super) fn acknowledge(&mut self) {
+    /// `is_last` tells that the connection is about to close, which gives back what is not acknowledged.
+    pub(super) fn acknowledge(&mut self, is_last: bool) {
         if self.source.settled.is_empty() {
             return;
         }
@@ -181,7 +189,7 @@ impl Runner {
             end.tell(MESSAGES, &Method::BasicAck { delivery_tag, multiple: true });
         }
         // A destination that knows messages again forgets them in the order of their delivery.
-        if !self.once.repeats_nothing() {
+        if is_last || !self.once.repeats_nothing() {
             for delivery_tag in settled.drain(..) {
                 end.tell(MESSAGES, &Method::BasicAck { delivery_tag, multiple: false });
             }

@@ -4,7 +4,7 @@ use super::held::Address;
 use crate::client::Failure;
 use crate::status::Trouble;
 
-const SEE_ITS_LOG: &str = "Look into the log of that broker.";
+const SEE_ITS_LOG: &str = "look into the log of that broker";
 
 fn trouble(cause: String, advice: &str) -> Trouble {
     Trouble { cause, advice: advice.to_owned() }
@@ -12,14 +12,14 @@ fn trouble(cause: String, advice: &str) -> Trouble {
 
 pub(super) fn of_failure(end: &str, failure: &Failure) -> Trouble {
     let advice = match failure {
-        Failure::NotAmqp => "Check host and port of the URI. A port with TLS needs amqps://.",
-        Failure::NoMechanism(_) => "Enable the mechanism at that broker, or change `auth_mechanism` in the URI.",
-        Failure::Malformed(_) | Failure::Unexpected(_) => "Check that the URI names an AMQP 0-9-1 broker.",
-        Failure::Closed { code: 403, .. } => "Check the user and the password of the URI.",
-        Failure::Closed { code: 530, .. } => "Check that the URI's virtual host exists, and that its user may use it.",
-        Failure::Closed { code: 320, .. } => "Nothing, if that broker was stopped or restarted on purpose.",
+        Failure::NotAmqp => "check host and port of the URI; a port with TLS needs amqps://",
+        Failure::NoMechanism(_) => "enable the mechanism at that broker, or change `auth_mechanism` in the URI",
+        Failure::Malformed(_) | Failure::Unexpected(_) => "check that the URI names an AMQP 0-9-1 broker",
+        Failure::Closed { code: 403, .. } => "check the user and the password of the URI",
+        Failure::Closed { code: 530, .. } => "check that the URI's virtual host exists, and that its user may use it",
+        Failure::Closed { code: 320, .. } => "nothing, if that broker was stopped or restarted on purpose",
         Failure::Closed { .. } => SEE_ITS_LOG,
-        Failure::Silent(_) => "Check that broker and the network. On a slow one, raise `heartbeat` in the URI.",
+        Failure::Silent(_) => "check that broker and the network; on a slow one, raise `heartbeat` in the URI",
     };
     trouble(format!("{end} {failure}"), advice)
 }
@@ -27,36 +27,36 @@ pub(super) fn of_failure(end: &str, failure: &Failure) -> Trouble {
 pub(super) fn late(end: &str, is_open: bool, limit_us: u64) -> Trouble {
     let seconds = limit_us as f64 / 1e6;
     if is_open {
-        let advice = "Check that the broker is healthy, and that the queue has a majority of its replicas.";
+        let advice = "check that the broker is healthy, and that the queue has a majority of its replicas";
         trouble(format!("{end} has not answered a call in {seconds} s"), advice)
     } else {
-        let advice = "Check host and port of the URI, and the firewalls on the way.";
+        let advice = "check host and port of the URI, and the firewalls on the way";
         trouble(format!("{end} has not accepted the connection in {seconds} s"), advice)
     }
 }
 
 pub(super) fn does_not_read(end: &str) -> Trouble {
-    trouble(format!("{end} sends, but does not read"), "Check that the URI names an AMQP 0-9-1 broker.")
+    trouble(format!("{end} sends, but does not read"), "check that the URI names an AMQP 0-9-1 broker")
 }
 
 pub(super) fn for_good(Trouble { cause, advice }: Trouble) -> Trouble {
     Trouble {
         cause,
-        advice: format!("{advice} Then restart the link: with `reconnect-delay` 0 it does not try again."),
+        advice: format!("{advice}; then restart the link: with `reconnect-delay` 0 it does not try again"),
     }
 }
 
 pub(super) fn cancelled(end: &str) -> Trouble {
-    let advice = "Its queue was deleted, or has lost its node. If it is to stay deleted, delete the link too.";
+    let advice = "its queue was deleted, or has lost its node; if it is to stay deleted, delete the link too";
     trouble(format!("{end} has cancelled the consumer"), advice)
 }
 
 pub(super) fn consumer_refused(end: &str, code: u16, text: &str) -> Trouble {
     let advice = match code {
-        403 => "Let the URI's user read the queue, and end its exclusive consumer if it has one.",
-        404 => "Make sure that the queue exists, and that its node runs.",
+        403 => "let the URI's user read the queue, and end its exclusive consumer if it has one",
+        404 => "make sure that the queue exists, and that its node runs",
         406 => {
-            "Check the consumer's arguments and prefetch. After a consumer timeout, see why the destination was slow."
+            "check the consumer's arguments and prefetch; after a consumer timeout, see why the destination was slow"
         }
         _ => SEE_ITS_LOG,
     };
@@ -65,16 +65,16 @@ pub(super) fn consumer_refused(end: &str, code: u16, text: &str) -> Trouble {
 
 pub(super) fn too_large(end: &str, bytes: u64, most_bytes: u64, is_lost: bool) -> Trouble {
     let fate = if is_lost { "with `no-ack` it is lost" } else { "it stays unacknowledged" };
-    let advice = "Raise this cluster's limit on the size of messages, or pause the link and take the message away.";
+    let advice = "raise this cluster's limit on the size of messages, or pause the link and take the message away";
     trouble(format!("{end} has sent a message of {bytes} bytes, and the limit is {most_bytes}: {fate}"), advice)
 }
 
 pub(super) fn alarm(end: &str, reason: &str) -> Trouble {
-    trouble(format!("{end} blocks publishers: {reason}"), "Free memory or disk there. The link then goes on by itself.")
+    trouble(format!("{end} blocks publishers: {reason}"), "free memory or disk there; the link then goes on by itself")
 }
 
 pub(super) fn stalled(end: &str, limit_us: u64) -> Trouble {
-    let advice = "Check that the broker is healthy, and that its queues have a majority of their replicas.";
+    let advice = "check that the broker is healthy, and that its queues have a majority of their replicas";
     trouble(format!("{end} has taken no message for {} s", limit_us / 1_000_000), advice)
 }
 
@@ -88,30 +88,30 @@ fn target(Address { exchange, routing_key }: &Address) -> String {
 }
 
 pub(super) fn nacked(end: &str, address: &Address) -> Trouble {
-    let advice = "A queue there is full or has too few replicas. Consume from it, or raise its limit.";
+    let advice = "a queue there is full or has too few replicas; consume from it, or raise its limit";
     trouble(format!("{end} has refused a message for {}", target(address)), advice)
 }
 
 pub(super) fn unroutable(end: &str, address: &Address) -> Trouble {
     let advice = if address.exchange.is_empty() {
-        "Declare the queue there."
+        "declare the queue there"
     } else {
-        "Bind a queue for that routing key, or give the exchange an alternate exchange."
+        "bind a queue for that routing key, or give the exchange an alternate exchange"
     };
     trouble(format!("{end} cannot route a message for {}", target(address)), advice)
 }
 
 pub(super) fn properties_too_long(end: &str, address: &Address) -> Trouble {
     let cause = format!("{end} has too small frames for the headers of a message for {}", target(address));
-    trouble(cause, "Raise `frame_max` at that broker and in the URI, or pause the link and take the message away.")
+    trouble(cause, "pause the link and take the message away; at RabbitMQ, `frame_max` can be raised instead")
 }
 
 pub(super) fn publish_refused(end: &str, code: u16, text: &str) -> Trouble {
     let advice = match code {
-        403 => "Let the URI's user write to the exchange.",
-        404 => "Declare the exchange there.",
-        406 if text.contains("user_id") => "Give the URI's user the tag `impersonator`, or replace the `user_id`.",
-        406 => "Raise the limit that is named, or pause the link and take the message away.",
+        403 => "let the URI's user write to the exchange",
+        404 => "declare the exchange there",
+        406 if text.contains("user_id") => "give the URI's user the tag `impersonator`, or replace the `user_id`",
+        406 => "raise the limit that is named, or pause the link and take the message away",
         _ => SEE_ITS_LOG,
     };
     trouble(format!("{end} has refused a message: {code} {text}"), advice)

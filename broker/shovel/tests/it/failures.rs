@@ -78,7 +78,7 @@ fn an_unroutable_message_holds_up_only_its_own_routing_key() {
         }
         world.pass(1000);
     }
-    world.shows(State::Blocked, &["cannot route a message for exchange 'e' with routing key 'bad'", "Bind a queue"]);
+    world.shows(State::Blocked, &["cannot route a message for exchange 'e' with routing key 'bad'", "bind a queue"]);
     assert_eq!((world.destination.bodies("b").len(), world.source.unacked()), (3, 3));
     world.destination.bind("e", "bad", "c");
     world.pass(3200);
