@@ -1,6 +1,6 @@
 //! The links that the metadata ask for, on whichever member they run.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::meta::{Author, Component, LinkParameter, MetaMachine, Pause};
 use holdfast_shovel::parameters;
@@ -22,6 +22,8 @@ pub(crate) struct Definition {
 #[derive(Default)]
 pub(super) struct Definitions {
     pub(super) links: BTreeMap<LinkName, Definition>,
+    /// The virtual hosts that ask for more federation links than `links` has.
+    pub(super) crowded: BTreeSet<String>,
     /// The index of the metadata from which they were read.
     index: u64,
 }
@@ -33,6 +35,7 @@ impl Definitions {
             return;
         }
         let mut known = std::mem::take(&mut self.links);
+        self.crowded.clear();
         if meta.link_parameters().next().is_none() {
             return;
         }
@@ -44,7 +47,7 @@ impl Definitions {
             let plan = same.map_or_else(|| plan_of_shovel(json), |same| same.plan);
             (name, Definition { plan, author: author.clone(), paused: *paused, revision: *revision })
         });
-        self.links = shovels.chain(federated::links(meta)).collect();
+        self.links = shovels.chain(federated::links(meta, &mut self.crowded)).collect();
     }
 }
 

@@ -1,6 +1,6 @@
 //! The federation links that policies and upstreams ask for, and what each is told of its local exchange or queue.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::{Component, LinkParameter, MetaMachine, Upstreams};
@@ -17,13 +17,18 @@ use crate::shovels::definitions::Definition;
 /// An upstream by its name, with the definition of each of its links.
 type Defined = (String, Definition);
 
-/// Every federation link, on whichever member it runs.
-pub(super) fn links(meta: &MetaMachine) -> Vec<(LinkName, Definition)> {
+/// The most federation links in a virtual host. One policy can ask for millions, and every member keeps them all.
+const MOST_LINKS: usize = 10_000;
+
+/// Every federation link, on whichever member it runs. A virtual host that asks for too many is added to `crowded`, and
+/// its first link beyond the limit says so.
+pub(super) fn links(meta: &MetaMachine, crowded: &mut BTreeSet<String>) -> Vec<(LinkName, Definition)> {
     let mut links = Vec::new();
-    for (vhost, _) in meta.vhosts() {
+    'vhosts: for (vhost, _) in meta.vhosts() {
         if meta.link_parameters_of(vhost, Component::Upstream).next().is_none() {
             continue;
         }
+        let limit = links.len() + MOST_LINKS;
         let exchanges = meta.federated_exchanges(vhost).map(|(name, upstreams)| (name, upstreams, true));
         let queues = meta.federated_queues(vhost).map(|(name, upstreams)| (name, upstreams, false));
         let mut known: BTreeMap<(u8, &str), Vec<Defined>> = BTreeMap::new();
@@ -35,11 +40,24 @@ pub(super) fn links(meta: &MetaMachine) -> Vec<(LinkName, Definition)> {
             };
             for (name, definition) in known.entry(key).or_insert_with(|| named(meta, vhost, upstreams)) {
                 let kind = kind_of(local, is_exchange, definition);
-                links.push((LinkName { vhost: vhost.to_owned(), name: name.clone(), kind }, definition.clone()));
+                let name = LinkName { vhost: vhost.to_owned(), name: name.clone(), kind };
+                if links.len() == limit {
+                    links.push((name, Definition { plan: Err(too_many()), paused: None, ..definition.clone() }));
+                    crowded.insert(vhost.to_owned());
+                    continue 'vhosts;
+                }
+                links.push((name, definition.clone()));
             }
         }
     }
     links
+}
+
+fn too_many() -> Trouble {
+    Trouble {
+        cause: format!("the virtual host has {MOST_LINKS} federation links: this one and all further ones do not run"),
+        advice: "let the policies federate fewer exchanges and queues, or from fewer upstreams".into(),
+    }
 }
 
 fn kind_of(local: &str, is_exchange: bool, definition: &Definition) -> LinkKind {

@@ -1,7 +1,8 @@
 //! Starts and stops runs, so that this member runs the links whose seats it has. It compares all links, but only after the
 //! metadata or its leaderships have changed.
 
-use std::collections::BTreeMap;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::{Duration, Instant};
@@ -111,12 +112,18 @@ impl Shovels {
     fn compare(&mut self, leave: Leave, cluster: &Cluster, cx: &mut Cx) {
         let is_gone = |(name, _): &(&LinkName, &RunId)| !self.definitions.links.contains_key(name);
         // A deleted federation link removes its queue at the upstream, so only fresh metadata can say that it is deleted.
-        let ending = match leave {
-            Leave::Begin => Some(Ending::Deleted),
-            Leave::GoOn => None,
-            Leave::None => Some(Ending::Moved),
+        let awaited = LazyCell::new(|| self.awaited_queues());
+        let is_needed = |name: &LinkName| {
+            self.definitions.crowded.contains(&name.vhost) || awaited.contains(&(name.vhost.as_str(), &name.kind))
         };
-        let mut stops: Vec<_> = self.named.iter().filter(is_gone).filter_map(|(_, id)| Some((*id, ending?))).collect();
+        let ending = |name| match leave {
+            Leave::Begin if !is_needed(name) => Some(Ending::Deleted),
+            Leave::GoOn => None,
+            Leave::Begin | Leave::None => Some(Ending::Moved),
+        };
+        let gone = self.named.iter().filter(is_gone);
+        let mut stops: Vec<_> = gone.filter_map(|(name, id)| Some((*id, ending(name)?))).collect();
+        drop(awaited);
         let (mut starts, mut waiting) = (Vec::new(), BTreeMap::new());
         let (meta, cluster_name) = (cluster.metadata().filter(|_| leave != Leave::None), cluster.cluster_name());
         for (name, definition) in &self.definitions.links {
@@ -150,6 +157,17 @@ impl Shovels {
         self.waiting = waiting;
         stops.into_iter().for_each(|(id, ending)| self.stop(id, ending, cx));
         starts.into_iter().for_each(|(name, terms)| self.start(name, terms, cx));
+    }
+
+    /// The exchanges with a link that does not consume now. Its upstream may be the cluster of another link, and then it
+    /// needs the queue of that link. One that consumes is seen at the upstream.
+    fn awaited_queues(&self) -> BTreeSet<(&str, &LinkKind)> {
+        let consumes = |name: &LinkName| {
+            let run = self.named.get(name).and_then(|id| self.runs.get(id));
+            run.is_some_and(|run| matches!(run.runner.state(), State::Running | State::Blocked))
+        };
+        let of_exchanges = self.definitions.links.keys().filter(|name| matches!(name.kind, LinkKind::Exchange { .. }));
+        of_exchanges.filter(|name| !consumes(name)).map(|name| (name.vhost.as_str(), &name.kind)).collect()
     }
 
     /// Tells the links of exchanges their bindings. Returns how many there are.

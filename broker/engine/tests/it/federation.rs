@@ -1,5 +1,7 @@
 //! Federation between test clusters. Each region has the topic exchange `x`, and the queue `q` that is bound to it.
 
+use std::collections::BTreeSet;
+
 use holdfast_engine::admin::{AdminAction, AdminReply, LinkReport};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
@@ -10,6 +12,7 @@ use holdfast_shovel::status::State;
 use holdfast_wire::{FieldTable, Method};
 use serde_json::json;
 
+use crate::shovels::refusing;
 use crate::test_cluster::{Cluster, Regions, bind, declare, exchange, parameter_name, short};
 
 /// Long enough for all that is under way to arrive.
@@ -177,6 +180,42 @@ fn a_link_that_is_deleted_removes_its_queue_and_one_that_is_paused_does_not() {
     set_policy(&mut regions[0], "^x$", "federation-upstream", "another");
     regions.wait("the link has gone", |it| it.open_connections() == 0);
     assert_eq!((regions[1].queue_counts("federation: x -> r0"), regions[0].link_reports().len()), (None, 0));
+}
+
+#[test]
+fn an_upstream_that_replaces_one_for_the_same_cluster_gets_its_backlog() {
+    let mut regions = regions(&[1, 1]);
+    // The local queue takes one message at a time, so that a backlog stays at the upstream.
+    call(&mut regions[0], [refusing("full", "reject-publish"), bind("full", "x", "k")]);
+    federate(&mut regions, "x", (0, 1), 1);
+    let bodies: Vec<String> = (10..40).map(|number| number.to_string()).collect();
+    publish(&mut regions[1], ("x", "k"), &bodies);
+    regions[0].put_link(Component::Upstream, "new", json!({"uri": Regions::uri(1)}));
+    set_policy(&mut regions[0], "^x$", "federation-upstream", "new");
+    regions.run(Duration::from_secs(5));
+    let delete = Method::QueueDelete { queue: short("full"), if_unused: false, if_empty: false, no_wait: false };
+    call(&mut regions[0], [delete]);
+    let mut found = arrived(&mut regions, 0, bodies.len());
+    regions.run(Duration::from_secs(5));
+    found.extend(regions[0].take_all("q"));
+    assert_eq!(found.into_iter().collect::<BTreeSet<_>>(), bodies.into_iter().collect());
+}
+
+#[test]
+fn the_first_link_beyond_the_limit_says_so_and_the_others_are_left_out() {
+    let mut regions = regions(&[1]);
+    let cluster = &mut regions[0];
+    call(cluster, (0..21).map(|number| exchange(&format!("many-{number}"), "topic", false, true)));
+    cluster.put_link(Component::Upstream, "u", json!({"uri": "amqp://far"}));
+    cluster.change_links(LinkCommand::Pause { only: None }).unwrap();
+    let items = (0..500).map(|number| json!({"upstream": "u", "exchange": number.to_string()}));
+    cluster.put_link(Component::UpstreamSet, "s", items.collect());
+    set_policy(cluster, "^many-", "federation-upstream-set", "s");
+    regions.run(A_WHILE);
+    let links = regions[0].link_reports();
+    let troubles: Vec<_> = links.iter().filter_map(|link| link.status.trouble.as_ref()).collect();
+    assert_eq!((links.len(), troubles.len()), (10_001, 1));
+    assert!(troubles[0].cause.contains("10000 federation links"), "{troubles:?}");
 }
 
 #[test]

@@ -44,7 +44,12 @@ enum Step {
     Follow,
     /// Counts the queue's consumers, and makes sure that the bindings are still there.
     Check,
+    /// A deleted link asks whether others consume from its queue: two upstreams that lead to one cluster share it.
     Leave,
+    /// Waits for that answer.
+    Count,
+    /// Deletes the queue and the collectors.
+    Remove,
 }
 
 pub(super) struct ExchangeLink {
@@ -203,7 +208,9 @@ impl ExchangeLink {
                 Step::Declare
             }
             Step::Retire | Step::Check => Step::Follow,
-            step @ (Step::Idle | Step::Fill | Step::Follow | Step::Leave) => step,
+            Step::Count if consumers == 0 => Step::Remove,
+            Step::Count => Step::Idle,
+            step @ (Step::Idle | Step::Fill | Step::Follow | Step::Leave | Step::Remove) => step,
         }
     }
 
@@ -300,17 +307,24 @@ impl Route for ExchangeLink {
                 [self.declare_queue(true), self.join()].into_iter().chain(repeated).collect()
             }
             (Step::Leave, _) => {
+                self.step = Step::Count;
+                vec![self.declare_queue(true)]
+            }
+            (Step::Remove, _) => {
                 self.step = Step::Idle;
                 let queue =
                     Method::QueueDelete { queue: self.queue(), if_unused: false, if_empty: false, no_wait: false };
                 vec![queue, self.delete(Collector::A), self.delete(Collector::B)]
             }
-            (Step::Idle | Step::Check, _) | (Step::Fill | Step::Follow, None) => Vec::new(),
+            (Step::Idle | Step::Check | Step::Count, _) | (Step::Fill | Step::Follow, None) => Vec::new(),
         }
     }
 
     fn answered(&mut self, _side: Side, answer: Result<Vec<Method>, Refusal>) -> Result<(), Trouble> {
         if self.is_stopped {
+            if self.step == Step::Count {
+                self.step = answer.map_or(Step::Idle, |replies| self.after(&replies));
+            }
             return Ok(());
         }
         if self.queue.len() > MOST_NAME_BYTES {

@@ -293,8 +293,15 @@ fn a_link_warns_of_a_queue_with_other_settings_and_of_an_upstream_with_its_own_n
 #[test]
 fn only_a_deleted_link_cleans_up() {
     let never = r#", "resource-cleanup-mode": "never""#;
-    for (options, ending, left) in [("", Ending::Moved, 1), ("", Ending::Deleted, 0), (never, Ending::Deleted, 1)] {
+    let cases = [
+        ("", Ending::Moved, 0, 1),
+        ("", Ending::Deleted, 0, 0),
+        ("", Ending::Deleted, 1, 1),
+        (never, Ending::Deleted, 0, 1),
+    ];
+    for (options, ending, other_consumers, left) in cases {
         let (mut upstream, mut link) = Upstream::after(options, keys(&["a"]));
+        upstream.consumers = other_consumers;
         link.stop(ending);
         upstream.serve(&mut *link);
         assert_eq!([upstream.queues.len(), upstream.collectors().len(), upstream.bindings.len()], [left; 3]);
