@@ -96,8 +96,9 @@ impl Clients {
             return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
         }
         let headers = if publish.properties.has_headers() { publish.properties.headers().ok().flatten() } else { None };
-        // A moved message has one destination. Its copies were made when it was published.
-        let is_moved = client.moves_messages();
+        // A moved message has one destination. Its copies were made when it was published. The same holds for what
+        // a link sends to a queue.
+        let is_moved = client.moves_messages() || (client.forwarder.is_some() && exchange.is_empty());
         let copies = headers.as_ref().filter(|_| !is_moved).map(Copies::of).transpose()?.unwrap_or_default();
         check_reply_names(publish, &copies)?;
         let mut keys: Vec<&[u8]> = Vec::with_capacity(1 + copies.keys.len());

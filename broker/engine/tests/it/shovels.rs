@@ -1,5 +1,6 @@
 //! Where links run, when they stop, and what they report. `shovel_guards` has their rights and limits.
 
+use bytes::{Bytes, BytesMut};
 use holdfast_archive::Target;
 use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState, HandOverStage, LinkReport};
 use holdfast_engine::{Input, Memory};
@@ -8,15 +9,29 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, Pause};
 use holdfast_queue::time::Duration;
 use holdfast_shovel::status::State;
+use holdfast_wire::{ContentHeader, FieldArray, FieldTable, FieldValue, Method, Properties};
 use serde_json::{Value, json};
 
 use crate::test_cluster::recovery::QUEUE;
-use crate::test_cluster::{Cluster, Regions, archive_settings, declare, parameter_name};
+use crate::test_cluster::{Cluster, Regions, archive_settings, bind, declare, exchange, parameter_name, short};
 
 pub const HERE: &str = "amqp://";
 
 pub fn shovel((source, from): (&str, &str), (destination, to): (&str, &str)) -> Value {
     json!({"src-uri": source, "src-queue": from, "dest-uri": destination, "dest-queue": to})
+}
+
+/// Declares a queue that holds one message, and whose dead letters go to `dead`.
+pub fn refusing(queue: &str, overflow: &str) -> Method {
+    let arguments = FieldTable::from_entries([
+        ("x-max-length", FieldValue::I64(1)),
+        ("x-overflow", FieldValue::text(overflow)),
+        ("x-dead-letter-exchange", FieldValue::text("")),
+        ("x-dead-letter-routing-key", FieldValue::text("dead")),
+    ]);
+    let (queue, arguments) = (short(queue), arguments.unwrap());
+    let [passive, exclusive, auto_delete, no_wait] = [false; 4];
+    Method::QueueDeclare { queue, passive, durable: true, exclusive, auto_delete, no_wait, arguments }
 }
 
 /// Sets the shovel `s` in region 0, from `q` there to `q` in region 1.
@@ -314,4 +329,62 @@ fn links_that_fail_are_named_in_the_log_and_do_not_fill_it() {
     regions.run(Duration::from_secs(2));
     assert_eq!(["shovel '", "are left out", "secret"].map(|text| regions[0].logged(text)), [200, 1, 0]);
     assert!(regions[0].link_reports().iter().all(|link| link.status.state == State::Down));
+}
+
+#[test]
+fn a_blocked_shovel_that_is_deleted_gives_back_only_what_it_has_not_moved() {
+    let mut regions = Regions::ready(&[1]);
+    let cluster = &mut regions[0];
+    let mut client = cluster.client(0);
+    let exchanges = [exchange("before", "fanout", false, true), exchange("after", "direct", false, true)];
+    let queues = [declare("in", true, false), declare("out", true, false)];
+    for method in exchanges.into_iter().chain(queues).chain([bind("in", "before", ""), bind("out", "after", "good")]) {
+        client.call(cluster, 1, method);
+    }
+    for key in ["bad", "good", "good"] {
+        client.publish_to(cluster, "before", key, false, key);
+    }
+    let value = json!({"src-uri": HERE, "src-queue": "in", "dest-uri": HERE, "dest-exchange": "after"});
+    cluster.put_link(Component::Shovel, "s", value);
+    wait_for_messages(&mut regions, 0, "out", 2);
+    assert_eq!(wait_for_state(&mut regions, State::Blocked).status.pending, 3);
+    let delete = LinkCommand::Delete { name: parameter_name(Component::Shovel, "s"), only_revision: None };
+    regions[0].change_links(delete).unwrap();
+    wait_for_messages(&mut regions, 0, "in", 1);
+    assert_eq!(regions[0].take_all("in"), ["bad"]);
+}
+
+#[test]
+fn a_message_that_a_full_queue_refuses_is_no_dead_letter() {
+    let mut regions = Regions::ready(&[1]);
+    let cluster = &mut regions[0];
+    let mut client = cluster.client(0);
+    for method in [refusing("out", "reject-publish-dlx"), declare("dead", true, false)] {
+        client.call(cluster, 1, method);
+    }
+    cluster.fill(0, "in", 2);
+    cluster.put_link(Component::Shovel, "s", shovel((HERE, "in"), (HERE, "out")));
+    wait_for_state(&mut regions, State::Blocked);
+    regions.run(Duration::from_secs(1));
+    assert_eq!(regions[0].queue_counts("dead"), Some((0, 0)));
+}
+
+#[test]
+fn the_header_cc_of_a_shovelled_message_makes_no_copies_again() {
+    let mut regions = Regions::ready(&[1]);
+    let cluster = &mut regions[0];
+    let mut client = cluster.client(0);
+    client.declare(cluster, "in");
+    let copies = FieldValue::Array(FieldArray::from_values([FieldValue::text("in")]));
+    let headers = FieldTable::from_entries([("CC", copies)]).unwrap();
+    let properties = Properties::parse(Bytes::from_static(&[0, 0])).unwrap().with_headers(Some(&headers));
+    let mut frames = BytesMut::new();
+    let (exchange, routing_key) = (short(""), short("elsewhere"));
+    Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut frames);
+    ContentHeader::encode(1, 0, properties.as_bytes(), &mut frames);
+    client.send_bytes(cluster, frames.freeze());
+    cluster.put_link(Component::Shovel, "s", shovel((HERE, "in"), (HERE, "out")));
+    wait_for_messages(&mut regions, 0, "out", 1);
+    regions.run(Duration::from_millis(500));
+    assert_eq!(regions[0].queue_counts("out"), Some((1, 0)));
 }

@@ -102,7 +102,7 @@ function actions(it, refresh) {
       title: `Delete ${what} ${it.name}?`,
       text: isShovel
         ? "Messages that it has not moved stay at its source."
-        : "All its links end. Messages that wait for a federated exchange at the upstream are deleted.",
+        : "All its links end. Messages that wait at the upstream for a federated exchange are deleted.",
       action: `Delete the ${what}`,
       destroys: true,
       act: async () => {

@@ -197,7 +197,8 @@ impl QueueMachine {
             source.has_had(from)
         });
         if !has_had && is_request && queue.limits.refuses_publishes() {
-            if self.offer(at, id, message, effects) == QueueReply::Full {
+            // The link keeps a refused message and sends it again, so it is no dead letter.
+            if self.store_if_room(at, id, message, effects).is_err() {
                 return QueueReply::Full;
             }
         } else if !has_had {

@@ -140,8 +140,7 @@ impl QueueMachine {
         }
     }
 
-    /// Stores a message, or refuses it if the queue is full. After a gap in the log, the queue refuses nothing: it may
-    /// only seem full ([`QueueMachine::drop_excess`]), and the message may already have been confirmed.
+    /// Stores a client's message, or turns it away if the queue is full.
     pub(super) fn offer(
         &mut self,
         at: MessageRef,
@@ -149,20 +148,35 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
+        self.store_if_room(at, id, message, effects).unwrap_or_else(|refused| {
+            self.turn_away(id, refused);
+            QueueReply::Full
+        })
+    }
+
+    /// Stores a message, or returns it if the queue is full. After a gap in the log, the queue refuses nothing: it may
+    /// only seem full ([`QueueMachine::drop_excess`]), and the message may already have been confirmed.
+    pub(super) fn store_if_room(
+        &mut self,
+        at: MessageRef,
+        id: QueueId,
+        message: &Message,
+        effects: &mut Vec<QueueEffect>,
+    ) -> Result<QueueReply, Held> {
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
         let left = self.turns_away.get_mut(&id).filter(|left| **left > 0);
         let is_turned_away = left.map(|left| *left -= 1).is_some();
         let version = self.version();
         let letters = self.letters_that_count(id);
-        let Some(queue) = self.touch(id) else { return QueueReply::NoSuchQueue };
+        let Some(queue) = self.touch(id) else { return Ok(QueueReply::NoSuchQueue) };
         if queue.is_duplicate(message) {
             #[cfg(feature = "mutants")]
             if is_planted(Mutant::DuplicateRefused)
                 && !queue.has_room_for(&queue.held(at, message, now_ms, version), letters)
             {
-                return QueueReply::Full;
+                return Ok(QueueReply::Full);
             }
-            return QueueReply::Taken;
+            return Ok(QueueReply::Taken);
         }
         let held = queue.held(at, message, now_ms, version);
         if !has_gap && !queue.has_room_for(&held, letters) {
@@ -171,9 +185,8 @@ impl QueueMachine {
         if has_gap || queue.has_room_for(&held, letters) && !is_turned_away {
             queue.store(held, message, now_ms);
             self.live.add(at.index);
-            return QueueReply::Taken;
+            return Ok(QueueReply::Taken);
         }
-        self.turn_away(id, held);
-        QueueReply::Full
+        Err(held)
     }
 }
