@@ -1,6 +1,7 @@
 """Shovels between Holdfast and RabbitMQ, run by either. What an option does, RabbitMQ's own shovel decides."""
 
 import json
+import time
 from collections.abc import Callable
 from typing import Any
 
@@ -208,6 +209,8 @@ class AsRabbitMQ(Case):
             options = {"src-queue-args": {"x-max-length": 9}, "dest-queue-args": {"x-queue-type": "quorum"}}
             self.between_queues(runner, {**options, "src-prefetch-count": 17, "src-consumer-args": {"x-priority": 4}})
             [consumer] = until("the consumer", lambda: self.rabbit.api("GET", "consumers", self.v))
+            # Only Holdfast's shovels ask for a longer time.
+            consumer["arguments"] = {key: value for key, value in dict(consumer["arguments"]).items() if key != "x-consumer-timeout"}
             queues = [self.rabbit.api("GET", "queues", self.v, name) for name in "ab"]
             return [
                 *({key: queue[key] for key in ("durable", "auto_delete", "exclusive", "arguments")} for queue in queues),
@@ -245,6 +248,19 @@ class Troubles(Case):
         shows(self.v, "blocked", "has refused a message for queue 'b'")
         self.assertCountEqual(bodies_of(self.rabbit, self.v, "b", 30), numbers(30))
         shows(self.v, "running")
+
+    def test_a_long_block_with_more_than_fits_into_memory_loses_nothing(self) -> None:
+        self.rabbit.declare(self.v, "a", {"x-queue-type": "quorum", "x-delivery-limit": 1, "x-consumer-timeout": 5000})
+        bodies = [number.ljust(1 << 20) for number in numbers(60)]
+        self.rabbit.publish(self.v, "a", bodies)
+        self.shovel(self.ours, self.rabbit, self.ours, {"dest-queue": None, "dest-exchange": "amq.direct"})
+        shows(self.v, "blocked", "cannot route")
+        # RabbitMQ would close a connection that is not read after 30 s. The second time, it would drop the messages.
+        time.sleep(65)
+        self.ours.declare(self.v, "b")
+        with self.ours.channel(self.v) as channel:
+            channel.queue_bind("b", "amq.direct", "a")
+        self.assertEqual(sorted(body.strip() for body in bodies_of(self.ours, self.v, "b", 60)), sorted(numbers(60)))
 
     def test_an_unroutable_message_waits_for_its_binding(self) -> None:
         for destination in self.rabbit, self.ours:

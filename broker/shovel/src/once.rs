@@ -101,6 +101,11 @@ impl Once {
         }
     }
 
+    /// Whether the source is Holdfast, and the link waits for confirms.
+    pub fn has_marking_source(&self) -> bool {
+        self.source_marks
+    }
+
     /// Whether both ends are Holdfast, and the link waits for confirms.
     pub fn repeats_nothing(&self) -> bool {
         self.source_marks && self.destination_reads

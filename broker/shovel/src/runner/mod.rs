@@ -196,7 +196,13 @@ impl Runner {
         });
         // A link that ends does not count its queue any more, although it may still get messages.
         let count_at_us = self.quota.count_at_us.filter(|_| self.ending.is_none());
-        let of_work = [self.destination.next_deadline(), self.source.check_at_us, count_at_us, self.quota.ends_at_us];
+        let of_work = [
+            self.destination.next_deadline(),
+            self.source.check_at_us,
+            self.source.overflows_at_us,
+            count_at_us,
+            self.quota.ends_at_us,
+        ];
         let of_work = of_work.into_iter().filter(|_| !self.is_closing());
         of_ends.chain(of_work).chain(self.ending.map(|farewell| farewell.next_deadline())).flatten().min()
     }

@@ -1,6 +1,6 @@
 //! The consumer: what it takes, when it pauses, and its acknowledgements.
 
-use holdfast_wire::{Method, ShortStr};
+use holdfast_wire::{FieldValue, Method, ShortStr};
 
 use super::connections::Loss;
 use super::end::MESSAGES;
@@ -18,6 +18,11 @@ const MOST_HELD_BYTES: u64 = 32 << 20;
 /// What an acknowledgement counts that has to wait. There are never more than a prefetch can allow.
 const SETTLED_BYTES: u64 = MOST_HELD_BYTES >> 16;
 const CHECK_US: u64 = 30_000_000;
+/// RabbitMQ closes a connection that is not read for 30 s. Each time, that would count against the delivery limit of all
+/// messages that the link holds. So after this time the link reads on, and leaves what it has no room for.
+const LONGEST_PAUSE_US: u64 = 10_000_000;
+/// A consumer timeout would requeue the messages of a blocked link, too. Heartbeats detect a link that is dead.
+const CONSUMER_TIMEOUT: (&str, i64) = ("x-consumer-timeout", 30 * 24 * 3_600_000);
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) enum Consuming {
@@ -42,6 +47,10 @@ pub(super) struct Source {
     /// Whether acknowledgements were sent after the last call on their channel.
     has_unproven_acks: bool,
     is_paused: bool,
+    /// When the pause has lasted for [`LONGEST_PAUSE_US`].
+    pub(super) overflows_at_us: Option<u64>,
+    /// Whether the link reads although it is full. It has no consumer then, and leaves the deliveries that still come.
+    overflows: bool,
     /// The numbers of held messages that are too large for the link, and what to say about them.
     pub(super) too_large: Vec<u64>,
     pub(super) obstacle: Option<Trouble>,
@@ -110,7 +119,12 @@ impl Runner {
     fn take(&mut self, tag: u64) -> Option<Origin> {
         let origin = if self.transfer.ack_mode == AckMode::NoAck { Origin::Forgotten } else { Origin::Tag(tag) };
         let is_too_late = self.ending.is_some() && self.is_source_keeping() && self.held.bytes() > MOST_HELD_BYTES;
-        if origin != Origin::Forgotten && (is_too_late || self.quota.is_taken() || self.source.first_left.is_some()) {
+        let has_no_room = self.source.overflows && self.held.len() > 0;
+        if has_no_room && self.source.first_left.is_none() {
+            self.transfer.prefetch = u16::try_from(self.held.len().div_ceil(2)).unwrap_or(u16::MAX);
+        }
+        let is_left = is_too_late || has_no_room || self.quota.is_taken() || self.source.first_left.is_some();
+        if origin != Origin::Forgotten && is_left {
             self.source.first_left.get_or_insert(tag);
             return None;
         }
@@ -223,6 +237,8 @@ impl Runner {
             self.route_changed();
         }
         let may_go_on = self.ending.is_none() && self.setting.identity != Identity::Preparing && !self.quota.is_taken();
+        self.watch_overflow(may_go_on);
+        let may_go_on = may_go_on && !self.source.overflows;
         // Without acknowledgements nothing else holds the source back, and what it has sent is lost with this member.
         let may_go_on = may_go_on && (self.transfer.ack_mode != AckMode::NoAck || self.may_publish());
         let may_begin = may_go_on && self.is_destination_ready() && self.quota.is_known();
@@ -240,11 +256,33 @@ impl Runner {
         }
     }
 
+    /// Begins an overflow when it is due, and ends it when there is room. What was left goes back once, and the smaller
+    /// prefetch keeps that from happening again.
+    fn watch_overflow(&mut self, may_go_on: bool) {
+        let source = &mut self.source;
+        source.overflows |= source.overflows_at_us.take_if(|at_us| *at_us <= self.now_us).is_some();
+        let has_room = match source.first_left {
+            Some(_) => self.held.len() == 0,
+            None => self.held.bytes() <= MOST_HELD_BYTES / 2 && !self.is_crowded,
+        };
+        if may_go_on && source.overflows && has_room && source.consuming == Consuming::No {
+            source.overflows = false;
+            if source.first_left.take().is_some() {
+                let all = Method::BasicNack { delivery_tag: 0, multiple: true, requeue: true };
+                self.ends[Side::Source as usize].tell(MESSAGES, &all);
+            }
+        }
+    }
+
     fn consume(&mut self, consumer: Consumer) {
         let (no_ack, prefetch) =
             (self.transfer.ack_mode == AckMode::NoAck, self.quota.prefetch(self.transfer.prefetch));
         if !no_ack && self.source.prefetch != Some(prefetch) {
             self.set_prefetch(prefetch);
+        }
+        let (mut arguments, (key, ms)) = (self.once.consumer_arguments(&consumer.arguments), CONSUMER_TIMEOUT);
+        if !no_ack && arguments.get(key).is_none() {
+            arguments = arguments.with(key, FieldValue::I64(ms)).unwrap_or(arguments);
         }
         let consume = Method::BasicConsume {
             queue: consumer.queue.clone(),
@@ -253,7 +291,7 @@ impl Runner {
             no_ack,
             exclusive: false,
             no_wait: false,
-            arguments: self.once.consumer_arguments(&consumer.arguments),
+            arguments,
         };
         self.ends[Side::Source as usize].ask(self.now_us, MESSAGES, &consume);
         self.source.consuming = Consuming::Asked(consumer);
@@ -265,7 +303,8 @@ impl Runner {
         let bytes = self.held.bytes() + self.source.settled.len() as u64 * SETTLED_BYTES;
         let is_full = bytes > most_bytes || (self.is_crowded && self.source.consuming != Consuming::No);
         // A link that ends must hear the source's last replies. It keeps no more deliveries if they can go back.
-        let paused = is_full && (self.ending.is_none() || !self.is_source_keeping());
+        let paused = is_full && !self.source.overflows && (self.ending.is_none() || !self.is_source_keeping());
+        let may_overflow = paused && self.is_source_keeping() && !self.once.has_marking_source();
         let end = &mut self.ends[Side::Source as usize];
         if paused != self.source.is_paused
             && end.is_open()
@@ -274,6 +313,7 @@ impl Runner {
             client.pause(self.now_us, paused);
             end.hold_up(self.now_us, paused);
             self.source.is_paused = paused;
+            self.source.overflows_at_us = may_overflow.then_some(self.now_us + LONGEST_PAUSE_US);
             self.actions.push_back(Action::Pause { side: Side::Source, paused });
         }
     }

@@ -261,23 +261,32 @@ fn a_peer_that_does_not_answer_is_given_up() {
 }
 
 #[test]
-fn a_source_without_a_limit_is_paused_and_does_not_time_out() {
+fn a_full_link_pauses_briefly_and_gives_back_once_what_it_has_no_room_for() {
     let mut world = World::new(json!({ "src-prefetch-count": 0 }));
     world.pass(0);
     world.destination.say(0, Method::ConnectionBlocked { reason: short("alarm") });
     let body = Bytes::from(vec![0; 1 << 20]);
     (0..50).for_each(|_| world.source.put("a", "a", body.clone()));
+    world.pass(9000);
+    assert!(world.source.is_paused());
     world.pass(120_000);
-    assert!(world.source.is_paused() && world.runner.held_bytes() < 35 << 20);
+    assert!(!world.source.is_paused() && world.runner.held_bytes() < 35 << 20);
+    assert!(world.source.unacked() > world.runner.status().pending as usize, "nothing goes back during the block");
     world.destination.say(0, Method::ConnectionUnblocked {});
     world.pass(0);
     assert_eq!((world.destination.queues["b"].len(), world.source.dials.len()), (50, 1));
+    let heard = &world.source.heard;
+    assert_eq!(heard.iter().filter(|method| matches!(method, Method::BasicNack { .. })).count(), 1);
+    assert!(heard.iter().any(|method| matches!(method, Method::BasicQos { prefetch_count: 1..=17, .. })));
     world.tell(Event::Crowded(true));
-    world.pass(60_000);
+    world.pass(9000);
     assert!(world.source.is_paused());
+    world.pass(60_000);
     world.tell(Event::Crowded(false));
     world.pass(0);
-    assert_eq!((world.source.is_paused(), world.source.dials.len()), (false, 1));
+    world.source.fill("a", 0..1);
+    world.pass(0);
+    assert_eq!((world.destination.queues["b"].len(), world.source.dials.len()), (51, 1));
 }
 
 #[test]

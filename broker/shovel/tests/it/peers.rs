@@ -233,6 +233,12 @@ impl Broker {
                 assert!(connection.unacked.remove(&delivery_tag).is_some(), "unknown delivery tag {delivery_tag}");
                 return connection.unacked.retain(|tag, _| !multiple || *tag > delivery_tag);
             }
+            Method::BasicNack { delivery_tag: 0, multiple: true, requeue: true } => {
+                for (queue, message) in std::mem::take(&mut connection.unacked).into_values().rev() {
+                    self.queues.entry(queue).or_default().push_front(message);
+                }
+                return;
+            }
             Method::BasicPublish { .. } => return connection.publish = Some((method, None, Vec::new())),
             Method::ConnectionTuneOk { .. } | Method::ConnectionCloseOk {} | Method::ChannelFlowOk { .. } => return,
             other => panic!("a link has sent {other:?}"),

@@ -53,7 +53,10 @@ fn only_missing_queues_are_declared() {
     world.pass(0);
     let made = |method: &Method| match method {
         Method::QueueDeclare { passive: false, durable: true, arguments, .. } => Some(arguments.clone()),
-        Method::BasicConsume { consumer_tag, arguments, .. } if *consumer_tag == "me" => Some(arguments.clone()),
+        Method::BasicConsume { consumer_tag, arguments, .. } if *consumer_tag == "me" => {
+            assert!(arguments.get("x-consumer-timeout").is_some());
+            Some(arguments.without("x-consumer-timeout"))
+        }
         _ => None,
     };
     let made = [&world.source, &world.destination].map(|it| it.heard.iter().filter_map(made).collect::<Vec<_>>());
