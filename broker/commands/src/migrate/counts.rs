@@ -57,7 +57,7 @@ impl fmt::Display for Counts {
         }
 
         let mut causes: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-        for row in self.0.iter().filter(|row| row.left.map_or(row.is_wanted, |left| left > 0)) {
+        for row in self.0.iter().filter(|row| row.left != Some(0)) {
             causes.entry(&row.cause).or_default().push(row.name.to_string());
         }
         if !causes.is_empty() {

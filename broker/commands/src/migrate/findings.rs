@@ -181,7 +181,11 @@ fn sources(survey: &Survey, rehearsed: &Rehearsed, user: &str) -> Vec<Source> {
             }
             Some(_) => (!may_read(name)).then_some(Obstacle::NotReadable),
         });
-        Source { name: name.clone(), queue: queue.clone(), obstacle, has_own_keys: with_own_keys.contains(name) }
+        // Messages may have come by a binding that is gone. Their keys matter most where they route dead letters.
+        let routes_by_key =
+            queue.setting("dead-letter-exchange").is_some() && queue.setting("dead-letter-routing-key").is_none();
+        let has_own_keys = routes_by_key || with_own_keys.contains(name);
+        Source { name: name.clone(), queue: queue.clone(), obstacle, has_own_keys }
     };
     survey.queues.iter().map(source).collect()
 }

@@ -47,7 +47,9 @@ impl Link {
     pub fn cause(&self) -> Option<String> {
         match (self.state.as_str(), self.trouble.as_str()) {
             ("running" | "starting" | "", _) => None,
-            ("paused", _) => Some("its shovel is paused; run `rabbitmqctl resume_links`".to_owned()),
+            ("paused", _) => {
+                Some("its shovel is paused; run `rabbitmqctl resume_links -p VHOST NAME` for it".to_owned())
+            }
             (state, "") => Some(format!("its shovel is {state}")),
             (state, trouble) => Some(format!("its shovel is {state}: {trouble}")),
         }

@@ -125,7 +125,8 @@ fn trouble_of(link: &LinkReport) -> Option<Trouble> {
         Some(Pause::Import) => "it was imported as paused, or restored with its vhost",
         Some(Pause::Hand) => "it was paused by a user",
     };
-    Some(Trouble { cause: cause.into(), advice: "resume it when it is to run: rabbitmqctl resume_links".into() })
+    let advice = "resume it when it is to run, in the console or with `rabbitmqctl resume_links -p VHOST NAME`";
+    Some(Trouble { cause: cause.into(), advice: advice.into() })
 }
 
 /// Why the link moves no messages now.
