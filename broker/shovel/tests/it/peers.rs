@@ -280,15 +280,15 @@ impl Broker {
         }
     }
 
-    /// What the link reads next: at most about a mebibyte.
+    /// What the link reads next: at most about a mebibyte, or four that have piled up during a pause.
     fn output(&mut self) -> Option<Bytes> {
-        let connection = self.connection.as_mut().filter(|connection| !connection.is_paused && !self.is_mute)?;
+        let connection = self.connection.as_mut().filter(|_| !self.is_mute)?;
         if !self.holds_confirms {
             connection.confirms.drain(..).for_each(|confirm| confirm.encode(1, &mut connection.out));
         }
         while let Some((queue, no_ack)) = &connection.consumer
             && (connection.prefetch == 0 || connection.unacked.len() < connection.prefetch.into())
-            && connection.out.len() < 1 << 20
+            && connection.out.len() < if connection.is_paused { 4 << 20 } else { 1 << 20 }
             && let Some(mut message) = self.queues.get_mut(queue).and_then(VecDeque::pop_front)
         {
             connection.last_tag += 1;
@@ -305,7 +305,7 @@ impl Broker {
                 connection.unacked.insert(connection.last_tag, (queue.clone(), message));
             }
         }
-        Some(connection.out.split().freeze()).filter(|bytes| !bytes.is_empty())
+        (!connection.is_paused && !connection.out.is_empty()).then(|| connection.out.split().freeze())
     }
 }
 
