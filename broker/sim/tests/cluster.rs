@@ -24,10 +24,11 @@ fn a_cluster_keeps_its_guarantees_under_random_faults() {
     }
 }
 
-/// A shovel that pushes, one to several queues, and an exchange that is federated both ways.
+/// Among others: a shovel whose bytes arrive during its next run, one that is stopped while it gets messages, and an
+/// exchange that is federated both ways.
 #[test]
 fn links_between_two_clusters_lose_and_repeat_nothing() {
-    for seed in [10, 5, 8] {
+    for seed in [40, 7, 8] {
         passes(Profile::Shovels, seed);
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_admin::AdminClient;
-use holdfast_e2e::kubernetes::eventually;
+use holdfast_e2e::kubernetes::{eventually, run};
 use holdfast_e2e::load::{Endpoints, fixed_endpoints};
 use holdfast_member::config::TlsFiles;
 use holdfast_member::security::authority::Authority;
@@ -20,10 +20,33 @@ use crate::volume::Volume;
 /// Time limit for each step in which the cluster forms.
 const PATIENCE: Duration = Duration::from_secs(60);
 const CALL: Duration = Duration::from_secs(2);
-const CLUSTER_ID: &str = "drill";
+
+/// Where a cluster is. The two clusters that links join also have the management API.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Site {
+    Alone,
+    East,
+    West,
+}
+
+impl Site {
+    pub fn cluster_id(self) -> &'static str {
+        match self {
+            Self::Alone => "drill",
+            Self::East => "east",
+            Self::West => "west",
+        }
+    }
+
+    /// The place in the network of the member with this number. The first cluster may grow to four members.
+    pub fn place(self, number: usize) -> usize {
+        if self == Self::West { 4 + number } else { number }
+    }
+}
 
 #[derive(Clone, Copy)]
 pub struct Shape {
+    pub site: Site,
     pub members: usize,
     pub disk_mib: u64,
     /// Threads over which each member spreads its groups; `None` for the broker's default.
@@ -34,7 +57,7 @@ pub struct Cluster {
     pub members: Vec<Member>,
     dir: PathBuf,
     broker: PathBuf,
-    workers: Option<usize>,
+    pub shape: Shape,
     authority: Authority,
     /// For calls of the admin API.
     pub admin: TlsFiles,
@@ -48,8 +71,8 @@ impl Cluster {
     pub async fn form(dir: &Path, broker: &Path, shape: Shape) -> Result<Self> {
         let authority = Authority::load_or_create(&dir.join("certificates"))?;
         let admin = authority.issue("admin", &["admin.localhost"])?;
-        let (dir, broker, workers) = (dir.to_path_buf(), broker.to_path_buf(), shape.workers);
-        let mut cluster = Self { members: Vec::new(), dir, broker, workers, authority, admin };
+        let (dir, broker) = (dir.to_path_buf(), broker.to_path_buf());
+        let mut cluster = Self { members: Vec::new(), dir, broker, shape, authority, admin };
         for _ in 0..shape.members {
             cluster.add_member(shape.disk_mib).await?;
         }
@@ -61,6 +84,16 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Forms a cluster like this one in the west.
+    ///
+    /// # Errors
+    /// As [`Cluster::form`].
+    pub async fn form_west(&self) -> Result<Self> {
+        let dir = self.dir.join("west");
+        std::fs::create_dir_all(&dir)?;
+        Self::form(&dir, &self.broker, Shape { site: Site::West, ..self.shape }).await
+    }
+
     /// Creates another member, without starting it or adding it to the cluster.
     ///
     /// # Errors
@@ -69,7 +102,7 @@ impl Cluster {
         let number = self.members.len();
         let volume = Volume::create(&self.dir, &format!("disk-{number}"), disk_mib).await?;
         let tls = self.renew_certificate(number)?;
-        let files = Files { cluster_id: CLUSTER_ID, tls, workers: self.workers };
+        let files = Files { site: self.shape.site, tls, workers: self.shape.workers };
         self.members.push(Member::new(number, &self.dir, &self.broker, volume, files)?);
         Ok(())
     }
@@ -81,14 +114,14 @@ impl Cluster {
     pub fn renew_certificate(&self, number: usize) -> Result<TlsFiles> {
         // As in Kubernetes, all members share a wildcard name. Before a blank member knows the names of the others, it
         // accepts only certificates that are valid for its own host.
-        Ok(self.authority.issue(&name(number), &[&format!("*.{DOMAIN}")])?)
+        Ok(self.authority.issue(&name(self.shape.site.place(number)), &[&format!("*.{DOMAIN}")])?)
     }
 
     async fn bootstrap(&self) -> Result<()> {
         let member =
             |m: &Member| json!({ "name": m.name, "address": m.advertised(), "zone": format!("zone-{}", m.number) });
         let body = json!({
-            "clusterId": CLUSTER_ID,
+            "clusterId": self.shape.site.cluster_id(),
             "members": self.members.iter().map(member).collect::<Vec<_>>(),
             "user": { "name": "guest", "password": "guest" },
             "defaultReplicationFactor": self.members.len().min(3),
@@ -107,8 +140,22 @@ impl Cluster {
     pub async fn call(&self, member: usize, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
         let address = self.members[member].admin();
         let tls = Certificates::load(&self.admin)?.client()?;
-        let client = AdminClient::at(address, host(member), tls);
+        let client = AdminClient::at(address, host(self.members[member].place), tls);
         client.call(method, path, body, CALL).await.with_context(|| format!("{path} of {}", self.members[member].name))
+    }
+
+    /// Calls a path under `/api/` of the first member's management API. An empty answer is `null`.
+    ///
+    /// # Errors
+    /// If it refuses, or does not answer.
+    pub async fn manage(&self, method: &str, path: &str, body: Option<&Value>) -> Result<Value> {
+        let url = format!("http://guest:guest@{}/api/{path}", self.members[0].management());
+        let mut args = vec!["--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "30"];
+        args.extend(["--request", method, &url]);
+        let body = body.map(Value::to_string);
+        args.extend(body.iter().flat_map(|body| ["--json", body]));
+        let answer = run("curl", &args, None).await?;
+        if answer.is_empty() { Ok(Value::Null) } else { Ok(serde_json::from_str(&answer)?) }
     }
 
     /// The client addresses of the cluster's present members.

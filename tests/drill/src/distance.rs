@@ -15,20 +15,20 @@ use crate::network::{bridge_port, far_bridge, ip};
 /// Time for the programs to create their network interfaces.
 const MADE_WITHIN: Duration = Duration::from_secs(10);
 
-/// A delayed connection between a member and the others, until [`Distance::end`].
+/// A delayed connection between some members and the others, until [`Distance::end`].
 pub struct Distance {
-    member: usize,
+    members: Vec<usize>,
     bridge: String,
     programs: Vec<Child>,
 }
 
 impl Distance {
-    /// Delays every packet to and from the member by `delay_ms` ± `jitter_ms`, without reordering.
+    /// Delays every packet between these members and the others by `delay_ms` ± `jitter_ms`, without reordering.
     ///
     /// # Errors
     /// If `ip` fails, or one of VDE's programs is missing or fails.
-    pub async fn begin(member: usize, delay_ms: u32, jitter_ms: u32) -> Result<Self> {
-        let bridge = far_bridge(member);
+    pub async fn begin(members: &[usize], delay_ms: u32, jitter_ms: u32) -> Result<Self> {
+        let bridge = far_bridge(*members.first().context("no member is far away")?);
         let (near, far) = (format!("{bridge}-near"), format!("{bridge}-far"));
         // The drill has its own mounts, so this folder is private.
         let sockets = format!("/run/netns/{bridge}");
@@ -41,8 +41,10 @@ impl Distance {
         for (end, master) in [(&far, bridge.as_str()), (&near, "members")] {
             attach(end, master).await?;
         }
-        ip(&format!("link set {} master {bridge}", bridge_port(member))).await?;
-        Ok(Self { member, bridge, programs: vec![line, hub] })
+        for member in members {
+            ip(&format!("link set {} master {bridge}", bridge_port(*member))).await?;
+        }
+        Ok(Self { members: members.to_vec(), bridge, programs: vec![line, hub] })
     }
 
     /// Ends the delay.
@@ -50,7 +52,9 @@ impl Distance {
     /// # Errors
     /// If `ip` fails.
     pub async fn end(mut self) -> Result<()> {
-        ip(&format!("link set {} master members", bridge_port(self.member))).await?;
+        for member in &self.members {
+            ip(&format!("link set {} master members", bridge_port(*member))).await?;
+        }
         for program in &mut self.programs {
             program.kill().await.context("end one of VDE's programs")?;
         }

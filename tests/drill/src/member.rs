@@ -6,11 +6,12 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, MemberConfig, TlsFiles};
+use holdfast_member::config::{Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, TlsFiles};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
+use crate::cluster::Site;
 use crate::network::{Place, host, namespace_file};
 use crate::seclusion::find;
 use crate::volume::Volume;
@@ -23,6 +24,8 @@ const DEATH: Duration = Duration::from_secs(20);
 pub struct Member {
     /// From 0.
     pub number: usize,
+    /// Its number in the network, which has the members of all clusters.
+    pub place: usize,
     pub name: String,
     pub volume: Volume,
     pub ip: Ipv4Addr,
@@ -47,12 +50,14 @@ impl Member {
     ///
     /// # Errors
     /// If files cannot be written.
-    pub fn new(number: usize, dir: &Path, broker: &Path, volume: Volume, files: Files<'_>) -> Result<Self> {
-        let name = name(number);
+    pub fn new(number: usize, dir: &Path, broker: &Path, volume: Volume, files: Files) -> Result<Self> {
+        let place = files.site.place(number);
+        let name = name(place);
         let member = Self {
             number,
+            place,
             volume,
-            ip: Place::Member(number).address(),
+            ip: Place::Member(place).address(),
             tls: files.tls,
             config: dir.join(format!("{name}.yaml")),
             log: dir.join(format!("{name}.log")),
@@ -70,11 +75,12 @@ impl Member {
         let config = Config {
             member: MemberConfig { name: member.name.clone(), zone: format!("zone-{number}") },
             data_dir: member.volume.path().to_path_buf(),
-            cluster_id: Some(files.cluster_id.to_owned()),
+            cluster_id: Some(files.site.cluster_id().to_owned()),
             min_cluster_epoch: 0,
             recover_after_seconds: 600,
             listeners: Listeners { amqp: at(5672), amqps: at(5671), peer: at(5680), admin: at(5690), http: at(15692) },
-            management: None,
+            management: (files.site != Site::Alone)
+                .then(|| ManagementConfig { listen: at(15672), ..ManagementConfig::default() }),
             clients: None,
             archive: None,
             source: None,
@@ -102,7 +108,7 @@ impl Member {
     /// The address that other members dial. It contains the member's name, which is resolved again when an address
     /// changes.
     pub fn advertised(&self) -> String {
-        format!("{}:5680", host(self.number))
+        format!("{}:5680", host(self.place))
     }
 
     pub fn admin(&self) -> SocketAddr {
@@ -118,6 +124,10 @@ impl Member {
         self.address(15692)
     }
 
+    pub fn management(&self) -> SocketAddr {
+        self.address(15672)
+    }
+
     pub fn clients(&self) -> SocketAddr {
         self.address(5672)
     }
@@ -128,7 +138,7 @@ impl Member {
 
     /// The member's AMQP URI, with its host name, for the user `guest`.
     pub fn uri(&self) -> String {
-        format!("amqp://guest:guest@{}:5672/%2f", host(self.number))
+        format!("amqp://guest:guest@{}:5672/%2f", host(self.place))
     }
 
     /// Starts the process, and appends to its log.
@@ -138,7 +148,7 @@ impl Member {
     pub fn start(&mut self) -> Result<()> {
         let log = std::fs::OpenOptions::new().create(true).append(true).open(&self.log)?;
         let mut command = Command::new("nsenter");
-        command.arg(format!("--net={}", namespace_file(self.number))).arg("--").args(&self.wrapper);
+        command.arg(format!("--net={}", namespace_file(self.place))).arg("--").args(&self.wrapper);
         command.arg(&self.broker).args(["run", "--config"]).arg(&self.config);
         command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default()).env("RUST_LOG", "info");
         command.envs(self.environment.iter().map(|(key, value)| (key, value)));
@@ -323,8 +333,8 @@ impl Drop for Injection {
     }
 }
 
-pub struct Files<'a> {
-    pub cluster_id: &'a str,
+pub struct Files {
+    pub site: Site,
     pub tls: TlsFiles,
     /// Threads for the member's groups; `None` for the broker's default.
     pub workers: Option<usize>,

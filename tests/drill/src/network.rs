@@ -8,7 +8,8 @@ use std::sync::{Mutex, PoisonError};
 use anyhow::{Context as _, Result};
 use holdfast_e2e::kubernetes::run;
 
-pub const MEMBERS: usize = 4;
+/// Four of one cluster, and three of another.
+pub const MEMBERS: usize = 7;
 /// The domain of the members' names, like the headless Service of pods.
 pub const DOMAIN: &str = "members.test";
 /// The drill has its own mounts, so it can mount a private file here.

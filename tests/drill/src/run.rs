@@ -10,7 +10,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use serde::Serialize;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, Site};
 use crate::faults::{Fault, Program};
 use crate::network::Network;
 use crate::workload::{Findings, KEPT, LIVE, Producers, Workload};
@@ -50,6 +50,8 @@ impl Settings {
 /// A run in progress, as faults use it.
 pub struct Run {
     pub cluster: Cluster,
+    /// A second cluster, after [`Run::form_west`].
+    west: Option<Cluster>,
     pub network: Arc<Network>,
     pub workload: Workload,
     /// The build under test, and the one that the members began with.
@@ -76,6 +78,22 @@ impl Run {
 
     pub fn messages(&self, default: u64) -> u64 {
         self.messages.unwrap_or(default)
+    }
+
+    /// # Errors
+    /// If the second cluster does not form.
+    pub async fn form_west(&mut self) -> Result<()> {
+        self.west = Some(self.cluster.form_west().await.context("a second cluster")?);
+        Ok(())
+    }
+
+    pub fn at(&mut self, site: Site) -> &mut Cluster {
+        self.west.as_mut().filter(|_| site == Site::West).unwrap_or(&mut self.cluster)
+    }
+
+    /// Records a gap that the fault has measured by itself.
+    pub fn record_gap_of(&mut self, gap: Duration) {
+        self.record.gaps.push(gap);
     }
 
     /// Waits for `window`, and records the longest time for which a producer in `watch` got no confirm. Create `watch`
@@ -247,7 +265,7 @@ pub async fn run_once(settings: &Settings, network: &Arc<Network>, fault: &Fault
         let network = network.clone();
         let programs = (settings.broker.clone(), first.clone());
         let (strikes, messages, record) = (settings.strikes, settings.messages, Record::default());
-        let mut run = Run { cluster, network, workload, programs, rng, strikes, messages, record };
+        let mut run = Run { cluster, west: None, network, workload, programs, rng, strikes, messages, record };
         let struck = strike(&mut run, fault).await;
         judge(run, struck, &mut outcome).await;
         Ok(())
@@ -273,10 +291,11 @@ async fn strike(run: &mut Run, fault: &Fault) -> Result<()> {
 
 async fn judge(mut run: Run, struck: Result<()>, outcome: &mut Outcome) {
     let whole = run.whole_again().await.context("after the fault");
-    let Run { mut cluster, workload, network, record, .. } = run;
+    let Run { cluster, west, workload, network, record, .. } = run;
     let (findings, settled) = workload.finish().await;
     let _ = network.lift_rates().await;
-    for member in &mut cluster.members {
+    let mut clusters: Vec<Cluster> = west.into_iter().chain([cluster]).collect();
+    for member in clusters.iter_mut().flat_map(|cluster| &mut cluster.members) {
         outcome.broken.extend(member.unexpected_ends());
         let log = member.log();
         let is_defect =
@@ -284,7 +303,9 @@ async fn judge(mut run: Run, struck: Result<()>, outcome: &mut Outcome) {
         let defects = log.lines().filter(is_defect);
         outcome.broken.extend(defects.map(|line| format!("{}: {line}", member.name)));
     }
-    cluster.end().await;
+    for cluster in &mut clusters {
+        cluster.end().await;
+    }
     let millis =
         |times: Vec<Duration>| times.iter().map(|t| u64::try_from(t.as_millis()).unwrap_or(u64::MAX)).collect();
     outcome.findings = findings;

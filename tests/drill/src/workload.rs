@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
+use futures::future::join_all;
 use holdfast_e2e::ledger::{Ledger, Verdict};
 use holdfast_e2e::load::{Consumer, Endpoints, Producer, Whereabouts, declare_durable_queue, wait_until_drained};
 use serde::Serialize;
@@ -41,7 +42,7 @@ pub struct Pace {
 
 impl Pace {
     /// Producers publish at this rate until they are stopped.
-    fn endless(rate: u64) -> Self {
+    pub fn endless(rate: u64) -> Self {
         Self { rate, total: u64::MAX / 2, body_bytes: BODY_BYTES }
     }
 }
@@ -64,6 +65,17 @@ impl Stream {
     /// If it cannot be declared.
     pub async fn start(endpoints: &Endpoints, queue: &'static str, members: usize, pace: Pace) -> Result<Self> {
         declare_durable_queue(endpoints, queue, Duration::from_secs(30)).await?;
+        Ok(Self::publish(endpoints, "", queue, members, pace))
+    }
+
+    /// Starts one producer for each member. They publish to `exchange`, with the queue's name as the key.
+    pub fn publish(
+        endpoints: &Endpoints,
+        exchange: &'static str,
+        queue: &'static str,
+        members: usize,
+        pace: Pace,
+    ) -> Self {
         let mut stream = Self {
             ledger: Arc::default(),
             queue,
@@ -75,7 +87,7 @@ impl Stream {
         let published = Arc::new(AtomicU64::new(0));
         for member in 0..members {
             let producer = Producer {
-                id: u32::try_from(member)?,
+                id: u32::try_from(member).unwrap_or(u32::MAX),
                 member,
                 queue: queue.to_owned(),
                 total: pace.total / members as u64,
@@ -84,10 +96,11 @@ impl Stream {
                 published: published.clone(),
                 whereabouts: stream.whereabouts.clone(),
             };
-            let run = producer.run(endpoints.clone(), stream.ledger.clone(), Instant::now() + LIFETIME);
+            let run =
+                producer.run_through(exchange, endpoints.clone(), stream.ledger.clone(), Instant::now() + LIFETIME);
             stream.producers.push(tokio::spawn(run));
         }
-        Ok(stream)
+        stream
     }
 
     pub fn consume(&mut self, endpoints: &Endpoints, members: usize) {
@@ -187,6 +200,8 @@ pub struct Workload {
     pub kept: Stream,
     /// A queue that a fault has added.
     backlog: Option<Stream>,
+    /// The verdicts of [`Workload::judge_too`].
+    verdicts: Vec<Verdict>,
     endpoints: Endpoints,
 }
 
@@ -200,7 +215,7 @@ impl Workload {
         let mut live = Stream::start(&endpoints, LIVE, members, Pace::endless(live_rate)).await?;
         live.consume(&endpoints, members);
         let kept = Stream::start(&endpoints, KEPT, members, Pace::endless(kept_rate)).await?;
-        Ok(Self { live, kept, backlog: None, endpoints })
+        Ok(Self { live, kept, backlog: None, verdicts: Vec::new(), endpoints })
     }
 
     fn streams(&self) -> [&Stream; 2] {
@@ -293,6 +308,16 @@ impl Workload {
         self.kept.consume(&self.endpoints, members);
     }
 
+    /// Ends streams that a fault has started and consumes. Their verdicts count in [`Workload::finish`].
+    ///
+    /// # Errors
+    /// If not everything that was sent is confirmed.
+    pub async fn judge_too(&mut self, mut streams: Vec<Stream>) -> Result<()> {
+        let settled = join_all(streams.iter_mut().map(Stream::settle)).await;
+        self.verdicts.extend(join_all(streams.iter_mut().map(Stream::drain)).await);
+        settled.into_iter().collect()
+    }
+
     /// Waits until everything is confirmed, reads all queues to the end, and returns the ledgers' verdicts.
     ///
     /// # Errors
@@ -303,7 +328,7 @@ impl Workload {
             self.read_kept();
         }
         let (of_live, of_kept) = tokio::join!(self.live.drain(), self.kept.drain());
-        let mut verdicts = vec![of_live, of_kept];
+        let mut verdicts = [vec![of_live, of_kept], self.verdicts].concat();
         if let Some(mut backlog) = self.backlog.take() {
             backlog.consume(&self.endpoints, 2);
             verdicts.push(backlog.drain().await);

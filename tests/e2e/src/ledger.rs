@@ -33,6 +33,11 @@ impl Ledger {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Ends the check of the order.
+    pub fn order_does_not_matter(&self) {
+        self.lock().ledger.order_does_not_matter();
+    }
+
     /// Called before the message is written to a socket.
     pub fn sent(&self, id: MessageId) {
         let mut state = self.lock();
@@ -121,6 +126,17 @@ impl Ledger {
         producers.iter().map(gap_of).max().unwrap_or_default()
     }
 
+    /// Returns the longest time in which consumers got no new message, between `from` and `from + window`.
+    #[must_use]
+    pub fn longest_delivery_gap(&self, from: Instant, window: Duration) -> Duration {
+        let end = from + window;
+        let mut times: Vec<Instant> =
+            self.lock().received.values().copied().filter(|at| (from..end).contains(at)).collect();
+        times.extend([from, end]);
+        times.sort_unstable();
+        times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default()
+    }
+
     /// The time of the first confirm after `from` for any of `producers`.
     #[must_use]
     pub fn first_confirm_after(&self, from: Instant, producers: &[u32]) -> Option<Instant> {
@@ -180,11 +196,6 @@ impl Ledger {
     #[must_use]
     pub fn verdict(&self) -> Verdict {
         self.lock().ledger.verdict()
-    }
-
-    /// Ends the check of the order.
-    pub fn order_does_not_matter(&self) {
-        self.lock().ledger.order_does_not_matter();
     }
 
     /// Up to ten confirmed messages that no consumer received and settled, for a report.

@@ -155,13 +155,30 @@ impl Producer {
     /// # Errors
     /// If `deadline` passes first. Contains the number of unconfirmed messages and why the last connection ended.
     pub async fn run(self, endpoints: Endpoints, ledger: Arc<Ledger>, deadline: Instant) -> Result<()> {
+        self.run_through("", endpoints, ledger, deadline).await
+    }
+
+    /// Like [`Producer::run`], but publishes to `exchange`, with the queue's name as the routing key.
+    ///
+    /// # Errors
+    /// As [`Producer::run`].
+    pub async fn run_through(
+        self,
+        exchange: &str,
+        endpoints: Endpoints,
+        ledger: Arc<Ledger>,
+        deadline: Instant,
+    ) -> Result<()> {
         let mut progress = Progress { next: 1, resend: VecDeque::new() };
         let start = Instant::now();
         let mut last_error = None;
         loop {
             let time_left = deadline.saturating_duration_since(Instant::now());
-            let attempt =
-                tokio::time::timeout(time_left, self.one_connection(&endpoints, &ledger, &mut progress, start)).await;
+            let attempt = tokio::time::timeout(
+                time_left,
+                self.one_connection(exchange, &endpoints, &ledger, &mut progress, start),
+            )
+            .await;
             match attempt {
                 Ok(Ok(Ended::AllConfirmed)) => {
                     ledger.finished(self.id);
@@ -185,6 +202,7 @@ impl Producer {
 
     async fn one_connection(
         &self,
+        exchange: &str,
         endpoints: &Endpoints,
         ledger: &Ledger,
         progress: &mut Progress,
@@ -230,7 +248,7 @@ impl Producer {
                         progress.resend.push_back(number);
                         self.published.fetch_add(1, Ordering::Relaxed);
                     }
-                    let confirm = self.publish(&channel, ledger, number).await?;
+                    let confirm = self.publish(&channel, exchange, ledger, number).await?;
                     pending.push(async move { (number, confirm.await) });
                 }
             }
@@ -244,13 +262,19 @@ impl Producer {
         }
     }
 
-    async fn publish(&self, channel: &Channel, ledger: &Ledger, number: u64) -> Result<lapin::PublisherConfirm> {
+    async fn publish(
+        &self,
+        channel: &Channel,
+        exchange: &str,
+        ledger: &Ledger,
+        number: u64,
+    ) -> Result<lapin::PublisherConfirm> {
         let id = MessageId { producer: self.id, number };
         let body = encode_body(id, self.body_bytes);
         ledger.sent(id);
         let properties = BasicProperties::default().with_delivery_mode(2);
         let publish = channel.basic_publish(
-            "".into(),
+            exchange.into(),
             self.queue.as_str().into(),
             BasicPublishOptions::default(),
             &body,

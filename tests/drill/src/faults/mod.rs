@@ -11,6 +11,7 @@ mod partitions;
 mod policies;
 mod pressure;
 mod processes;
+mod regions;
 mod versions;
 
 use std::time::Duration;
@@ -18,7 +19,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use futures::future::BoxFuture;
 
-use crate::cluster::Shape;
+use crate::cluster::{Shape, Site};
 use crate::run::Run;
 
 /// Limit for the longest time without a confirm after a process is killed (95th percentile).
@@ -82,7 +83,7 @@ const PLAIN: Fault = Fault {
     how: "",
     gap_limit_ms: None,
     back_limit_ms: BACK_MS,
-    shape: Shape { members: 3, disk_mib: 1024, workers: None },
+    shape: Shape { site: Site::Alone, members: 3, disk_mib: 1024, workers: None },
     begins_with: Program::Present,
     only_by_name: false,
     limit: Duration::from_secs(600),
@@ -458,6 +459,18 @@ pub const FAULTS: &[Fault] = &[
         shape: Shape { disk_mib: 3072, ..PLAIN.shape },
         live_rate: 300,
         kept_rate: 150,
+        ..PLAIN
+    },
+    Fault {
+        name: "regions",
+        title: "two clusters 80 ms apart, with shovels and federation: cut apart, and a link's member killed",
+        how: "a shovel that pushes, one that pulls, and an exchange federated both ways; all packets between the clusters \
+              dropped for a minute; then SIGKILL to the member of each link in turn. Gaps are those at the destination",
+        gap_limit_ms: Some(CUT_MS),
+        run: |run| Box::pin(regions::apart_and_killed(run)),
+        shape: Shape { site: Site::East, ..PLAIN.shape },
+        live_rate: 30,
+        kept_rate: 30,
         ..PLAIN
     },
     Fault {

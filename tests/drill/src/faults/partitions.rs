@@ -130,7 +130,7 @@ pub async fn far_members(run: &mut Run) -> Result<()> {
     let before = term(run.cluster.group_of(LIVE).await?)?;
     let mut distances = Vec::new();
     for member in 0..run.cluster.members.len() {
-        distances.push(Distance::begin(member, 50, 25).await?);
+        distances.push(Distance::begin(&[member], 50, 25).await?);
     }
     let watch = run.workload.watch(&run.cluster, &[]);
     let trips = round_trips(run.cluster.members[0].clients(), 20).await?;
