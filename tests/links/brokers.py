@@ -58,7 +58,7 @@ management.ssl.certfile = {tls}/server.crt
 management.ssl.keyfile = {tls}/server.key
 """
 # Kept servers belong to one checkout, so that runs in others do not disturb them.
-KEPT = servers.CACHE / f"links-{Path(__file__).parent.stat().st_ino}"
+KEPT = servers.CACHE / f"links-{Path(__file__).resolve().parents[2].stat().st_ino}"
 
 
 @dataclasses.dataclass
