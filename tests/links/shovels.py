@@ -250,17 +250,23 @@ class Troubles(Case):
         shows(self.v, "running")
 
     def test_a_long_block_with_more_than_fits_into_memory_loses_nothing(self) -> None:
-        self.rabbit.declare(self.v, "a", {"x-queue-type": "quorum", "x-delivery-limit": 1, "x-consumer-timeout": 5000})
-        bodies = [number.ljust(1 << 20) for number in numbers(60)]
+        # RabbitMQ would close a connection that is not read after 30 s.
+        self.assertCountEqual(self.blocked_for(65, {}, [number.ljust(1 << 20) for number in numbers(60)], 60), numbers(60))
+
+    def test_consumer_timeouts_of_a_blocked_shovel_lose_nothing(self) -> None:
+        self.assertEqual(set(self.blocked_for(20, {"x-consumer-timeout": 2000}, numbers(5), 6)), set(numbers(5)))
+
+    def blocked_for(self, seconds: int, arguments: dict[str, Any], bodies: list[bytes], arriving: int) -> list[bytes]:
+        """What arrives after a block. RabbitMQ drops a message that comes back for the second time."""
+        self.rabbit.declare(self.v, "a", {"x-queue-type": "quorum", "x-delivery-limit": 1, **arguments})
         self.rabbit.publish(self.v, "a", bodies)
         self.shovel(self.ours, self.rabbit, self.ours, {"dest-queue": None, "dest-exchange": "amq.direct"})
         shows(self.v, "blocked", "cannot route")
-        # RabbitMQ would close a connection that is not read after 30 s. The second time, it would drop the messages.
-        time.sleep(65)
+        time.sleep(seconds)
         self.ours.declare(self.v, "b")
         with self.ours.channel(self.v) as channel:
             channel.queue_bind("b", "amq.direct", "a")
-        self.assertEqual(sorted(body.strip() for body in bodies_of(self.ours, self.v, "b", 60)), sorted(numbers(60)))
+        return [body.strip() for body in bodies_of(self.ours, self.v, "b", arriving)]
 
     def test_an_unroutable_message_waits_for_its_binding(self) -> None:
         for destination in self.rabbit, self.ours:

@@ -79,6 +79,11 @@ impl Runner {
         self.is_destination_ready() && self.destination.alarm.is_none()
     }
 
+    /// Whether the destination has an alarm, or has long taken no message.
+    pub(super) fn takes_nothing(&self) -> bool {
+        self.destination.alarm.is_some() || self.destination.stall.is_some()
+    }
+
     /// Why the link is blocked.
     pub(super) fn obstacle(&self) -> Option<&Trouble> {
         let Destination { alarm, refusal, stall, .. } = &self.destination;

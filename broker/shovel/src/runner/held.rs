@@ -33,6 +33,8 @@ pub(super) enum Origin {
     Forgotten,
     /// It has taken the message back, and will deliver it again.
     Requeued,
+    /// The same, but the link tries this copy until the destination takes it, and consumes nothing meanwhile.
+    Probe,
 }
 
 #[derive(Debug)]
@@ -293,6 +295,20 @@ impl Held {
             self.has_one_lane = true;
             self.failed(first);
         }
+    }
+
+    /// Makes the first message that is stuck an [`Origin::Probe`]. Follow with [`Held::source_lost`].
+    pub(super) fn keep_probe(&mut self) {
+        let stuck = self.lanes.values().filter(|lane| lane.window <= 1);
+        let first = stuck.filter_map(|lane| lane.tried.first().or(lane.parked.first())).min();
+        if let Some(message) = first.and_then(|number| self.messages.get_mut(number)) {
+            message.origin = Origin::Probe;
+        }
+    }
+
+    /// Nothing is consumed after a probe, so few messages are held beside one.
+    pub(super) fn has_probe(&self) -> bool {
+        self.messages.values().any(|message| message.origin == Origin::Probe)
     }
 
     /// Delivery tags mean nothing any more. What the source delivers again is dropped here, once it is not in flight.

@@ -21,7 +21,8 @@ const CHECK_US: u64 = 30_000_000;
 /// RabbitMQ closes a connection that is not read for 30 s. Each time, that would count against the delivery limit of all
 /// messages that the link holds. So after this time the link reads on, and leaves what it has no room for.
 const LONGEST_PAUSE_US: u64 = 10_000_000;
-/// A consumer timeout would requeue the messages of a blocked link, too. Heartbeats detect a link that is dead.
+/// A consumer timeout would requeue the messages of a blocked link, too. Heartbeats detect a link that is dead. RabbitMQ up
+/// to 4.2 ignores this argument.
 const CONSUMER_TIMEOUT: (&str, i64) = ("x-consumer-timeout", 30 * 24 * 3_600_000);
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -177,6 +178,11 @@ impl Runner {
     pub(super) fn consumer_refused(&mut self, code: u16, text: &str) {
         // The channel is gone, and its delivery tags with it.
         self.source.settled.clear();
+        // After a consumer timeout, to consume again while blocked would only lead to the next one, and so use up the
+        // delivery limit.
+        if self.is_source_keeping() {
+            self.held.keep_probe();
+        }
         let trouble = troubles::consumer_refused(&self.end(Side::Source).name(), code, text);
         self.give_up(Side::Source, trouble, Loss::Refused);
     }
@@ -186,7 +192,7 @@ impl Runner {
         if let Origin::Tag(tag) = origin {
             self.source.settled.push(tag);
         }
-        if origin != Origin::Requeued {
+        if !matches!(origin, Origin::Requeued | Origin::Probe) {
             self.quota.settled();
         }
     }
@@ -241,7 +247,8 @@ impl Runner {
         let may_go_on = may_go_on && !self.source.overflows;
         // Without acknowledgements nothing else holds the source back, and what it has sent is lost with this member.
         let may_go_on = may_go_on && (self.transfer.ack_mode != AckMode::NoAck || self.may_publish());
-        let may_begin = may_go_on && self.is_destination_ready() && self.quota.is_known();
+        let waits = self.source.consuming == Consuming::No && (self.takes_nothing() || self.held.has_probe());
+        let may_begin = may_go_on && !waits && self.is_destination_ready() && self.quota.is_known();
         let (now_us, end) = (self.now_us, &mut self.ends[Side::Source as usize]);
         match (&self.source.consuming, &self.wanted) {
             (Consuming::Yes(consumer, tag), wanted) if !may_go_on || wanted.as_ref() != Some(consumer) => {
@@ -249,7 +256,9 @@ impl Runner {
                 self.source.consuming = Consuming::Cancelling;
             }
             (Consuming::No, Some(consumer)) if may_begin => self.consume(consumer.clone()),
-            (Consuming::No, wanted) if end.session.is_prepared && self.route.rests() && wanted.is_none() => {
+            (Consuming::No, wanted)
+                if end.session.is_prepared && (waits || (self.route.rests() && wanted.is_none())) =>
+            {
                 end.works(now_us);
             }
             _ => {}

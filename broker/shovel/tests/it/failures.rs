@@ -87,6 +87,23 @@ fn an_unroutable_message_holds_up_only_its_own_routing_key() {
 }
 
 #[test]
+fn after_a_consumer_timeout_a_blocked_link_takes_nothing_until_a_message_passes() {
+    let mut world = to_exchange();
+    world.destination.bind("e", "other", "b");
+    world.source.fill("a", 0..3);
+    world.pass(1000);
+    let timeout = Method::ChannelClose { reply_code: 406, reply_text: short("timed out"), class_id: 0, method_id: 0 };
+    world.source.say(1, timeout);
+    world.pass(60_000);
+    world.shows(State::Blocked, &["cannot route"]);
+    assert_eq!((world.source.unacked(), world.source.bodies("a").len()), (0, 3));
+    world.destination.bind("e", "a", "b");
+    world.pass(3200);
+    assert_eq!(world.destination.bodies("b"), ["0", "0", "1", "2"]);
+    world.shows(State::Running, &[]);
+}
+
+#[test]
 fn a_return_is_not_taken_for_that_of_an_equal_message() {
     let mut world = to_exchange();
     world.destination.bind("e", "other", "b");

@@ -240,7 +240,8 @@ impl Broker {
                 return;
             }
             Method::BasicPublish { .. } => return connection.publish = Some((method, None, Vec::new())),
-            Method::ConnectionTuneOk { .. } | Method::ConnectionCloseOk {} | Method::ChannelFlowOk { .. } => return,
+            Method::ConnectionTuneOk { .. } | Method::ChannelFlowOk { .. } => return,
+            Method::ConnectionCloseOk {} | Method::ChannelCloseOk {} => return,
             other => panic!("a link has sent {other:?}"),
         };
         reply.encode(channel, &mut connection.out);
