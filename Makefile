@@ -99,8 +99,8 @@ test: ## what CI runs
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
-	@echo "make test-all takes about 70 minutes more than make test."
-	@tests/stages test test-dashboards test-csi test-image test-store "sim-faults SEEDS=4" "e2e CASE=others" test-release mutants
+	@echo "make test-all takes about 90 minutes more than make test."
+	@tests/stages test test-dashboards test-csi test-image test-store test-links "sim-faults SEEDS=4" "sim PROFILE=shovels" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
 compile:
