@@ -125,10 +125,14 @@ pub fn strike(regions: &mut Regions, strike: &LinkStrike) -> Result<(), String> 
 
 fn hit(regions: &mut Regions, machine: Machine, blow: Blow, for_us: u64) -> Result<(), String> {
     let who = Who::Member(machine.member);
+    // A process that is asked to end is started again at a fixed time, which a pause must not outlast.
+    let (now_us, process) = (regions.now_us(), &regions.world_mut(machine.region).processes[machine.member]);
+    let (paused_us, is_ending) = (process.paused_until_us.saturating_sub(now_us), process.is_ending);
     let strike = match blow {
         Blow::Kill => Strike::Kill { who, power_loss: false, down_us: for_us },
         Blow::PowerLoss => Strike::Kill { who, power_loss: true, down_us: for_us },
-        Blow::Shutdown => Strike::Shutdown { who, down_us: 0 },
+        Blow::Shutdown => Strike::Shutdown { who, down_us: paused_us },
+        Blow::Pause if is_ending => return Ok(()),
         Blow::Pause => Strike::Pause { who, for_us },
         Blow::Isolate => Strike::Isolate { who, for_us },
         Blow::CutOff => {
