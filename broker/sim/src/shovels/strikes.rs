@@ -170,6 +170,9 @@ pub fn heal(regions: &mut Regions) -> Result<(), String> {
         world.note("the faults have stopped".to_owned());
     }
     regions.wait_until_ready()?;
+    // A limit that was asked of a member while it was cut off may still take effect, and must not come last.
+    let settled_us = regions.now_us() + 5_000_000;
+    while regions.step(settled_us)? {}
     for flow in regions.flows.clone() {
         for queue in flow.destinations {
             let action = limit(regions, queue, NO_LIMIT);
