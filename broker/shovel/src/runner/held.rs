@@ -218,7 +218,7 @@ impl Held {
             && lane.tried.is_empty()
             && lane.window > 0
         {
-            lane.window *= 2;
+            lane.window = lane.window.saturating_mul(2);
             self.release(&key);
         }
         let message = self.messages.remove(&number)?;
