@@ -57,6 +57,8 @@ impl MachineVersion {
     pub const ARCHIVE: MachineVersion = MachineVersion(9);
     /// Shovels and federation: their parameters, policy keys and exchange type, and what members and queues do for them.
     pub const LINKS: MachineVersion = MachineVersion(9);
+    /// Streams and super streams: the queue type, `apply-to: streams`, and what members and queues do for them.
+    pub const STREAMS: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

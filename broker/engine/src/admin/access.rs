@@ -61,6 +61,11 @@ fn check_sizes(what: &Declared) -> Result<(), AdminError> {
     }
 }
 
+pub(super) fn streams_too_new() -> AdminError {
+    let error = "streams can be used once all members run this release";
+    refused(AdminErrorKind::BadRequest, error, "finish the upgrade first")
+}
+
 fn missing(error: impl Into<String>) -> AdminError {
     refused(AdminErrorKind::NotFound, error, "")
 }
@@ -309,6 +314,9 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
             need_user(&user).map(|()| MetaCommand::SetUserLimits { user, limits })
         }
         ManagementAction::SetVhostDetails { vhost, details } => {
+            if details.default_queue_type.is_some_and(|kind| kind.capabilities().since > version) {
+                return Err(streams_too_new());
+            }
             need_vhost(&vhost).map(|()| MetaCommand::SetVhostDetails { vhost, details })
         }
         ManagementAction::SetTracing { vhost, is_on } => {
@@ -342,9 +350,11 @@ pub(super) fn declaration(
         }
         Declared::Queue { name, durable, auto_delete, mut arguments } => {
             QueueType::drop_undefined(&mut arguments);
+            meta.check_streams_exist(&arguments).map_err(|_| streams_too_new())?;
             if durable
                 && !known.queues.contains_key(&name)
                 && let Some(kind) = meta.vhost_details(&vhost).default_queue_type
+                && kind.fits(&name, auto_delete)
             {
                 kind.add_as_default(&mut arguments);
             }

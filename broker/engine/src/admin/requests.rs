@@ -4,12 +4,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{
-    ExpectedMember as MetaExpected, MetaCommand, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal,
-    Standing, keys_not_honoured,
+    ApplyTo, ExpectedMember as MetaExpected, MetaCommand, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind,
+    Refusal, Standing, keys_not_honoured,
 };
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
+use crate::admin::access::streams_too_new;
 use crate::admin::gathering::Gatherings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
@@ -45,6 +46,9 @@ pub(super) fn policy_command(
     (vhost, name): (String, String),
     policy: NewPolicy,
 ) -> Result<MetaCommand, AdminError> {
+    if policy.apply_to == ApplyTo::Streams && version < MachineVersion::STREAMS {
+        return Err(streams_too_new());
+    }
     let ignored = keys_not_honoured(&policy.definition, version);
     if !ignored.is_empty() {
         let keys = ignored.join(", ");

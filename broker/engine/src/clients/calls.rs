@@ -86,8 +86,9 @@ impl Cluster {
     }
 
     /// Adds the virtual host's default queue type to a declare without a type.
-    pub(crate) fn add_default_type(&self, vhost: &str, arguments: &mut Arguments) {
-        if let Some(kind) = self.metadata().and_then(|meta| meta.vhost_details(vhost).default_queue_type) {
+    pub(crate) fn add_default_type(&self, vhost: &str, name: &str, auto_delete: bool, arguments: &mut Arguments) {
+        let default = self.metadata().and_then(|meta| meta.vhost_details(vhost).default_queue_type);
+        if let Some(kind) = default.filter(|kind| kind.fits(name, auto_delete)) {
             kind.add_as_default(arguments);
         }
     }
@@ -103,7 +104,7 @@ impl Cluster {
     }
 
     /// Members that do not answer, although they are running according to the metadata. They get no new queues.
-    fn silent_members(&self) -> Vec<MemberId> {
+    pub(crate) fn silent_members(&self) -> Vec<MemberId> {
         let Some(meta) = self.metadata() else { return Vec::new() };
         let is_silent = |member: &MemberId| self.peers.get(*member).is_some_and(|peer| peer.suspected);
         meta.members().filter(|(_, info)| info.boot.is_some()).map(|(member, _)| member).filter(is_silent).collect()
@@ -274,12 +275,13 @@ impl Clients {
         cluster.check_room_for_queue(&caller.vhost, &name, durable && !exclusive && !auto_delete, cx)?;
         let (vhost, mut arguments, session) = (caller.vhost.clone(), arguments_of(&arguments), caller.session);
         QueueType::drop_undefined(&mut arguments);
+        cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
         if !durable || exclusive || auto_delete {
             let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
             self.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
         }
         if durable && !exclusive {
-            cluster.add_default_type(&vhost, &mut arguments);
+            cluster.add_default_type(&vhost, &name, auto_delete, &mut arguments);
         }
         let silent = if durable && !exclusive { cluster.silent_members() } else { Vec::new() };
         let declared = name.clone();

@@ -5,6 +5,7 @@ use super::links::LinkCommand;
 use super::next_incarnation::NextIncarnation;
 use super::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
+use super::super_streams::NewSuperStream;
 use super::tenants::{Limits, TopicPermission, VhostDetails};
 use crate::arguments::Arguments;
 use crate::codec::{codec_enum, codec_struct};
@@ -340,6 +341,12 @@ pub enum MetaCommand {
     Archive { command: ArchiveCommand },
     /// Changes the parameters of shovels and federation. Used from [`MachineVersion::LINKS`] on.
     Links { command: LinkCommand },
+    /// Creates the exchanges, partitions and bindings of a super stream, or nothing. The partitions are placed on other
+    /// members than the `silent` ones if there are enough. Used from [`MachineVersion::STREAMS`] on, as is the next one.
+    CreateSuperStream { new: NewSuperStream, silent: Vec<MemberId> },
+    /// Deletes the parts of a super stream. They are listed, so that nothing is deleted that was bound to it after the
+    /// user's permissions were checked.
+    DeleteSuperStream { vhost: String, exchanges: Vec<String>, partitions: Vec<QueueId> },
 }
 
 // Tag 43 belonged to a command that was removed before the first release. Never reuse it.
@@ -394,6 +401,8 @@ codec_enum!(MetaCommand, "metadata command" {
     98 => SetTracing { vhost, is_on },
     110 => Archive { command },
     120 => Links { command },
+    130 => CreateSuperStream { new, silent },
+    131 => DeleteSuperStream { vhost, exchanges, partitions },
 });
 
 /// A member that the operator wants in the cluster.

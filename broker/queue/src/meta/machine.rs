@@ -215,8 +215,14 @@ impl MetaMachine {
             }
             MetaCommand::DeleteExchange { vhost, name, if_unused } => self.delete_exchange(&vhost, &name, if_unused),
             MetaCommand::DropTransientExchanges => self.drop_transient_exchanges(changes),
-            MetaCommand::Bind { vhost, binding, session } => self.bind(&vhost, binding, session),
-            MetaCommand::Unbind { vhost, binding, session } => self.unbind(&vhost, binding, session),
+            MetaCommand::Bind { vhost, binding, session } => {
+                self.note_partition(&binding, changes);
+                self.bind(&vhost, binding, session)
+            }
+            MetaCommand::Unbind { vhost, binding, session } => {
+                self.note_partition(&binding, changes);
+                self.unbind(&vhost, binding, session)
+            }
             MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session } => {
                 let placement = Placement::Transient { owner: Owner { member: MemberId(0), boot: session.boot } };
                 let exclusive = exclusive.then_some(session);
@@ -254,6 +260,10 @@ impl MetaMachine {
             MetaCommand::SetTracing { vhost, is_on } => self.set_tracing(&vhost, is_on),
             MetaCommand::Archive { command } => self.run_archive(command),
             MetaCommand::Links { command } => self.run_links(command),
+            MetaCommand::CreateSuperStream { new, silent } => self.create_super_stream(meta, &new, &silent, changes),
+            MetaCommand::DeleteSuperStream { vhost, exchanges, partitions } => {
+                self.delete_super_stream(&vhost, &exchanges, &partitions, changes)
+            }
             restore => self.run_restore(meta, restore, changes),
         }
     }

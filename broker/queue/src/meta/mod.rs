@@ -30,6 +30,8 @@ mod replicas;
 mod replication;
 mod restore;
 mod state;
+mod streams;
+mod super_streams;
 mod synchronising;
 mod tenants;
 mod tracing;
@@ -61,5 +63,7 @@ pub use state::{
     ClusterInfo, ExchangeInfo, ExchangeKind, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, Standing, Target,
     UserInfo, Vhost,
 };
+pub use streams::{PARTITION_ORDER, StreamRules, interval_ms};
+pub use super_streams::{NewSuperStream, Partitions, exchange_by_key};
 pub use tenants::{Limits, TopicPermission, VhostDetails};
 pub use tracing::TRACE_EXCHANGE;

@@ -26,20 +26,23 @@ pub enum ApplyTo {
     All,
     Queues,
     Exchanges,
-    /// `classic_queues`: all queues without `x-queue-type: quorum`.
+    /// `classic_queues`: all queues that are neither quorum queues nor streams.
     ClassicQueues,
     QuorumQueues,
+    /// From [`MachineVersion::STREAMS`] on.
+    Streams,
 }
 
-codec_enum!(ApplyTo, "apply-to" { 1 => All, 2 => Queues, 3 => Exchanges, 4 => ClassicQueues, 5 => QuorumQueues });
+codec_enum!(ApplyTo, "apply-to" { 1 => All, 2 => Queues, 3 => Exchanges, 4 => ClassicQueues, 5 => QuorumQueues, 6 => Streams });
 
 impl ApplyTo {
-    const NAMES: [(&'static str, ApplyTo); 5] = [
+    const NAMES: [(&'static str, ApplyTo); 6] = [
         ("all", ApplyTo::All),
         ("queues", ApplyTo::Queues),
         ("exchanges", ApplyTo::Exchanges),
         ("classic_queues", ApplyTo::ClassicQueues),
         ("quorum_queues", ApplyTo::QuorumQueues),
+        ("streams", ApplyTo::Streams),
     ];
 
     pub fn name(self) -> &'static str {
@@ -75,9 +78,13 @@ codec_struct! {
 
 impl NewPolicy {
     fn covers_queue(&self, queue: &QueueInfo) -> bool {
-        let capabilities = QueueType::of(&queue.arguments).capabilities();
+        let kind = QueueType::of(&queue.arguments);
+        let capabilities = kind.capabilities();
+        // A policy that mirrors all queues must not take the place of the one that limits a stream.
+        let takes_replica_keys = kind != QueueType::Stream || self.apply_to == ApplyTo::Streams;
         [ApplyTo::All, ApplyTo::Queues, capabilities.apply_to].contains(&self.apply_to)
             && !self.has_any(capabilities.foreign_policy_keys)
+            && (takes_replica_keys || !self.has_any(policy_keys::REPLICA_KEYS))
     }
 
     fn covers_exchanges(&self) -> bool {
@@ -108,6 +115,9 @@ impl Policy {
             return Err("the policy needs a name".to_owned());
         }
         policy_keys::check(&asked.definition, is_operator, version)?;
+        if asked.apply_to == ApplyTo::Streams && Replication::of(&asked.definition).manual_sync {
+            return Err("streams do not have ha-sync-mode manual: a new replica always gets all messages".to_owned());
+        }
         Ok(Policy { pattern: Pattern::new(&asked.pattern)?, upstreams: Upstreams::of(&asked.definition)?, asked })
     }
 

@@ -2,6 +2,7 @@
 
 use super::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
 use super::replication::MAX_REPLICAS;
+use super::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
 use crate::arguments::{Arguments, Value};
 use crate::version::MachineVersion;
 
@@ -28,6 +29,8 @@ enum Kind {
         most: i64,
     },
     Text,
+    /// A text such as `7D`.
+    Interval,
     OneOf(&'static [&'static str]),
     /// A number or a list of names, depending on `ha-mode`.
     HaParams,
@@ -57,6 +60,7 @@ const THIRD: MachineVersion = MachineVersion::MORE_POLICY_KEYS;
 
 const NOT_NEGATIVE: Kind = Kind::Number { least: 0, most: i64::MAX };
 const POSITIVE: Kind = Kind::Number { least: 1, most: i64::MAX };
+const FILTER_BYTES: Kind = Kind::Number { least: LEAST_FILTER_BYTES as i64, most: u8::MAX as i64 };
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
@@ -81,7 +85,7 @@ static KEYS: [Key; 36] = [
     key("ha-sync-batch-size", POSITIVE, Merge::UserOnly, THIRD),
     key("ha-sync-mode", Kind::OneOf(&["automatic", "manual"]), Merge::Operator, FIRST),
     key("initial-cluster-size", NOT_NEGATIVE, Merge::UserOnly, THIRD),
-    key("max-age", Kind::Text, Merge::UserOnly, THIRD),
+    key("max-age", Kind::Interval, Merge::UserOnly, THIRD),
     key("max-in-memory-bytes", NOT_NEGATIVE, Merge::Smaller, THIRD),
     key("max-in-memory-length", NOT_NEGATIVE, Merge::Smaller, THIRD),
     key("max-length", NOT_NEGATIVE, Merge::Smaller, SECOND),
@@ -94,8 +98,8 @@ static KEYS: [Key; 36] = [
     key("queue-master-locator", Kind::OneOf(&["client-local", "min-masters", "random"]), Merge::Operator, FIRST),
     key("queue-mode", Kind::OneOf(&["default", "lazy"]), Merge::UserOnly, FIRST),
     key("queue-version", Kind::Number { least: 1, most: 2 }, Merge::UserOnly, FIRST),
-    key("stream-filter-size-bytes", POSITIVE, Merge::UserOnly, THIRD),
-    key("stream-max-segment-size-bytes", NOT_NEGATIVE, Merge::UserOnly, THIRD),
+    key("stream-filter-size-bytes", FILTER_BYTES, Merge::UserOnly, THIRD),
+    key("stream-max-segment-size-bytes", Kind::Number { least: 0, most: MOST_SEGMENT_BYTES }, Merge::UserOnly, THIRD),
     key("target-group-size", POSITIVE, Merge::Larger, THIRD),
 ];
 
@@ -122,6 +126,27 @@ pub(super) fn is_too_new(name: &str, value: &Value, version: MachineVersion) -> 
 /// would drop their messages.
 pub(super) const STREAM_KEYS: &[&str] = &["initial-cluster-size", "max-age", "stream-max-segment-size-bytes"];
 
+/// The keys that streams lack. As in RabbitMQ, a policy with one of them applies to no stream.
+pub(super) const QUEUE_KEYS: &[&str] = &[
+    "dead-letter-exchange",
+    "dead-letter-routing-key",
+    "dead-letter-strategy",
+    "delivery-limit",
+    "expires",
+    "max-in-memory-bytes",
+    "max-in-memory-length",
+    "max-length",
+    "message-ttl",
+    "overflow",
+    "queue-master-locator",
+    "queue-mode",
+];
+
+/// Keys about replicas that RabbitMQ's streams lack. A policy with one of them applies to streams only if it has
+/// `apply-to: streams`.
+pub(super) const REPLICA_KEYS: &[&str] =
+    &["ha-mode", "ha-params", "ha-promote-on-failure", "ha-promote-on-shutdown", "ha-sync-mode", "target-group-size"];
+
 impl Kind {
     /// Says what is wrong with a value, as the end of a sentence. `None` if it is permitted.
     fn broken_by(self, value: &Value) -> Option<String> {
@@ -133,6 +158,10 @@ impl Kind {
                 _ => Some(format!("must be a number from {least} to {most}")),
             },
             Kind::Text => value.as_text().is_none().then(|| "must be a text".to_owned()),
+            Kind::Interval => {
+                let is_interval = value.as_text().and_then(interval_ms).is_some();
+                (!is_interval).then(|| "must be a number above 0 and Y, M, D, h, m or s, as in 7D".to_owned())
+            }
             Kind::OneOf(choices) => {
                 let known = value.as_text().is_some_and(|text| choices.contains(&text));
                 (!known).then(|| format!("must be one of: {}", choices.join(", ")))
@@ -172,6 +201,12 @@ pub(super) fn check(definition: &Arguments, is_operator: bool, version: MachineV
     check_replicas(definition)
 }
 
+/// The number of replicas that a definition without `ha-mode` asks for.
+fn group_size(definition: &Arguments) -> Option<i64> {
+    let size = definition.get("target-group-size").or_else(|| definition.get("initial-cluster-size"));
+    size.and_then(Value::as_integer).filter(|size| *size > 0)
+}
+
 fn check_replicas(definition: &Arguments) -> Result<(), String> {
     let mode = definition.get("ha-mode").and_then(Value::as_text);
     let params = definition.get("ha-params");
@@ -179,7 +214,7 @@ fn check_replicas(definition: &Arguments) -> Result<(), String> {
     let replicas = match (mode, params) {
         (None, Some(_)) => return Err("ha-params needs ha-mode (exactly or nodes)".to_owned()),
         (Some("all"), Some(_)) => return Err("ha-mode all takes no ha-params".to_owned()),
-        (None, None) => definition.get("target-group-size").and_then(Value::as_integer),
+        (None, None) => group_size(definition),
         (Some("all"), None) => None,
         (Some("exactly"), _) => match params.and_then(Value::as_integer).filter(|count| in_range(*count)) {
             Some(count) => Some(count),
@@ -261,8 +296,7 @@ impl Replication {
             ("nodes", Some(names)) => Some(HaMode::Nodes(texts(names))),
             _ => None,
         });
-        let size = definition.get("target-group-size").and_then(Value::as_integer);
-        let size = size.and_then(|size| usize::try_from(size.min(i64::from(MAX_REPLICAS))).ok());
+        let size = group_size(definition).and_then(|size| usize::try_from(size.min(i64::from(MAX_REPLICAS))).ok());
         let min_in_sync = definition.get("min-in-sync-replicas").and_then(Value::as_integer);
         let always = |key: &str| definition.get(key).and_then(Value::as_text) == Some("always");
         let locator = definition.get("queue-leader-locator").or_else(|| definition.get("queue-master-locator"));

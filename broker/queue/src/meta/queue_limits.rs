@@ -85,7 +85,8 @@ impl MetaMachine {
     pub fn settings_of(&self, id: QueueId) -> Option<(QueueSettings, QueueLimits)> {
         let info = self.queue(id).filter(|_| !self.undeclared.contains_key(&id))?;
         let settings = queue_settings(info);
-        if self.version < MachineVersion::QUEUE_LIMITS {
+        // The limits of a stream are in `stream_rules`.
+        if self.version < MachineVersion::QUEUE_LIMITS || info.is_stream() {
             return Some((settings, QueueLimits::default()));
         }
         if delayed::exchange_of(&info.name).is_some() {

@@ -4,8 +4,9 @@
 //! A queue's type is stored as its argument `x-queue-type`, as the client sent it, and only this file reads that text.
 
 use super::policies::ApplyTo;
-use super::policy_keys::STREAM_KEYS;
+use super::policy_keys::{QUEUE_KEYS, STREAM_KEYS};
 use crate::arguments::{Arguments, Value};
+use crate::version::MachineVersion;
 
 /// Where a queue's messages are does not depend on its type: every durable queue that is not exclusive is replicated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,6 +15,8 @@ pub enum QueueType {
     #[default]
     Classic,
     Quorum,
+    /// A log that keeps its messages, whoever has read them.
+    Stream,
 }
 
 /// All that differs between the types of queues.
@@ -23,8 +26,14 @@ pub struct Capabilities {
     pub name: &'static str,
     /// RabbitMQ's module for the type. Its exports may have this as the default type of a virtual host.
     pub module: &'static str,
+    /// The machine version from which on the type can be declared.
+    pub since: MachineVersion,
     /// Whether a queue may be exclusive or not durable.
     pub may_be_transient: bool,
+    /// Whether a queue may be auto-delete, or be named by the broker.
+    pub may_be_temporary: bool,
+    /// The argument that sets the number of replicas.
+    pub replicas_argument: &'static str,
     /// The arguments for which a declaration is refused, and the reason that the client is told.
     pub refused_arguments: (&'static [&'static str], &'static str),
     /// The `apply-to` of policies that are only for this type.
@@ -40,8 +49,35 @@ pub struct Capabilities {
 const STREAM_ARGUMENTS: (&[&str], &str) =
     (&["x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes"], "only streams have it");
 
+const QUEUE_ARGUMENTS: (&[&str], &str) = (
+    &[
+        "x-dead-letter-exchange",
+        "x-dead-letter-routing-key",
+        "x-dead-letter-strategy",
+        "x-delayed-retry-max",
+        "x-delayed-retry-min",
+        "x-delayed-retry-multiplier",
+        "x-delayed-retry-type",
+        "x-delivery-limit",
+        "x-expires",
+        "x-max-in-memory-bytes",
+        "x-max-in-memory-length",
+        "x-max-length",
+        "x-max-priority",
+        "x-message-deduplication",
+        "x-message-ttl",
+        "x-overflow",
+        "x-queue-master-locator",
+        "x-queue-mode",
+        "x-queue-version",
+        "x-quorum-initial-group-size",
+        "x-single-active-consumer",
+    ],
+    "streams do not have it",
+);
+
 impl QueueType {
-    pub const ALL: [QueueType; 2] = [QueueType::Classic, QueueType::Quorum];
+    pub const ALL: [QueueType; 3] = [QueueType::Classic, QueueType::Quorum, QueueType::Stream];
     /// The argument of a declaration that names the type.
     pub const ARGUMENT: &str = "x-queue-type";
     /// What RabbitMQ's exports and its management API have in the place of a type if none is set.
@@ -52,7 +88,10 @@ impl QueueType {
             QueueType::Classic => &Capabilities {
                 name: "classic",
                 module: "rabbit_classic_queue",
+                since: MachineVersion::OLDEST,
                 may_be_transient: true,
+                may_be_temporary: true,
+                replicas_argument: "x-quorum-initial-group-size",
                 refused_arguments: STREAM_ARGUMENTS,
                 apply_to: ApplyTo::ClassicQueues,
                 foreign_policy_keys: STREAM_KEYS,
@@ -62,12 +101,28 @@ impl QueueType {
             QueueType::Quorum => &Capabilities {
                 name: "quorum",
                 module: "rabbit_quorum_queue",
+                since: MachineVersion::OLDEST,
                 may_be_transient: false,
+                may_be_temporary: true,
+                replicas_argument: "x-quorum-initial-group-size",
                 refused_arguments: STREAM_ARGUMENTS,
                 apply_to: ApplyTo::QuorumQueues,
                 foreign_policy_keys: STREAM_KEYS,
                 // As in RabbitMQ 4.3, there are 32 priorities.
                 max_priority: 31,
+                gets_with_single_active_consumer: false,
+            },
+            QueueType::Stream => &Capabilities {
+                name: "stream",
+                module: "rabbit_stream_queue",
+                since: MachineVersion::STREAMS,
+                may_be_transient: false,
+                may_be_temporary: false,
+                replicas_argument: "x-initial-cluster-size",
+                refused_arguments: QUEUE_ARGUMENTS,
+                apply_to: ApplyTo::Streams,
+                foreign_policy_keys: QUEUE_KEYS,
+                max_priority: 0,
                 gets_with_single_active_consumer: false,
             },
         }
@@ -91,8 +146,8 @@ impl QueueType {
         }
         let found = QueueType::ALL.into_iter().find(|kind| [kind.name(), kind.capabilities().module].contains(&text));
         found.map(Some).ok_or_else(|| {
-            let names = QueueType::ALL.map(QueueType::name).join(" or ");
-            format!("the default queue type must be {names}, not `{text}`")
+            let names = QueueType::ALL.map(QueueType::name).join(", ");
+            format!("the default queue type must be one of: {names}, not `{text}`")
         })
     }
 
@@ -102,6 +157,12 @@ impl QueueType {
             Some(NamedType::Known(kind)) => kind,
             _ => QueueType::default(),
         }
+    }
+
+    /// Whether a durable queue that is not exclusive can have this type. If it cannot have the default type of its virtual
+    /// host, it is a classic queue, as in RabbitMQ.
+    pub fn fits(self, name: &str, auto_delete: bool) -> bool {
+        self.capabilities().may_be_temporary || !(auto_delete || name.starts_with("amq.gen-"))
     }
 
     /// Names this type in a declaration that names none.
@@ -122,18 +183,13 @@ impl QueueType {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NamedType<'a> {
     Known(QueueType),
-    /// RabbitMQ has this type, and the broker does not.
-    Stream,
     Unknown(&'a Value),
 }
 
 impl NamedType<'_> {
     pub(super) fn in_arguments(arguments: &Arguments) -> Option<NamedType<'_>> {
         let value = arguments.get(QueueType::ARGUMENT)?;
-        Some(match value.as_text() {
-            Some("stream") => NamedType::Stream,
-            name => name.and_then(QueueType::from_name).map_or(NamedType::Unknown(value), NamedType::Known),
-        })
+        Some(value.as_text().and_then(QueueType::from_name).map_or(NamedType::Unknown(value), NamedType::Known))
     }
 }
 
@@ -167,7 +223,8 @@ mod tests {
             ("classic", Ok(Some(QueueType::Classic))),
             ("rabbit_classic_queue", Ok(Some(QueueType::Classic))),
             ("rabbit_quorum_queue", Ok(Some(QueueType::Quorum))),
-            ("stream", Err("the default queue type must be classic or quorum, not `stream`".to_owned())),
+            ("stream", Ok(Some(QueueType::Stream))),
+            ("log", Err("the default queue type must be one of: classic, quorum, stream, not `log`".to_owned())),
         ];
         for (text, wanted) in cases {
             assert_eq!(QueueType::from_default(text), wanted, "{text}");

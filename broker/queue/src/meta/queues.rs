@@ -7,6 +7,7 @@ use super::machine::{MetaMachine, Outcome};
 use super::placement::{self, Wish};
 use super::queue_types::{NamedType, QueueType};
 use super::state::{GroupInfo, Owner, Placement, QueueInfo};
+use super::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
 use crate::arguments::{Arguments, Value};
 use crate::ids::{GroupId, Incarnation, MemberId, QueueId, SessionId};
 use crate::machine::ApplyMeta;
@@ -36,6 +37,10 @@ const COMPARED: [&str; 18] = [
     "x-quorum-initial-group-size",
     "x-queue-master-locator",
 ];
+
+/// Further arguments that must be equal when a stream is declared again.
+const COMPARED_OF_STREAMS: [&str; 4] =
+    ["x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "x-initial-cluster-size"];
 
 /// The settings from a declaration that the queue's own machine needs.
 pub fn queue_settings(queue: &QueueInfo) -> QueueSettings {
@@ -162,6 +167,10 @@ impl MetaMachine {
         let Some(present) = self.queues.get(&id) else { return Ok(()) };
         let (auto_delete, arguments) = (asked.auto_delete, asked.arguments.clone());
         let declared = QueueInfo { auto_delete, arguments, ..present.clone() };
+        if declared.is_stream() != present.is_stream() {
+            let [new, known] = [&declared, present].map(|it| if it.is_stream() { "'stream'" } else { "another type" });
+            return Err(inequivalent(QueueType::ARGUMENT, &describe(asked), new, known));
+        }
         check_equivalent(&declared, asked, self.version)?;
         check_arguments(&declared, self.version)?;
         check_settings(&declared, known)?;
@@ -297,15 +306,22 @@ fn check_equivalent(present: &QueueInfo, asked: &QueueInfo, version: MachineVers
         }
     }
     let is_compared = |name: &&str| *name != QueueType::ARGUMENT || !as_in_rabbitmq || !has_same_type(asked, present);
-    inequivalent_arguments(&what, COMPARED.into_iter().filter(is_compared), &asked.arguments, &present.arguments)
+    let of_streams = COMPARED_OF_STREAMS.into_iter().filter(|_| present.is_stream());
+    inequivalent_arguments(
+        &what,
+        COMPARED.into_iter().filter(is_compared).chain(of_streams),
+        &asked.arguments,
+        &present.arguments,
+    )
 }
 
 /// Compares queue types if only one of two declarations names a type: true if the existing queue fits this type. A
-/// replicated queue fits `classic` and `quorum`, any other queue only `classic`.
+/// replicated queue fits `classic` and `quorum`, any other queue only `classic`. Both must name the type `stream`.
 ///
 /// False if both declarations name a type, or neither does. The caller then compares the arguments.
 fn has_same_type(asked: &QueueInfo, present: &QueueInfo) -> bool {
     match (NamedType::in_arguments(&asked.arguments), NamedType::in_arguments(&present.arguments)) {
+        _ if asked.is_stream() || present.is_stream() => false,
         (None, Some(NamedType::Known(kind))) | (Some(NamedType::Known(kind)), None) => {
             kind.capabilities().may_be_transient || matches!(present.placement, Placement::Replicated { .. })
         }
@@ -371,6 +387,9 @@ enum Rule {
     LimitOrNone,
     Positive,
     AtMost(i64),
+    AtLeast(i64),
+    /// A text such as `7D`.
+    Interval,
     Text,
     OneOf(&'static [&'static str]),
     Boolean,
@@ -390,6 +409,15 @@ const LIMIT_RULES: [(&str, Rule); 9] = [
     ("x-message-deduplication", Rule::Boolean),
     ("x-queue-version", Rule::Positive),
     ("x-queue-version", Rule::AtMost(2)),
+];
+
+/// Rules that hold only for streams.
+const STREAM_RULES: [(&str, Rule); 5] = [
+    ("x-max-age", Rule::Interval),
+    ("x-initial-cluster-size", Rule::Positive),
+    ("x-stream-max-segment-size-bytes", Rule::AtMost(MOST_SEGMENT_BYTES)),
+    ("x-stream-filter-size-bytes", Rule::AtLeast(LEAST_FILTER_BYTES as i64)),
+    ("x-stream-filter-size-bytes", Rule::AtMost(u8::MAX as i64)),
 ];
 
 const RULES: [(&str, Rule); 15] = [
@@ -415,7 +443,7 @@ impl Rule {
     fn broken_by(&self, value: &Value) -> Option<String> {
         let wrong_type = || Some(format!("{{unacceptable_type,{}}}", value.type_name()));
         match self {
-            Rule::NotNegative | Rule::LimitOrNone | Rule::Positive | Rule::AtMost(_) => {
+            Rule::NotNegative | Rule::LimitOrNone | Rule::Positive | Rule::AtMost(_) | Rule::AtLeast(_) => {
                 match (self, value.as_integer()) {
                     (_, None) => wrong_type(),
                     (Rule::LimitOrNone, Some(-1)) => None,
@@ -424,9 +452,17 @@ impl Rule {
                     (Rule::AtMost(most), Some(number)) if number > *most => {
                         Some(format!("{{max_value_exceeded,{number}}}"))
                     }
+                    (Rule::AtLeast(least), Some(number)) if number < *least => {
+                        Some(format!("it must be at least {least}, not {number}"))
+                    }
                     _ => None,
                 }
             }
+            Rule::Interval => match value.as_text() {
+                None => wrong_type(),
+                Some(text) if interval_ms(text).is_some() => None,
+                Some(_) => Some("invalid_max_age; write a number above 0 and Y, M, D, h, m or s, as in 7D".to_owned()),
+            },
             Rule::Text => {
                 if value.as_text().is_some() {
                     None
@@ -493,30 +529,36 @@ fn check_type(queue: &QueueInfo, version: MachineVersion) -> Result<QueueType, R
     let what = describe(queue);
     let precondition = |text: String| Err(Refusal { code: 406, text });
     match NamedType::in_arguments(&queue.arguments).unwrap_or(NamedType::Known(QueueType::default())) {
+        NamedType::Known(kind) if kind.capabilities().since > version => {
+            // Replies are part of the state, so these are the texts of the released versions.
+            if version < MachineVersion::COMPARED_AS_IN_RABBITMQ {
+                return Err(Refusal { code: 540, text: format!("{what}: queue type 'stream' is not implemented") });
+            }
+            precondition(format!(
+                "invalid arg 'x-queue-type' for {what}: there are no streams in this version; declare a 'quorum' queue"
+            ))
+        }
         NamedType::Known(kind) if kind.capabilities().may_be_transient => Ok(kind),
         NamedType::Known(_) if !queue.durable => precondition(format!("invalid property 'non-durable' for {what}")),
         NamedType::Known(_) if queue.exclusive.is_some() => {
             precondition(format!("invalid property 'exclusive-owner' for {what}"))
         }
-        NamedType::Known(kind) => Ok(kind),
-        NamedType::Stream if version >= MachineVersion::COMPARED_AS_IN_RABBITMQ => precondition(format!(
-            "invalid arg 'x-queue-type' for {what}: there are no streams in this version; declare a 'quorum' queue"
-        )),
-        NamedType::Stream => {
-            Err(Refusal { code: 540, text: format!("{what}: queue type 'stream' is not implemented") })
-        }
+        NamedType::Known(kind) if kind.fits(&queue.name, queue.auto_delete) => Ok(kind),
+        NamedType::Known(_) if queue.auto_delete => precondition(format!("invalid property 'auto-delete' for {what}")),
+        NamedType::Known(kind) => precondition(format!("a queue of the type '{}' needs a name", kind.name())),
         NamedType::Unknown(value) => {
             precondition(format!("invalid arg 'x-queue-type' for {what}: unsupported queue type '{value}'"))
         }
     }
 }
 
-fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
+pub(super) fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Result<(), Refusal> {
     let what = describe(queue);
     let precondition = |text: String| Err(Refusal { code: 406, text });
     let capabilities = check_type(queue, version)?.capabilities();
     let limit_rules = LIMIT_RULES.iter().filter(|_| version >= MachineVersion::QUEUE_LIMITS);
-    for (name, rule) in RULES.iter().chain(limit_rules) {
+    let stream_rules = STREAM_RULES.iter().filter(|_| queue.is_stream());
+    for (name, rule) in RULES.iter().chain(limit_rules).chain(stream_rules) {
         if let Some(reason) = queue.arguments.get(name).and_then(|value| rule.broken_by(value)) {
             return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
         }

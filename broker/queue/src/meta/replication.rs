@@ -5,6 +5,7 @@ use super::effect::{Change, MetaReply, Refusal};
 use super::machine::{MetaMachine, Outcome};
 use super::placement::{self, Chosen, Wish};
 use super::policy_keys::{HaMode, LeaderLocator};
+use super::queue_types::QueueType;
 use super::replicas::META_VOTERS;
 use super::state::{GroupInfo, MemberInfo, Placement, QueueInfo, Standing};
 use crate::arguments::Value;
@@ -146,7 +147,8 @@ impl MetaMachine {
 
     /// The number of replicas without a policy: from the queue's arguments or else the cluster's default.
     fn declared_replicas(&self, queue: &QueueInfo) -> usize {
-        let asked = queue.arguments.get("x-quorum-initial-group-size").and_then(Value::as_integer);
+        let asked = queue.arguments.get(QueueType::of(&queue.arguments).capabilities().replicas_argument);
+        let asked = asked.and_then(Value::as_integer);
         let asked = asked.and_then(|count| u32::try_from(count).ok()).filter(|count| *count > 0);
         asked.unwrap_or_else(|| self.factor()).min(MAX_REPLICAS) as usize
     }

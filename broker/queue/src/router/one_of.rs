@@ -32,6 +32,9 @@ pub(super) struct OneOf {
     choice: Choice,
     /// Each target with the sum of the weights of its bindings.
     targets: BTreeMap<Target, u64>,
+    /// The targets whose bindings number them as partitions, in that order. If all are here, the modulus chooses from
+    /// this list, so that a key keeps its partition in whatever order the streams were declared.
+    partitions: Vec<(u32, Target)>,
 }
 
 /// The weight of a binding. For a consistent-hash exchange, this is the binding's key, which must be a number.
@@ -67,14 +70,21 @@ impl OneOf {
             ExchangeKind::Random => Choice::Random,
             _ => Choice::ConsistentHash(hashed),
         };
-        OneOf { choice, targets: BTreeMap::new() }
+        OneOf { choice, targets: BTreeMap::new(), partitions: Vec::new() }
     }
 
     pub(super) fn add(&mut self, binding: &Binding, target: Target) {
+        if let Some(partition) = binding.partition().map(|number| (number, target.clone())) {
+            self.partitions.insert(self.partitions.partition_point(|other| *other < partition), partition);
+        }
         *self.targets.entry(target).or_default() += weight_of(&self.choice, binding);
     }
 
     pub(super) fn remove(&mut self, binding: &Binding, target: &Target) {
+        if let Some(Ok(at)) = binding.partition().map(|number| self.partitions.binary_search(&(number, target.clone())))
+        {
+            self.partitions.remove(at);
+        }
         let weight = weight_of(&self.choice, binding);
         if let Some(sum) = self.targets.get_mut(target) {
             *sum = sum.saturating_sub(weight);
@@ -94,6 +104,10 @@ impl OneOf {
         let nth = |number: u64| self.targets.keys().nth((number % self.targets.len().max(1) as u64) as usize);
         match &self.choice {
             Choice::Random => nth(mix(publication.draw)),
+            Choice::ModulusHash if self.partitions.len() == self.targets.len() => {
+                let at = mix(digest(key)).checked_rem(self.partitions.len() as u64)?;
+                Some(&self.partitions[at as usize].1)
+            }
             Choice::ModulusHash => nth(mix(digest(key))),
             Choice::ConsistentHash(Hashed::RoutingKey) => self.by_hash(digest(key)),
             Choice::ConsistentHash(Hashed::Header(name)) => {
