@@ -275,6 +275,7 @@ impl Member {
             self.leaders.tick_dead_letters(&self.cx);
             self.publisher().tick_closing_sessions();
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
+            self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             self.clients.tick_consumers(&mut self.cluster, &mut self.cx);
             self.clients.tick_shared_prefetches(&mut self.cluster, &mut self.cx);
             self.clients.tick_clients(&self.cx);

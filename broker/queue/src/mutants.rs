@@ -121,6 +121,16 @@ pub enum Mutant {
     ForgottenBeforeAcked,
     /// A link does not say that it has published a message on an earlier channel.
     RepeatNotMarked,
+    /// After a recovery or a restore, a stream goes on with the next offset that it knows.
+    NoJumpAfterRecovery,
+    /// A reader of a stream also takes the commands of an entry that were not applied.
+    SkippedCommandsRead,
+    /// A pack has empty messages in place of its last ones, and the machine does not compare it with its chunk.
+    PackLacksMessage,
+    /// A stream drops a chunk as soon as it has the size of its limit, so that less than that is left.
+    RetentionEarly,
+    /// A new named consumer becomes active, and the active one is not told.
+    TwoActiveOfName,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

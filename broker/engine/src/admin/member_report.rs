@@ -145,6 +145,7 @@ impl Member {
                 head_timestamp: Some(None),
                 single_active_tag: machine.single_active_consumer(queue).map(|(_, tag)| tag),
                 exclusive_tag: machine.exclusive_consumer_tag(queue),
+                stream: machine.stream(queue).map(|stream| stream.summary()),
             };
             figures.push((queue, figures_of(machine, (queue, stats), arrived_ms, now_ms), usage));
         }

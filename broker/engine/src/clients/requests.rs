@@ -301,6 +301,8 @@ impl Clients {
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
+            | QueueEffect::StreamTurn { .. }
+            | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => {}
         }
     }

@@ -3,6 +3,7 @@
 
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::ConsumerId;
+use holdfast_queue::queue::StreamSummary;
 
 use crate::figures::rate::Rate;
 
@@ -16,6 +17,8 @@ pub struct QueueUsage {
     pub head_timestamp: Option<Option<u64>>,
     pub single_active_tag: Option<String>,
     pub exclusive_tag: Option<String>,
+    /// `None` if the queue is no stream.
+    pub stream: Option<StreamSummary>,
 }
 
 impl QueueUsage {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, DecodeError, EntryBuilder, Origin};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId};
-use holdfast_queue::meta::MetaCommand;
+use holdfast_queue::meta::{MetaCommand, StreamRules};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{AnyEffect, AnyMachine};
@@ -38,6 +38,8 @@ pub(crate) struct Leading {
     refused_bytes: usize,
     /// The last proposed settings and limits of the group's queues. The group may not have applied them yet.
     pub(super) configured: BTreeMap<QueueId, (QueueSettings, QueueLimits)>,
+    /// The same for the rules of its streams.
+    pub(super) stream_rules: BTreeMap<QueueId, StreamRules>,
 }
 
 #[derive(Default)]
@@ -160,6 +162,17 @@ impl Leaders {
         }
     }
 
+    /// Proposes a large command of the leader in an entry of its own, which then lives no longer than the command's
+    /// messages.
+    pub(super) fn propose_alone(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
+        self.propose_entry(group, cluster, cx);
+        let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
+        let size_hint = std::mem::take(&mut leading.size_hint);
+        leading.entry().push(&Batch { origin: None, commands: vec![command] });
+        self.propose_entry(group, cluster, cx);
+        self.leaderships.led.entry(group).and_modify(|leading| leading.size_hint = size_hint);
+    }
+
     fn bound_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let full = |entry: &EntryBuilder| entry.len() >= MAX_BATCH_BYTES;
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.entry.as_ref().is_some_and(full)) {
@@ -245,6 +258,7 @@ impl Leaders {
         cluster.led.remove(&group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
+        self.packing.forget(group);
         self.drifts.forget(group);
         self.copies.stop_leading(group);
     }
@@ -326,7 +340,8 @@ impl Leaders {
             metrics.queue_consumers += stats.consumers;
             metrics.queues += 1;
             metrics.messages_ready += stats.ready;
-            metrics.messages_without_consumer += if stats.consumers == 0 { stats.ready } else { 0 };
+            let waits_for_consumer = stats.consumers == 0 && machine.stream(queue).is_none();
+            metrics.messages_without_consumer += if waits_for_consumer { stats.ready } else { 0 };
             metrics.messages_unacked += stats.unacked;
         }
     }
@@ -422,6 +437,7 @@ impl Leaders {
         self.copies.stop_leading(group);
         cluster.gate.forget(group);
         self.reads.forget(group);
+        self.packing.forget(group);
         self.drifts.forget(group);
     }
 
@@ -466,9 +482,10 @@ impl Leaders {
         true
     }
 
-    /// Takes up the deadlines and the dead letters that the group's last leader has left.
+    /// Takes up the deadlines, the packing and the dead letters that the group's last leader has left.
     pub(crate) fn take_over_work(&mut self, group: GroupId, cluster: &Cluster) {
         self.watch_deadline(group, cluster);
+        self.take_over_packing(group, cluster);
         if self.queue_machine(group, cluster).is_some_and(|machine| machine.dead_letter_count() > 0) {
             self.dead_letters.wait_in(group);
         }

@@ -10,6 +10,7 @@
 //! | `copies` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `deadlines` | entries that let messages and queues expire while nothing else happens |
+//! | `streams` | the rules of streams; packs their chunks |
 //! | `stamps` | the time that entries get |
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
 //! | `heads` | the timestamps of the first messages of queues |
@@ -32,6 +33,7 @@ mod pushed;
 mod queues;
 pub(crate) mod reads;
 mod stamps;
+mod streams;
 pub(crate) mod transient;
 mod transient_exchanges;
 
@@ -49,6 +51,7 @@ use history::History;
 use pushed::Pushed;
 use reads::Reads;
 use stamps::Drifts;
+use streams::Packing;
 use transient::TransientHost;
 
 #[derive(Default)]
@@ -63,6 +66,7 @@ pub(crate) struct Leaders {
     heads: Heads,
     history: History,
     pushed: Pushed,
+    packing: Packing,
     /// Groups led here whose version may have to be raised to that of the metadata.
     behind: BTreeSet<GroupId>,
 

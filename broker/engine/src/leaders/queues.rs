@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::{GroupId, QueueId};
-use holdfast_queue::meta::{MetaMachine, Placement, queue_settings};
+use holdfast_queue::meta::{MetaMachine, Placement, StreamRules, queue_settings};
 use holdfast_queue::queue::{QueueCommand, QueueLimits};
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -21,7 +21,11 @@ pub(crate) fn commands_to_create(meta: &MetaMachine, queue: QueueId) -> Vec<Queu
     let created = QueueCommand::CreateQueue { queue, vhost, name, settings: declared };
     let rules = meta.settings_of(queue).filter(|rules| *rules != (declared, QueueLimits::default()));
     let configured = rules.map(|(settings, limits)| QueueCommand::Configure { queue, settings, limits });
-    std::iter::once(created).chain(configured).collect()
+    // A stream that a forced recovery has found has no rules until it is declared again.
+    let unlimited = StreamRules { max_age_ms: None, max_bytes: None, filter_bytes: 0, partition: None };
+    let rules = meta.stream_rules(queue).or(info.is_stream().then_some(unlimited));
+    let as_stream = rules.map(|rules| QueueCommand::ConfigureStream { queue, rules });
+    std::iter::once(created).chain(configured).chain(as_stream).collect()
 }
 
 impl Leaders {
@@ -71,7 +75,7 @@ impl Leaders {
             leading.configured.extend(&changed);
         }
         let command = |(queue, (settings, limits))| QueueCommand::Configure { queue, settings, limits };
-        changed.into_iter().map(command).collect()
+        changed.into_iter().map(command).chain(self.streams_to_configure(group, cluster)).collect()
     }
 
     /// The first commands of a new leader bring the group in line with the metadata. They also restart the time after

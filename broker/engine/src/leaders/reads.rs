@@ -43,6 +43,8 @@ pub(crate) enum Asked {
     Arrival(OldMessage),
     /// A request for the timestamp of a queue's first message.
     Head(Head),
+    /// The packing of a chunk of the group's stream.
+    Pack { group: GroupId },
 }
 
 /// Who waits for a reading. Each asker has at most one.
@@ -51,6 +53,7 @@ enum Asker {
     Consumer(ConsumerId),
     Get(GroupId, BootId, u64),
     DeadLetters(GroupId),
+    Pack(GroupId),
     Peek(MemberId, u64),
     Arrival(QueueId),
     Head(QueueId),
@@ -62,6 +65,7 @@ impl Asked {
             Self::Deliveries { consumer, .. } => Asker::Consumer(*consumer),
             Self::Get { group, call: (boot, seq), .. } => Asker::Get(*group, *boot, *seq),
             Self::DeadLetters { group } => Asker::DeadLetters(*group),
+            Self::Pack { group } => Asker::Pack(*group),
             Self::Peek { peek, .. } => Asker::Peek(peek.from, peek.number),
             Self::Arrival(old) => Asker::Arrival(old.queue),
             Self::Head(head) => Asker::Head(head.queue),
@@ -73,6 +77,7 @@ impl Asked {
             Self::Deliveries { group, .. }
             | Self::Get { group, .. }
             | Self::DeadLetters { group }
+            | Self::Pack { group }
             | Self::Peek { group, .. }
             | Self::Head(Head { group, .. })
             | Self::Arrival(OldMessage { group, .. }) => *group,
@@ -269,6 +274,7 @@ impl Leaders {
                 }
             }
             Asked::DeadLetters { group } => self.dead_letters.wait_in(group),
+            Asked::Pack { group } => self.go_on_packing(group, cluster, cx),
             Asked::Peek { peek, .. } => self.show_messages(peek, cluster, cx),
             Asked::Head(head) => self.head_read(head, cluster, cx),
             Asked::Arrival(old) => self.look_up_arrival(old, cluster, cx),

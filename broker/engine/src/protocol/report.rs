@@ -226,7 +226,7 @@ pub(crate) struct PartDetails {
 
 fields! {
     PartDetails { usages, single_active, counters, links }
-    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag }
+    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream }
     Growth { ready, unacked }
     SocketDetails { local, tls }
     TlsDetails { protocol, cipher, certificate }

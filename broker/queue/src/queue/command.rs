@@ -2,8 +2,10 @@
 
 use super::forwarded::Provenance;
 use super::limits::QueueLimits;
+use super::stream::{Pack, StreamStart};
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
+use crate::meta::StreamRules;
 use crate::version::MachineVersion;
 use bytes::Bytes;
 
@@ -201,6 +203,36 @@ pub enum QueueCommand {
     /// Stores a message that a link brings from a Holdfast queue, unless this queue has had it. With `is_request`, the
     /// command is answered, and a full queue may refuse it as it does an `Offer`. From [`MachineVersion::LINKS`] on.
     Forward { queue: QueueId, from: Box<Provenance>, is_request: bool, message: Message },
+    /// Makes a queue a stream, in the batch that creates it, or changes the rules of a stream. The group's leader
+    /// proposes it, without a command number. This command and those below need [`MachineVersion::STREAMS`].
+    ConfigureStream { queue: QueueId, rules: StreamRules },
+    /// Replaces the payloads of one chunk of a stream. The group's leader proposes it, without a command number. It is
+    /// ignored unless it has exactly the messages of a chunk that is not packed yet.
+    Pack { queue: QueueId, pack: Box<Pack> },
+    /// Request. Removes the messages of a stream before a place. The reply is `Purged`.
+    Trim { queue: QueueId, before: StreamStart },
+    /// Request. Starts a named consumer of a stream, which waits for its [`super::QueueEffect::StreamTurn`]. It ends
+    /// with `Cancel`, or with its channel. The reply is `Subscribed` or `TooManyNames`.
+    JoinStream {
+        queue: QueueId,
+        consumer: ConsumerId,
+        name: String,
+        /// The offset that is stored if the name is new.
+        start: u64,
+    },
+    /// Stores the offset of a name, unless the consumer's turn is over.
+    StoreOffset {
+        queue: QueueId,
+        consumer: ConsumerId,
+        turn: u64,
+        /// The lowest offset that is not settled.
+        offset: u64,
+        /// Ends the turn. The consumer waits for another one.
+        release: bool,
+    },
+    /// Request. Moves the stored offset of a name, or deletes it if `to` is `None`. The reply is `OffsetReset` or
+    /// `NoSuchName`. It is `InUse` if the name is to be deleted and has consumers.
+    ResetOffset { queue: QueueId, name: String, to: Option<StreamStart> },
 }
 
 /// What becomes of a dead letter for which its target queue has no room.
@@ -249,6 +281,12 @@ codec_enum!(QueueCommand, "queue command" {
     30 => OfferDeadLetter { queue, from, number, stored, if_full, message },
     31 => CountDeadLetters { queue },
     32 => Forward { queue, from, is_request, message },
+    40 => ConfigureStream { queue, rules },
+    41 => Pack { queue, pack },
+    42 => Trim { queue, before },
+    43 => JoinStream { queue, consumer, name, start },
+    44 => StoreOffset { queue, consumer, turn, offset, release },
+    45 => ResetOffset { queue, name, to },
 });
 
 impl QueueCommand {
@@ -274,6 +312,12 @@ impl QueueCommand {
             | QueueCommand::CheckRoom { queue, .. }
             | QueueCommand::OfferDeadLetter { queue, .. }
             | QueueCommand::CountDeadLetters { queue }
+            | QueueCommand::ConfigureStream { queue, .. }
+            | QueueCommand::Pack { queue, .. }
+            | QueueCommand::Trim { queue, .. }
+            | QueueCommand::JoinStream { queue, .. }
+            | QueueCommand::StoreOffset { queue, .. }
+            | QueueCommand::ResetOffset { queue, .. }
             | QueueCommand::TakeDeadLetter { queue, .. } => Some(*queue),
             QueueCommand::Recover { .. }
             | QueueCommand::ChannelClosed { .. }

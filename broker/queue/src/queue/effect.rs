@@ -77,6 +77,20 @@ pub enum QueueEffect {
         /// Group time (see `QueueMachine::time_ms`), in milliseconds since the Unix epoch.
         at_ms: u64,
     },
+    /// A named consumer of a stream is the active one. It may come before the reply to `JoinStream`. It is repeated
+    /// when `ends` changes, and by `state_enter`.
+    StreamTurn {
+        consumer: ConsumerId,
+        queue: QueueId,
+        /// With a higher number than the consumer has had, it reads from `stored`.
+        turn: u64,
+        /// The stored offset of its name.
+        stored: u64,
+        /// Another consumer is due. This one takes no more messages, and releases the turn once it has settled all.
+        ends: bool,
+    },
+    /// A chunk of the stream was closed or packed. The group's leader looks for one to pack.
+    PackDue { queue: QueueId },
 }
 
 codec_enum!(QueueEffect, "queue effect" {
@@ -91,6 +105,8 @@ codec_enum!(QueueEffect, "queue effect" {
     9 => QueueUnknown { queue },
     10 => DeadLetters { last },
     11 => Deadline { at_ms },
+    12 => StreamTurn { consumer, queue, turn, stored, ends },
+    13 => PackDue { queue },
 });
 
 impl QueueEffect {
@@ -102,12 +118,13 @@ impl QueueEffect {
             | QueueEffect::Ended { boot }
             | QueueEffect::Reply { boot, .. } => Some(*boot),
             QueueEffect::Deliver { delivery } => Some(delivery.consumer.boot()),
-            QueueEffect::ConsumerCancelled { consumer, .. } | QueueEffect::ConsumerAt { consumer, .. } => {
-                Some(consumer.boot())
-            }
+            QueueEffect::ConsumerCancelled { consumer, .. }
+            | QueueEffect::ConsumerAt { consumer, .. }
+            | QueueEffect::StreamTurn { consumer, .. } => Some(consumer.boot()),
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
+            | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => None,
         }
     }
@@ -212,6 +229,15 @@ pub enum QueueReply {
     },
     /// To `Forward`, for a repeated message: the queue has stored it earlier. Its other replies are those to `Offer`.
     HadIt,
+    /// To `JoinStream`: the name is new, and the stream has [`super::MOST_NAMES`].
+    TooManyNames,
+    /// To `ResetOffset`: the stream has no stored offset of this name.
+    NoSuchName,
+    /// To `ResetOffset`.
+    OffsetReset {
+        /// The offset that is stored now.
+        offset: Option<u64>,
+    },
 }
 
 codec_enum!(QueueReply, "queue reply" {
@@ -233,6 +259,9 @@ codec_enum!(QueueReply, "queue reply" {
     16 => Full,
     17 => Counted { stats, dead_letters },
     18 => HadIt,
+    19 => TooManyNames,
+    20 => NoSuchName,
+    21 => OffsetReset { offset },
 });
 
 impl QueueReply {
@@ -243,6 +272,15 @@ impl QueueReply {
             QueueReply::ExclusiveUse => (403, format!("queue '{queue}' in vhost '{vhost}' in exclusive use")),
             QueueReply::InUse => (406, format!("queue '{queue}' in vhost '{vhost}' in use")),
             QueueReply::NotEmpty => (406, format!("queue '{queue}' in vhost '{vhost}' not empty")),
+            QueueReply::TooManyNames => {
+                let (most, advice) = (super::MOST_NAMES, "delete the stored offsets that are not needed any more");
+                (
+                    406,
+                    format!(
+                        "stream '{queue}' in vhost '{vhost}' has {most} named consumers, which is the limit; {advice}"
+                    ),
+                )
+            }
             _ => return None,
         };
         Some(Refusal { code, text })

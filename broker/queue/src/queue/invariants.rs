@@ -46,6 +46,13 @@ impl QueueMachine {
                 return Err(format!("dead letter {number} of queue {queue}: there is no such queue or number"));
             }
         }
+        for (id, stream) in self.streams() {
+            stream.check_invariants().map_err(|broken| format!("stream {id}: {broken}"))?;
+            stream.indexes().for_each(|index| *live.entry(index).or_default() += 1);
+            if let Some(consumer) = stream.consumers().find(|consumer| self.sequences.has_ended(consumer.boot())) {
+                return Err(format!("stream {id}: {consumer:?} has outlived its boot"));
+            }
+        }
         match self.live.counts().eq(live) {
             true => Ok(()),
             false => Err("the index of live messages does not agree with the messages".to_owned()),

@@ -163,6 +163,9 @@ impl QueueMachine {
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> Result<QueueReply, Held> {
+        if self.has_streams && self.append(at, id, message, effects) {
+            return Ok(QueueReply::Taken);
+        }
         let (now_ms, has_gap) = (self.time_ms(), self.has_gap);
         let left = self.turns_away.get_mut(&id).filter(|left| **left > 0);
         let is_turned_away = left.map(|left| *left -= 1).is_some();

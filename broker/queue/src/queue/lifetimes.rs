@@ -86,7 +86,8 @@ impl Queue {
         }
         let lease = (self.lease_ends_ms > 0 && !self.leaving).then_some(self.lease_ends_ms);
         let of_messages = self.ready.first_due_ms().into_iter().chain(self.ready.first_ready_ms());
-        of_messages.chain(lease).chain(self.forwarded.deadline_ms()).min()
+        let of_stream = self.stream.as_ref().and_then(|stream| stream.deadline_ms());
+        of_messages.chain(of_stream).chain(lease).chain(self.forwarded.deadline_ms()).min()
     }
 }
 
@@ -154,6 +155,10 @@ impl QueueMachine {
         let Some(queue) = self.queues.get_mut(&id).filter(is_complete) else { return };
         queue.forwarded.expire(up_to_ms);
         let mut departed = Departed::default();
+        // A lost log entry may have raised the limits of a stream.
+        if let Some(stream) = queue.stream.as_mut().filter(|_| !self.has_gap) {
+            stream.expire(up_to_ms, &mut self.may_move, &mut departed.gone);
+        }
         while self.may_move > 0
             && let Some(message) = queue.ready.pop_due(up_to_ms)
         {

@@ -10,7 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// different after a gap in the log, so such a command is then ignored.
 pub(super) fn takes_what_is_next(command: &QueueCommand) -> bool {
     match command {
-        QueueCommand::Get { .. } | QueueCommand::Purge { .. } => true,
+        QueueCommand::Get { .. }
+        | QueueCommand::Purge { .. }
+        | QueueCommand::Trim { .. }
+        | QueueCommand::ResetOffset { .. } => true,
         QueueCommand::DeleteQueue { if_unused, if_empty, .. } => *if_unused || *if_empty,
         _ => false,
     }
@@ -27,6 +30,7 @@ impl QueueMachine {
     /// queues deliver again when the recovered member starts, because it restores the machine from a snapshot.
     pub fn go_on_after_loss(&mut self) {
         self.sequences.take_gaps();
+        self.streams_mut().for_each(|(_, stream)| stream.leave_out_offsets());
         if !std::mem::replace(&mut self.has_gap, true) {
             self.dead_letters.leave_out_numbers();
         }
@@ -44,7 +48,8 @@ impl QueueMachine {
         let is_old = |at: &u64| *at <= index;
         let held = self.queues.values().map(|queue| queue.indexes().filter(is_old).count());
         let dead = self.dead_letters.indexes().filter(is_old).count();
-        (held.sum::<usize>() + dead) as u64
+        let in_streams = self.streams().map(|(_, stream)| stream.messages_in(&|at| at <= index));
+        (held.sum::<usize>() + dead) as u64 + in_streams.sum::<u64>()
     }
 
     /// Removes all messages whose contents are in entries up to this index. Returns their number by queue. Sessions and
@@ -70,6 +75,11 @@ impl QueueMachine {
             let indexes = queue.lose(is_lost);
             lost.insert(*id, indexes.len() as u64);
             gone.extend(indexes);
+        }
+        let streams: Vec<_> = self.streams_mut().map(|(id, stream)| (id, stream.lose(is_lost, &mut gone))).collect();
+        for (id, messages) in streams {
+            lost.insert(id, messages);
+            self.note_deadline(id);
         }
         for (queue, index) in self.dead_letters.lose(is_lost) {
             *lost.entry(queue).or_default() += 1;

@@ -31,6 +31,8 @@ const FIRST_SNAPSHOT: u8 = 6;
 const SNAPSHOT_WITH_LIMITS: u8 = 7;
 /// The snapshot format that adds the ids of forwarded messages. Only groups that have such ids write it.
 const SNAPSHOT_WITH_FORWARDED: u8 = 8;
+/// The snapshot format that adds streams. Only groups that have one write it.
+const SNAPSHOT_WITH_STREAMS: u8 = 9;
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
 const MANY: usize = 1024;
@@ -70,6 +72,10 @@ pub struct QueueMachine {
     pub(super) turns_away: BTreeMap<QueueId, u64>,
     /// Not in snapshots: an earlier log entry is lost ([`QueueMachine::go_on_after_loss`]).
     pub(super) has_gap: bool,
+    /// Not in snapshots: false if no queue is a stream.
+    pub(super) has_streams: bool,
+    /// Not in snapshots: in a group with streams, where the commands with messages are in the current entry.
+    pub(super) carriers: Vec<u32>,
 }
 
 /// The unsettled deliveries of a consumer, for a gateway that may have missed some.
@@ -100,6 +106,10 @@ impl QueueMachine {
     pub fn in_incarnation(mut self, counter: u32) -> QueueMachine {
         self.dead_letters.begin_incarnation(counter);
         self.queues.values_mut().for_each(|queue| queue.begin_incarnation(counter));
+        for (_, stream) in self.streams_mut().filter(|_| counter > 1) {
+            stream.leave_out_offsets();
+            stream.renew_turns(counter);
+        }
         self
     }
 
@@ -160,7 +170,8 @@ impl QueueMachine {
     /// those that are not running according to the metadata.
     pub fn boots(&self) -> BTreeSet<BootId> {
         let consumers = self.queues.values().flat_map(|queue| queue.positions()).map(|(id, _)| id.boot());
-        self.sequences.boots().map(|(boot, _)| boot).chain(consumers).collect()
+        let named = self.streams().flat_map(|(_, stream)| stream.consumers()).map(|id| id.boot());
+        self.sequences.boots().map(|(boot, _)| boot).chain(consumers).chain(named).collect()
     }
 
     /// Forgets all gateways, for a group that continues in another cluster. Unsettled messages return to their places,
@@ -169,6 +180,7 @@ impl QueueMachine {
     pub fn forget_gateways(&mut self) {
         self.sequences = Sequences::default();
         self.queues.values_mut().for_each(|queue| queue.forget_consumers());
+        self.streams_mut().for_each(|(_, stream)| stream.forget_consumers());
         self.users = Users::default();
     }
 
@@ -190,7 +202,7 @@ impl QueueMachine {
             queue.positions().map(|(consumer, last)| QueueEffect::ConsumerAt { consumer, queue: *id, last })
         });
         let deleted = self.deleted.recent().map(|queue| QueueEffect::QueueDeleted { queue });
-        confirms.chain(replies).chain(positions).chain(deleted).collect()
+        confirms.chain(replies).chain(positions).chain(self.stream_turns()).chain(deleted).collect()
     }
 
     /// Unsettled deliveries of a consumer above a delivery number, at most `limit`. `None` if the consumer does not
@@ -268,6 +280,15 @@ impl QueueMachine {
                 self.version = self.version.max(MachineVersion::QUEUE_LIMITS);
                 self.configure(queue, settings, limits, effects);
             }
+            QueueCommand::ConfigureStream { queue, rules } => {
+                self.version = self.version.max(MachineVersion::STREAMS);
+                self.configure_stream(queue, rules, effects);
+            }
+            QueueCommand::Pack { queue, pack } => self.pack(at, queue, &pack, effects),
+            QueueCommand::Trim { .. }
+            | QueueCommand::JoinStream { .. }
+            | QueueCommand::StoreOffset { .. }
+            | QueueCommand::ResetOffset { .. } => return self.apply_to_stream(command, effects),
             QueueCommand::CheckRoom { queue, messages, bytes } => self.check_room(queue, messages, bytes, effects),
             QueueCommand::Expire => self.end_leases(effects),
             QueueCommand::RenewLeases => self.renew_leases(),
@@ -368,6 +389,7 @@ impl QueueMachine {
                 }
             }
             QueueCommand::Cancel { queue, consumer } => {
+                self.leave_streams(&(consumer..=consumer), effects);
                 let last = self.touch(queue).and_then(|queue| queue.cancel(&consumer));
                 if last.is_some() {
                     self.renew_lease_of(queue);
@@ -398,6 +420,9 @@ impl QueueMachine {
     }
 
     pub(super) fn publish(&mut self, at: MessageRef, id: QueueId, message: &Message, effects: &mut Vec<QueueEffect>) {
+        if self.has_streams && self.append(at, id, message, effects) {
+            return;
+        }
         let (now_ms, version) = (self.time_ms, self.version);
         let Some(queue) = self.touch(id).filter(|queue| !queue.is_duplicate(message)) else { return };
         let held = match version >= MachineVersion::QUEUE_LIMITS {
@@ -430,6 +455,7 @@ impl QueueMachine {
     }
 
     fn close(&mut self, range: RangeInclusive<ConsumerId>, ended_by: EndedBy, effects: &mut Vec<QueueEffect>) {
+        self.leave_streams(&range, effects);
         for id in self.users.queues_of(&self.queues, &range) {
             let mut departed = Departed::default();
             let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.has_consumer_in(&range)) else { continue };
@@ -452,6 +478,7 @@ impl QueueMachine {
         if if_unused && stats.consumers > 0 {
             return QueueReply::InUse;
         }
+        let if_empty = if_empty && self.stream(id).is_none();
         if if_empty && (stats.ready > 0 || self.counts_dead_letters() && self.dead_letters_of(id) > 0) {
             return QueueReply::NotEmpty;
         }
@@ -567,6 +594,7 @@ impl Machine for QueueMachine {
         let (dead_letters, deadline_ms) = (self.dead_letters.last(), self.next_deadline_ms());
         self.advance_time(Stamp::from_bits(entry.time_ms), meta.index);
         self.marks.note(meta.index, self.time_ms);
+        self.prepare_streams(&entry);
         self.may_move = MOVE_AT_ONCE;
         self.wake_messages();
         let due = self.expire_messages(self.time_ms.saturating_sub(1));
@@ -600,6 +628,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if self.streams().next().is_some() => SNAPSHOT_WITH_STREAMS,
             _ if self.has_forwarded() => SNAPSHOT_WITH_FORWARDED,
             version if version >= MachineVersion::QUEUE_LIMITS => SNAPSHOT_WITH_LIMITS,
             _ => FIRST_SNAPSHOT,
@@ -618,16 +647,19 @@ impl Machine for QueueMachine {
             if format >= SNAPSHOT_WITH_FORWARDED {
                 self.encode_forwarded(out);
             }
+            if format >= SNAPSHOT_WITH_STREAMS {
+                self.encode_streams(out);
+            }
         })
     }
 
     fn records(&self) -> usize {
-        let messages = self.queues.values().map(|queue| queue.stats()).map(|stats| stats.ready + stats.unacked);
-        messages.sum::<u64>() as usize
+        let messages = self.queues.values().map(|queue| queue.ready.len() + queue.unacked as usize);
+        messages.chain(self.streams().map(|(_, stream)| stream.records())).sum()
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_FORWARDED, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_STREAMS, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, adrift_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -645,6 +677,9 @@ impl Machine for QueueMachine {
             machine.extend(if has_limits { Codec::decode(input)? } else { Extensions::default() });
             if format >= SNAPSHOT_WITH_FORWARDED {
                 machine.decode_forwarded(input)?;
+            }
+            if format >= SNAPSHOT_WITH_STREAMS {
+                machine.decode_streams(input)?;
             }
             Ok(machine)
         })

@@ -25,6 +25,7 @@ mod restoring;
 mod rotation;
 mod single_active;
 mod state;
+mod stream;
 mod tallies;
 mod usage;
 mod users;
@@ -37,3 +38,7 @@ pub use forwarded::{IDS_KEPT_MS, MOST_IDS, Provenance};
 pub use lengths::Room;
 pub use limits::{Overflow, QueueLimits, Retry};
 pub use machine::{Outstanding, QueueMachine};
+pub use stream::{
+    MOST_NAMES, NamedConsumer, Pack, Packer, Payload, Stream, StreamMessage, StreamStart, StreamSummary, filter_value,
+    stored_size,
+};

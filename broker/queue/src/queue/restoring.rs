@@ -64,7 +64,9 @@ impl QueueMachine {
     ) {
         let (now_ms, version) = (self.time_ms(), self.version());
         let is_next = |queue: &&mut Box<Queue>| queue.restore != Restore::Ended && position == queue.ready.len() as u64;
-        let Some(queue) = self.queues.get_mut(&id).filter(is_next) else { return };
+        let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.stream.is_none()).filter(is_next) else {
+            return;
+        };
         let held = match version >= MachineVersion::QUEUE_LIMITS {
             true => {
                 queue.restore = Restore::UnderWay;

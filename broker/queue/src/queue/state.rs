@@ -12,6 +12,7 @@ use super::limits::QueueLimits;
 use super::ready::ReadyLine;
 use super::restoring::Restore;
 use super::rotation::{Place, Rotation};
+use super::stream::Stream;
 use super::usage::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, GroupId, MessageRef, QueueId};
@@ -42,6 +43,8 @@ pub(super) struct Queue {
     pub(super) active_consumer: Option<ConsumerId>,
     pub(super) known_values: KnownValues,
     pub(super) forwarded: Forwarded,
+    /// A stream has its messages here, and none in `ready`.
+    pub(super) stream: Option<Box<Stream>>,
     /// Not in snapshots.
     pub(super) activity: Activity,
     /// Not in snapshots.
@@ -90,6 +93,7 @@ impl Queue {
             active_consumer: None,
             known_values: KnownValues::default(),
             forwarded: Forwarded::default(),
+            stream: None,
             activity: Activity::default(),
             usage: Usage::default(),
             noted_deadline_ms: 0,
@@ -102,6 +106,9 @@ impl Queue {
     }
 
     pub(super) fn stats(&self) -> QueueStats {
+        if let Some(stream) = &self.stream {
+            return QueueStats { ready: stream.messages(), ready_bytes: stream.bytes(), ..QueueStats::default() };
+        }
         QueueStats {
             ready: self.ready.len() as u64,
             ready_bytes: self.ready.bytes(),
@@ -412,6 +419,15 @@ impl Queue {
     /// Deletes the queue and cancels its consumers. Adds the index of the log entry of each message to `gone`.
     pub(super) fn dissolve(mut self, gone: &mut Vec<u64>, effects: &mut Vec<QueueEffect>) {
         self.purge(gone);
+        if let Some(stream) = &self.stream {
+            let (queue, reason) = (self.id, CancelReason::QueueDeleted);
+            gone.extend(stream.indexes());
+            effects.extend(stream.consumers().map(|consumer| QueueEffect::ConsumerCancelled {
+                consumer,
+                queue,
+                reason,
+            }));
+        }
         for (id, consumer) in &self.consumers {
             gone.extend(consumer.unacked.iter().map(|one| one.message.at.index));
             if !consumer.cancelled {

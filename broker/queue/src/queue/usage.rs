@@ -78,8 +78,11 @@ impl Queue {
 
 impl QueueMachine {
     /// The size of the bodies of a queue's ready messages, and that of its unsettled ones. Messages that were stored
-    /// before [`crate::MachineVersion::DETAILED_REPORTS`] count with their properties.
+    /// before [`crate::MachineVersion::DETAILED_REPORTS`] count with their properties, as do those of streams.
     pub fn body_bytes(&self, queue: QueueId) -> (u64, u64) {
+        if let Some(stream) = self.stream(queue) {
+            return (stream.bytes(), 0);
+        }
         self.queues.get(&queue).map_or((0, 0), |queue| (queue.ready.body_bytes(), queue.unacked_body_bytes))
     }
 

@@ -1,0 +1,182 @@
+//! The streams led here: they get their rules from the metadata, and their chunks of small payloads are packed.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::Bytes;
+use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
+use holdfast_queue::queue::{Packer, QueueCommand};
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::leaders::Leaders;
+use crate::leaders::contents::Unread;
+use crate::leaders::reads::Asked;
+use crate::seam::Severity;
+
+/// The most streams that are packed at the same time, one chunk each.
+const PACKED_AT_ONCE: usize = 4;
+/// A pack that is not applied after this time no longer keeps other chunks waiting.
+const WAIT_FOR_PACK: Duration = Duration::from_secs(10);
+
+enum Step {
+    Reading(Packer),
+    Proposed { until: Instant },
+}
+
+/// The packing of one chunk.
+struct Job {
+    queue: QueueId,
+    first: u64,
+    step: Step,
+}
+
+#[derive(Default)]
+pub(crate) struct Packing {
+    /// The streams that may have a chunk to pack, in turn.
+    waiting: VecDeque<(GroupId, QueueId)>,
+    jobs: BTreeMap<GroupId, Job>,
+    /// The offset below which each group's chunks were tried in this term. A chunk that cannot be packed, for example
+    /// because a payload is being repaired, is left to the next term.
+    tried: BTreeMap<GroupId, u64>,
+}
+
+impl Packing {
+    /// Called when a leadership begins or ends.
+    pub(super) fn forget(&mut self, group: GroupId) {
+        self.waiting.retain(|(waiting, _)| *waiting != group);
+        self.jobs.remove(&group);
+        self.tried.remove(&group);
+    }
+
+    fn line_up(&mut self, group: GroupId, queue: QueueId) {
+        if !self.jobs.contains_key(&group) && !self.waiting.contains(&(group, queue)) {
+            self.waiting.push_back((group, queue));
+        }
+    }
+
+    fn end_job(&mut self, group: GroupId) {
+        if let Some(job) = self.jobs.remove(&group) {
+            self.line_up(group, job.queue);
+        }
+    }
+}
+
+impl Leaders {
+    /// The commands that give a group's streams their rules from the metadata. The rules are recorded as proposed.
+    pub(super) fn streams_to_configure(&mut self, group: GroupId, cluster: &Cluster) -> Vec<QueueCommand> {
+        let machine = cluster.host.as_ref().and_then(|host| host.machine(group)?.queue());
+        let (Some(meta), Some(machine)) = (cluster.metadata(), machine) else { return Vec::new() };
+        let (Some(info), Some(leading)) = (meta.group(group), self.leaderships.led.get_mut(&group)) else {
+            return Vec::new();
+        };
+        let changed = info.queues.iter().filter_map(|&queue| {
+            let rules = meta.stream_rules(queue)?;
+            let last = leading.stream_rules.insert(queue, rules).or_else(|| Some(machine.stream(queue)?.rules()));
+            (last != Some(rules)).then_some(QueueCommand::ConfigureStream { queue, rules })
+        });
+        changed.collect()
+    }
+
+    /// Takes up the packing that the group's last leader has left.
+    pub(super) fn take_over_packing(&mut self, group: GroupId, cluster: &Cluster) {
+        let streams = self.queue_machine(group, cluster).into_iter().flat_map(|machine| machine.streams());
+        let loose = streams.filter(|(_, stream)| stream.next_to_pack(0).is_some()).map(|(queue, _)| queue);
+        for queue in loose.collect::<Vec<_>>() {
+            self.packing.line_up(group, queue);
+        }
+    }
+
+    /// Called when a chunk of a stream was closed or packed.
+    pub(super) fn pack_due(&mut self, group: GroupId, queue: QueueId, cluster: &mut Cluster, cx: &mut Cx) {
+        if self.packing.jobs.get(&group).is_some_and(|job| !self.is_loose(group, job, cluster)) {
+            self.packing.end_job(group);
+        }
+        self.packing.line_up(group, queue);
+        self.begin_jobs(cluster, cx);
+    }
+
+    /// Tells whether the job's chunk is neither packed nor dropped.
+    fn is_loose(&self, group: GroupId, job: &Job, cluster: &Cluster) -> bool {
+        let stream = self.queue_machine(group, cluster).and_then(|machine| machine.stream(job.queue));
+        stream.is_some_and(|stream| stream.next_to_pack(job.first) == Some(job.first))
+    }
+
+    pub(crate) fn tick_packing(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        let is_late = |job: &Job| matches!(job.step, Step::Proposed { until } if until <= cx.now);
+        let over =
+            self.packing.jobs.iter().filter(|(group, job)| is_late(job) || !self.is_loose(**group, job, cluster));
+        for group in over.map(|(group, _)| *group).collect::<Vec<_>>() {
+            self.packing.end_job(group);
+        }
+        self.begin_jobs(cluster, cx);
+    }
+
+    fn begin_jobs(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        // A job that fails at once lines up again, and is not continued before the next call.
+        for _ in 0..self.packing.waiting.len() {
+            if self.packing.jobs.len() >= PACKED_AT_ONCE || cluster.is_at_rest(cx) {
+                return;
+            }
+            let Some((group, queue)) = self.packing.waiting.pop_front() else { return };
+            let from = self.packing.tried.get(&group).copied().unwrap_or_default();
+            let stream = self.queue_machine(group, cluster).and_then(|machine| machine.stream(queue));
+            let packer = stream.and_then(|stream| stream.packer(stream.next_to_pack(from)?));
+            let Some(packer) = packer.filter(|_| self.leaderships.is_adopted(group)) else { continue };
+            let first = packer.first();
+            self.packing.tried.insert(group, first + 1);
+            self.packing.jobs.insert(group, Job { queue, first, step: Step::Reading(packer) });
+            self.go_on_packing(group, cluster, cx);
+        }
+    }
+
+    /// Adds the payloads that are at hand to the group's pack. Then proposes the pack, or has more payloads read.
+    pub(super) fn go_on_packing(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(mut job) = self.packing.jobs.remove(&group) else { return };
+        if !self.is_loose(group, &job, cluster) {
+            return self.packing.line_up(group, job.queue);
+        }
+        if let Step::Reading(mut packer) = job.step {
+            job.step = match self.fill(group, &mut packer, cluster, cx) {
+                Err(Unread::Lost) => return self.packing.line_up(group, job.queue),
+                Err(Unread::OnDisk) => {
+                    let missing = packer.missing().map(|index| MessageRef { index, sub: 0 });
+                    self.read_for(Asked::Pack { group }, missing, cluster, cx);
+                    Step::Reading(packer)
+                }
+                Ok(()) if cluster.is_at_rest(cx) => {
+                    self.packing.tried.insert(group, job.first);
+                    return self.packing.line_up(group, job.queue);
+                }
+                Ok(()) => {
+                    let pack = Box::new(packer.finish());
+                    self.propose_alone(group, QueueCommand::Pack { queue: job.queue, pack }, cluster, cx);
+                    Step::Proposed { until: cx.now + WAIT_FOR_PACK }
+                }
+            };
+        }
+        self.packing.jobs.insert(group, job);
+    }
+
+    fn fill(&self, group: GroupId, packer: &mut Packer, cluster: &mut Cluster, cx: &mut Cx) -> Result<(), Unread> {
+        loop {
+            let Some(index) = packer.missing().next() else { return Ok(()) };
+            if let Err(error) = packer.add(&self.payload_to_pack(group, index, cluster, cx)?) {
+                cx.event_about(group, Severity::Error, format!("entry {index} of the stream is damaged: {error}"));
+                return Err(Unread::Lost);
+            }
+        }
+    }
+
+    /// A chunk has thousands of payloads, so even those in the cache of the operating system are read on another thread.
+    fn payload_to_pack(&self, group: GroupId, index: u64, cluster: &mut Cluster, cx: &mut Cx) -> Result<Bytes, Unread> {
+        let host = cluster.host.as_ref().ok_or(Unread::Lost)?;
+        let Some(location) = host.place_on_disk(group, index) else {
+            return host.payload_now(group, index).map_err(|_| Unread::Lost);
+        };
+        self.reads.payload(&location).ok_or(Unread::OnDisk)?.map_err(|error| {
+            cluster.payload_lost(group, index, location, &error, cx);
+            Unread::Lost
+        })
+    }
+}

@@ -1,0 +1,73 @@
+//! Checks a stream: its state against itself, and its payloads against its checksums.
+
+use super::chunk::Chunk;
+use super::payload::crc_with;
+use super::state::Stream;
+use crate::codec::{Codec, Writer};
+use bytes::Bytes;
+
+impl Stream {
+    /// A checksum of all messages and their offsets, from the checksums of the chunks. Packing does not change it.
+    pub fn checksum(&self) -> u32 {
+        let mut out = Writer::default();
+        self.chunks.iter().for_each(|chunk| ((chunk.first, chunk.count), (chunk.bytes, chunk.crc)).encode(&mut out));
+        crc32c::crc32c(out.as_slice())
+    }
+
+    /// Reads all messages, and compares them with the checksums of their chunks. `read` gives the payload of the entry
+    /// with an index.
+    ///
+    /// # Errors
+    /// Names the first offsets whose messages cannot be read or have changed.
+    pub fn check(&self, mut read: impl FnMut(u64) -> Result<Bytes, String>) -> Result<(), String> {
+        let mut head = Vec::new();
+        for chunk in &self.chunks {
+            let offsets = || format!("offsets {} to {}", chunk.first, chunk.end() - 1);
+            let mut crc = 0;
+            for payload in self.payloads_of(chunk) {
+                let entry = read(payload.index);
+                let messages = entry.and_then(|entry| payload.messages(&entry).map_err(|error| error.to_string()));
+                let messages = messages.map_err(|why| format!("{}, entry {}: {why}", offsets(), payload.index))?;
+                crc = messages.iter().fold(crc, |crc, one| crc_with(crc, &one.message, &mut head));
+            }
+            if let Some(expected) = chunk.crc.filter(|expected| *expected != crc) {
+                return Err(format!("{}: the messages have the checksum {crc:08x}, not {expected:08x}", offsets()));
+            }
+        }
+        Ok(())
+    }
+
+    pub(in crate::queue) fn check_invariants(&self) -> Result<(), String> {
+        let mut payloads = self.payloads.iter();
+        let (mut end, mut last_ms) = (0, 0);
+        let mut before = self.chunks.front().map_or(0, |chunk| chunk.before);
+        for chunk in &self.chunks {
+            let mut found = Chunk { first: chunk.first, ..Chunk::default() };
+            for payload in payloads.by_ref().take(chunk.payloads as usize) {
+                if payload.first != found.end() || payload.arrived_ms > chunk.last_ms {
+                    return Err(format!("{payload:?} does not fit into {chunk:?}"));
+                }
+                found.add(&payload);
+            }
+            let sums = |chunk: &Chunk| (chunk.count, chunk.payloads, chunk.bytes);
+            if sums(&found) != sums(chunk) || chunk.count == 0 {
+                return Err(format!("{chunk:?} has payloads with the sums {:?}", sums(&found)));
+            }
+            if chunk.first < end || chunk.last_ms < last_ms || chunk.before != before {
+                return Err(format!("{chunk:?} does not follow the chunk before it"));
+            }
+            (end, last_ms, before) = (chunk.end(), chunk.last_ms, before + u64::from(chunk.count));
+        }
+        if let Some(payload) = payloads.next() {
+            return Err(format!("{payload:?} belongs to no chunk"));
+        }
+        if end.max(self.floor) > self.next || self.open_since_ms.is_some() && end != self.next {
+            return Err(format!("its next offset is {}, but its chunks end at {end}", self.next));
+        }
+        let bytes: u64 = self.chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum();
+        if bytes != self.bytes || !self.worth_packing().eq(self.loose.iter().copied()) {
+            return Err("its size or its list of chunks to pack does not agree with the chunks".to_owned());
+        }
+        self.check_names()
+    }
+}

@@ -1,0 +1,65 @@
+//! Chunks: the pieces in which a stream is packed, filtered, checked and dropped.
+
+use super::filter::Filter;
+use super::payload::Payload;
+use crate::codec::{Codec, DecodeError, Reader, Writer};
+
+/// A chunk has at most this many bytes, unless it has only one message.
+pub(super) const CHUNK_BYTES: u64 = 1 << 20;
+pub(super) const CHUNK_PAYLOADS: u32 = 4096;
+/// The longest time between the first and the last message of a chunk.
+pub(super) const CHUNK_MS: u64 = 3_600_000;
+/// A chunk has at most this part of the age and of the size that its stream keeps.
+pub(super) const CHUNKS_PER_LIMIT: u64 = 16;
+/// A chunk is packed if its payloads are smaller than this on average.
+const SMALL_PAYLOAD: u64 = 32 << 10;
+
+/// Messages with consecutive offsets.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Chunk {
+    pub(super) first: u64,
+    pub(super) count: u32,
+    /// The number of its [`Payload`] records.
+    pub(super) payloads: u32,
+    pub(super) bytes: u32,
+    /// The CRC-32C of the encoded messages. `None` for what is left of a chunk that has lost payloads.
+    pub(super) crc: Option<u32>,
+    /// Group time from which its age counts: the arrival of its last message, or later.
+    pub(super) last_ms: u64,
+    pub(super) filter: Filter,
+    /// Derived: the number of messages in earlier chunks, plus a number that is the same for all chunks.
+    pub(super) before: u64,
+}
+
+impl Chunk {
+    pub(super) fn end(&self) -> u64 {
+        self.first + u64::from(self.count)
+    }
+
+    pub(super) fn is_worth_packing(&self) -> bool {
+        self.crc.is_some() && self.payloads > 1 && u64::from(self.bytes) < u64::from(self.payloads) * SMALL_PAYLOAD
+    }
+
+    pub(super) fn add(&mut self, payload: &Payload) {
+        self.count += payload.count;
+        self.bytes += payload.bytes;
+        self.payloads += 1;
+    }
+}
+
+impl Codec for Chunk {
+    fn encode(&self, out: &mut Writer) {
+        (self.first, self.count).encode(out);
+        (self.payloads, self.bytes).encode(out);
+        (self.crc, self.last_ms).encode(out);
+        self.filter.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (first, count): (u64, u32) = Codec::decode(input)?;
+        first.checked_add(u64::from(count)).ok_or(DecodeError::Invalid("a chunk ends beyond the last offset"))?;
+        let (payloads, bytes) = Codec::decode(input)?;
+        let (crc, last_ms) = Codec::decode(input)?;
+        Ok(Chunk { first, count, payloads, bytes, crc, last_ms, filter: Codec::decode(input)?, before: 0 })
+    }
+}

@@ -1,0 +1,36 @@
+//! Streams: queues that keep their messages, each under an offset, until retention takes them.
+//!
+//! The machine keeps nothing for each message. It knows which log entries hold which offsets ([`Payload`]), and groups
+//! them into chunks. Readers are not part of the state, unless they have a name.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `state` | a stream, and how messages are added to it |
+//! | `chunk`, `payload` | its two kinds of records; the messages in the bytes of a payload |
+//! | `reading` | from an offset or a time to the payloads; the summary |
+//! | `filter` | the filter values of messages, and what a chunk knows of them |
+//! | `packing` | replaces the many small payloads of a chunk by one |
+//! | `retention` | drops chunks by age, by size and on request |
+//! | `recovery` | the jump of offsets, and lost payloads |
+//! | `named` | named consumers: their stored offsets, and whose turn it is |
+//! | `commands` | what the machine of the group does with its streams |
+//! | `checks` | invariants, and the comparison of payloads with checksums |
+
+mod checks;
+mod chunk;
+mod commands;
+mod filter;
+mod named;
+mod packing;
+mod payload;
+mod reading;
+mod recovery;
+mod retention;
+mod state;
+
+pub use filter::filter_value;
+pub use named::{MOST_NAMES, NamedConsumer};
+pub use packing::{Pack, Packer};
+pub use payload::{Payload, StreamMessage, stored_size};
+pub use reading::{StreamStart, StreamSummary};
+pub use state::Stream;

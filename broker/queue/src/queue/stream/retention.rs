@@ -1,0 +1,64 @@
+//! Retention drops whole chunks from the front of a stream, and is never early:
+//!
+//! - By age: once the last message of the chunk is older than the limit.
+//! - By size: once the later chunks alone have the size of the limit. The messages that were written last stay, so
+//!   that readers at the end get them whatever the limit is.
+//! - On request: once all its messages are trimmed.
+//!
+//! A chunk that is due gives its queue a deadline, as a message with a time to live does.
+
+use super::reading::StreamStart;
+use super::state::Stream;
+#[cfg(feature = "mutants")]
+use crate::mutants::{Mutant, is_planted};
+
+/// The earliest deadline, since 0 stands for none.
+const AT_ONCE: u64 = 1;
+
+impl Stream {
+    /// Group time at which the first chunk is dropped.
+    pub(in crate::queue) fn deadline_ms(&self) -> Option<u64> {
+        let chunk = self.chunks.front()?;
+        let rest = self.bytes - u64::from(chunk.bytes);
+        #[cfg(feature = "mutants")]
+        let rest = if is_planted(Mutant::RetentionEarly) { self.bytes } else { rest };
+        let is_excess = self.rules.max_bytes.is_some_and(|most| rest >= most) && chunk.end() <= self.last_entry.1;
+        if is_excess || chunk.end() <= self.floor {
+            return Some(AT_ONCE);
+        }
+        self.rules.max_age_ms.map(|age_ms| chunk.last_ms.saturating_add(age_ms).saturating_add(1))
+    }
+
+    /// Drops the chunks that are due at `up_to_ms`, until `may_move` payloads are gone. Adds the index of each payload
+    /// to `gone`.
+    pub(in crate::queue) fn expire(&mut self, up_to_ms: u64, may_move: &mut usize, gone: &mut Vec<u64>) {
+        while *may_move > 0
+            && self.deadline_ms().is_some_and(|at_ms| at_ms <= up_to_ms)
+            && let Some(chunk) = self.chunks.pop_front()
+        {
+            gone.extend((0..chunk.payloads).filter_map(|_| self.payloads.pop_first()).map(|payload| payload.index));
+            *may_move = may_move.saturating_sub(chunk.payloads as usize);
+            self.bytes -= u64::from(chunk.bytes);
+            self.loose.remove(&chunk.first);
+        }
+        if self.chunks.is_empty() {
+            self.open_since_ms = None;
+        }
+    }
+
+    /// Removes the messages before a place, and returns their number.
+    pub(super) fn trim(&mut self, before: StreamStart) -> u64 {
+        let messages = self.messages();
+        self.floor = self.locate(before);
+        messages - self.messages()
+    }
+
+    /// Called when the group's time has jumped at the end of a drift. The jump does not count towards the age of the
+    /// messages that arrived adrift.
+    pub(in crate::queue) fn postpone(&mut self, by_ms: u64) {
+        let Some(from) = self.adrift_from.take() else { return };
+        for chunk in self.chunks.iter_mut().rev().take_while(|chunk| chunk.end() > from) {
+            chunk.last_ms = chunk.last_ms.saturating_add(by_ms);
+        }
+    }
+}

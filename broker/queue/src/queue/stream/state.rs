@@ -1,0 +1,180 @@
+//! A stream, and how messages are added to it.
+
+use super::chunk::{CHUNK_BYTES, CHUNK_MS, CHUNK_PAYLOADS, CHUNKS_PER_LIMIT, Chunk};
+use super::named::Names;
+use super::payload::{Payload, crc_with, stored_size};
+use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
+use crate::meta::StreamRules;
+use crate::packed::PackedMap;
+use std::collections::{BTreeSet, VecDeque};
+
+codec_struct! {
+    StreamRules { max_age_ms, max_bytes, filter_bytes, partition }
+}
+
+/// The state of a stream. Its offsets ascend, with gaps only after a recovery or a restore.
+#[derive(Clone, Debug)]
+pub struct Stream {
+    pub(super) rules: StreamRules,
+    pub(super) chunks: VecDeque<Chunk>,
+    /// Those of all chunks. None belongs to two chunks.
+    pub(super) payloads: PackedMap<Payload>,
+    /// The offset of the next message.
+    pub(super) next: u64,
+    /// Messages below this offset were trimmed. Their chunk stays until all its messages are.
+    pub(super) floor: u64,
+    /// The index of the last entry that has added messages, and the offset of the first of them.
+    pub(super) last_entry: (u64, u64),
+    /// The arrival of the first message of the last chunk, while that chunk takes more.
+    pub(super) open_since_ms: Option<u64>,
+    /// The first message that arrived while the group was adrift.
+    pub(super) adrift_from: Option<u64>,
+    /// Offsets from `next` on may have named other messages. The next entry skips them.
+    pub(super) must_jump: bool,
+    pub(super) names: Names,
+    /// Derived: the size of all chunks.
+    pub(super) bytes: u64,
+    /// Derived: the first offsets of the closed chunks that are worth packing.
+    pub(super) loose: BTreeSet<u64>,
+    /// Not in snapshots: a buffer for checksums.
+    head: Vec<u8>,
+}
+
+/// The command that brings a message, and when it does.
+#[derive(Clone, Copy)]
+pub(super) struct Arrival {
+    pub(super) index: u64,
+    /// As [`Payload::skip`].
+    pub(super) position: u32,
+    pub(super) now_ms: u64,
+    pub(super) is_adrift: bool,
+}
+
+impl Stream {
+    pub(super) fn new(rules: StreamRules) -> Stream {
+        Stream {
+            rules,
+            chunks: VecDeque::new(),
+            payloads: PackedMap::default(),
+            next: 0,
+            floor: 0,
+            last_entry: (0, 0),
+            open_since_ms: None,
+            adrift_from: None,
+            must_jump: false,
+            names: Names::default(),
+            bytes: 0,
+            loose: BTreeSet::new(),
+            head: Vec::new(),
+        }
+    }
+
+    /// Gives a message the next offset. True if it begins a new [`Payload`].
+    pub(super) fn append(&mut self, message: &Message, arrival: Arrival) -> bool {
+        let Arrival { index, position, now_ms, is_adrift } = arrival;
+        let (offset, bytes) = (self.next, stored_size(message));
+        if !self.has_room(bytes, now_ms) {
+            self.close_chunk();
+            let before = self.chunks.back().map_or(0, |last| last.before + u64::from(last.count));
+            self.chunks.push_back(Chunk { first: offset, crc: Some(0), before, ..Chunk::default() });
+            self.open_since_ms = Some(now_ms);
+        }
+        let Some(chunk) = self.chunks.back_mut() else { return false };
+        let goes_on = |last: &Payload| chunk.count > 0 && last.index == index && last.skip + last.count == position;
+        let last = self.payloads.last().filter(goes_on).and_then(|last| self.payloads.get_mut(&last.first));
+        let is_new = last.is_none();
+        match last {
+            Some(last) => (last.count, last.bytes) = (last.count + 1, last.bytes + bytes),
+            None => {
+                let payload = Payload { first: offset, count: 1, index, skip: position, bytes, arrived_ms: now_ms };
+                self.payloads.insert(payload);
+            }
+        }
+        chunk.count += 1;
+        chunk.payloads += u32::from(is_new);
+        chunk.bytes += bytes;
+        chunk.crc = chunk.crc.map(|crc| crc_with(crc, message, &mut self.head));
+        chunk.last_ms = now_ms;
+        chunk.filter.add(message, self.rules.filter_bytes);
+        self.bytes += u64::from(bytes);
+        self.next += 1;
+        if self.last_entry.0 != index {
+            self.last_entry = (index, offset);
+        }
+        if is_adrift {
+            self.adrift_from.get_or_insert(offset);
+        }
+        is_new
+    }
+
+    /// Whether the last chunk takes a message of this size.
+    fn has_room(&self, bytes: u32, now_ms: u64) -> bool {
+        let Some((chunk, since_ms)) = self.chunks.back().zip(self.open_since_ms) else { return false };
+        let most = |limit: Option<u64>, most: u64| limit.map_or(most, |limit| most.min(limit / CHUNKS_PER_LIMIT));
+        u64::from(chunk.bytes) + u64::from(bytes) <= most(self.rules.max_bytes, CHUNK_BYTES)
+            && now_ms.saturating_sub(since_ms) <= most(self.rules.max_age_ms, CHUNK_MS)
+            && chunk.payloads < CHUNK_PAYLOADS
+    }
+
+    pub(super) fn close_chunk(&mut self) {
+        let was_open = self.open_since_ms.take().is_some();
+        self.loose.extend(self.chunks.back().filter(|last| was_open && last.is_worth_packing()).map(|last| last.first));
+    }
+
+    pub(super) fn payloads_of(&self, chunk: &Chunk) -> impl Iterator<Item = Payload> {
+        self.payloads.from(chunk.first).take(chunk.payloads as usize)
+    }
+
+    /// For each [`Payload`], the index of its entry.
+    pub(in crate::queue) fn indexes(&self) -> impl Iterator<Item = u64> {
+        self.payloads.iter().map(|payload| payload.index)
+    }
+
+    /// The number of records in a snapshot.
+    pub(in crate::queue) fn records(&self) -> usize {
+        self.chunks.len() + self.payloads.len()
+    }
+
+    /// Computes the derived fields from the chunks.
+    pub(super) fn derive(&mut self) {
+        let mut before = 0;
+        for chunk in &mut self.chunks {
+            chunk.before = before;
+            before += u64::from(chunk.count);
+        }
+        self.bytes = self.chunks.iter().map(|chunk| u64::from(chunk.bytes)).sum();
+        self.loose = self.worth_packing().collect();
+    }
+
+    pub(super) fn worth_packing(&self) -> impl Iterator<Item = u64> {
+        let closed = self.chunks.len().saturating_sub(usize::from(self.open_since_ms.is_some()));
+        self.chunks.range(..closed).filter(|chunk| chunk.is_worth_packing()).map(|chunk| chunk.first)
+    }
+}
+
+impl Codec for Stream {
+    fn encode(&self, out: &mut Writer) {
+        self.rules.encode(out);
+        out.varint(self.chunks.len() as u64);
+        self.chunks.iter().for_each(|chunk| chunk.encode(out));
+        self.payloads.encode(out);
+        (self.next, self.floor).encode(out);
+        self.last_entry.encode(out);
+        (self.open_since_ms, self.adrift_from).encode(out);
+        self.must_jump.encode(out);
+        self.names.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut stream = Stream::new(Codec::decode(input)?);
+        stream.chunks = Vec::decode(input)?.into();
+        stream.payloads = Codec::decode(input)?;
+        (stream.next, stream.floor) = Codec::decode(input)?;
+        stream.last_entry = Codec::decode(input)?;
+        (stream.open_since_ms, stream.adrift_from) = Codec::decode(input)?;
+        stream.must_jump = Codec::decode(input)?;
+        stream.names = Codec::decode(input)?;
+        stream.derive();
+        Ok(stream)
+    }
+}
