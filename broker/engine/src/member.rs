@@ -9,6 +9,7 @@ mod links;
 mod messages;
 mod replicas;
 mod service;
+mod streams;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::ids::{BootId, GroupId};
@@ -181,6 +182,7 @@ impl Member {
                     host.handle_encoded(encoded, self.cx.now);
                 }
             }
+            Input::Read(read) if read.is_for_stream() => self.stream_payloads_read(read),
             Input::Read(read) => self.leaders.payloads_read(read, &mut self.cluster, &mut self.cx),
             Input::PasswordChecked { token, ok } => self.clients.password_checked(token, ok, &mut self.cx),
             Input::Admin { request, body } => self.admin(request, body),
@@ -212,6 +214,8 @@ impl Member {
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
+            any |= self.leaders.tell_stream_ends(&mut self.cluster, &mut self.cx);
+            any |= self.clients.serve_readers(&mut self.cluster, &mut self.cx);
             any |= self.drive_links();
             any |= self.clients.pump_clients(&mut self.cluster, &mut self.cx);
             any |= self.limit_uses();
@@ -277,6 +281,8 @@ impl Member {
             self.leaders.tick_deadlines(&mut self.cluster, &mut self.cx);
             self.leaders.tick_packing(&mut self.cluster, &mut self.cx);
             self.clients.tick_consumers(&mut self.cluster, &mut self.cx);
+            self.clients.tick_streams(&mut self.cluster, &mut self.cx);
+            self.leaders.stream_ends.tick(self.cx.now);
             self.clients.tick_shared_prefetches(&mut self.cluster, &mut self.cx);
             self.clients.tick_clients(&self.cx);
             self.clients.tick_timeouts(&self.cluster, &self.cx);

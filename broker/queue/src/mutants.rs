@@ -131,6 +131,12 @@ pub enum Mutant {
     RetentionEarly,
     /// A new named consumer becomes active, and the active one is not told.
     TwoActiveOfName,
+    /// A gateway whose replica of a stream is behind begins a reader at that replica's end.
+    BehindReplicaClamps,
+    /// Readers go to the end of their gateway's replica, not only to the end that the leader has told.
+    ReadsPastTheEnd,
+    /// A named consumer's offset is stored after its highest acknowledgement, not at its lowest unsettled message.
+    HighestAckStored,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

@@ -55,6 +55,8 @@ const MOST_RESTLESS_TICKS: u32 = 1_000;
 const ENCODING_US: [u64; 5] = [500, 40_000, 3_000, 900_000, 12_000];
 /// How long it takes to read messages that were paged out; the values are used in turn.
 const READING_US: [u64; 9] = [300, 5_000, 100, 1_000, 300_000, 200, 2_000, 100, 20_000];
+/// The same in the lane for streams. After the longest time, the gateway has turned to another replica.
+const STREAM_READING_US: [u64; 11] = [300, 5_000, 100, 1_000, 300_000, 200, 2_000, 100, 20_000, 400, 2_500_000];
 
 /// An event on the agenda of a run.
 #[derive(Debug)]
@@ -598,7 +600,8 @@ impl World {
             }
             Output::Read(reading) => {
                 let life = self.processes[member].life;
-                let takes_us = READING_US[self.steps as usize % READING_US.len()];
+                let times: &[u64] = if reading.is_for_stream() { &STREAM_READING_US } else { &READING_US };
+                let takes_us = times[self.steps as usize % times.len()];
                 self.schedule(self.now_us + takes_us, Event::Read { member, life, reading });
             }
             Output::CheckPassword { token, hash, password } => {

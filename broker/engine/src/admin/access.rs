@@ -194,6 +194,9 @@ impl Member {
                 let wanted = Wanted::Messages { request };
                 return self.ask_leader((&vhost, &name, &user), question, wanted).map(|()| None);
             }
+            ManagementAction::ReadStream { vhost, name, user, from, count } => {
+                return self.read_stream_page(request, (&vhost, &name, &user), (from, count)).map(|()| None);
+            }
             ManagementAction::Reach { vhost, name, user, messages } => {
                 let question = |queue| Question::Reach { queue, messages };
                 return self.ask_leader((&vhost, &name, &user), question, Wanted::Reach { request }).map(|()| None);
@@ -237,6 +240,11 @@ impl Member {
         let Some((meta, queue, group)) = found else {
             return Err(missing(format!("there is no queue '{name}' in vhost '{vhost}'")));
         };
+        if meta.is_stream(queue) {
+            return Err(bad(format!(
+                "'{name}' in vhost '{vhost}' is a stream, which cannot be purged: trim it instead"
+            )));
+        }
         self.cluster.need_leader(meta, queue)?;
         self.clients.ask(group, QueueCommand::Purge { queue }, Waiter::Admin(request), &mut self.cluster);
         Ok(())

@@ -143,6 +143,8 @@ pub mod manage {
         Members -> admin::MembersReport: ManagementReply::Members(report) => report;
         Messages { vhost: String, name: String, user: String, skip: u64, count: u64 } -> Vec<admin::WaitingMessage>:
             ManagementReply::Messages(messages) => messages;
+        ReadStream { vhost: String, name: String, user: String, from: admin::StreamStart, count: u64 } -> admin::StreamPage:
+            ManagementReply::StreamPage(page) => page;
         Reach { vhost: String, name: String, user: String, messages: Vec<MessageRef> } -> u64:
             ManagementReply::Reach(reach) => reach;
         Route { vhost: String, exchange: String, routing_key: String, headers: Arguments } -> Vec<String>:

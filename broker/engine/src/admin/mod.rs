@@ -6,7 +6,7 @@
 //! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
 //! permissions, and `link_parameters` lists what defines shovels and federation. `effort` tells the driver
 //! which requests are much work, and `ask` which reply each request gets. `dry_run` makes changes in a copy of the
-//! metadata.
+//! metadata. `stream_pages` checks a request for the messages of a stream.
 
 mod access;
 mod access_reports;
@@ -23,6 +23,7 @@ mod message_paths;
 mod queue_reports;
 mod reports;
 pub(crate) mod requests;
+mod stream_pages;
 mod zone_faults;
 mod zone_risks;
 
@@ -34,6 +35,7 @@ pub use crate::api::{
     QueueReport, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which,
     ZoneFault,
 };
+pub use crate::api::{ShownMessage, StreamPage, StreamStart};
 pub use crate::figures::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,

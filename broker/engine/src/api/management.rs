@@ -8,7 +8,7 @@ use holdfast_queue::meta::{
     ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
 };
 
-use crate::api::QueueReport;
+use crate::api::{QueueReport, StreamPage, StreamStart};
 use crate::figures::{
     ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, OwnLink,
     PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
@@ -153,6 +153,14 @@ pub enum ManagementAction {
         name: String,
         user: String,
         skip: u64,
+        count: u64,
+    },
+    /// Returns up to `count` messages of a stream, but at most 100, if `user` may read them.
+    ReadStream {
+        vhost: String,
+        name: String,
+        user: String,
+        from: StreamStart,
         count: u64,
     },
     /// Returns how many messages a consumer must take from a queue to get all of `messages` that are still ready; 0 if
@@ -306,6 +314,7 @@ pub enum ManagementReply {
     OwnQueues(Vec<OwnQueue>),
     Members(MembersReport),
     Messages(Vec<WaitingMessage>),
+    StreamPage(StreamPage),
     Reach(u64),
     /// Names of queues.
     Route(Vec<String>),

@@ -6,6 +6,7 @@
 //! | `management` | the requests and replies of the management API |
 //! | `barrier`, `manifest` | the request for a backup's cut, and its result; what a backup contains |
 //! | `queue_plan` | the plan for a forced recovery of queues |
+//! | `stream_pages` | messages of a stream, as people see them |
 //! | `alarms` | the alarms of a member |
 
 pub(crate) mod alarms;
@@ -13,6 +14,7 @@ pub(crate) mod barrier;
 mod management;
 pub(crate) mod manifest;
 pub(crate) mod queue_plan;
+mod stream_pages;
 
 use std::collections::BTreeMap;
 
@@ -26,6 +28,9 @@ use crate::protocol::uuid::MemberUuid;
 use alarms::Alarms;
 use barrier::{BarrierReport, BarrierRequest};
 use queue_plan::{QueuePlan, QueueScope};
+
+pub use holdfast_queue::queue::StreamStart;
+pub use stream_pages::{ShownMessage, StreamPage};
 
 pub use management::{
     AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,

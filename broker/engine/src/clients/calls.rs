@@ -16,6 +16,7 @@ use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
 use crate::clients::forwarding::Marking;
 use crate::clients::publishing::topic_refused;
 use crate::clients::short_lived::Object;
+use crate::clients::streams::{Subscription, refuse_for_stream};
 use crate::cluster::Cluster;
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
@@ -118,6 +119,7 @@ impl Cluster {
 
 impl Clients {
     pub(crate) fn call(&mut self, conn: ConnId, channel: ChannelId, call: Call, cluster: &mut Cluster, cx: &mut Cx) {
+        self.store_offsets(conn, channel, cluster);
         // Messages that were rejected earlier must reach the dead-letter exchange before the queue is deleted. A cancel
         // may also delete the queue, if it ends the last consumer.
         let ends_something = matches!(call, Call::Cancel { .. } | Call::DeleteQueue { .. });
@@ -329,6 +331,7 @@ impl Clients {
     ) -> Checked<()> {
         cluster.check(caller, Permission::Read, "queue", name)?;
         let (queue, group) = cluster.find_queue(caller, name)?;
+        refuse_for_stream("queue.purge", queue, cluster)?;
         let then = Then::Purge { name: name.to_owned() };
         self.ask(group, QueueCommand::Purge { queue }, Waiter::Call { conn, channel, then }, cluster);
         Ok(())
@@ -395,14 +398,21 @@ impl Clients {
         self.count_short_lived((conn, channel), object, &arguments_of(&arguments), cluster, cx)?;
         let Some(client) = self.connected.get(&conn) else { return Ok(()) };
         let room = client.session.channel_room(channel);
-        let credit_to = initial_credit(prefetch, no_ack, room);
+        let is_stream = cluster.metadata().is_some_and(|meta| meta.is_stream(queue));
+        let credit_to = if is_stream { u64::MAX } else { initial_credit(prefetch, no_ack, room) };
         let id = client.consumer_id(channel, consumer);
         let ends_with_leader = arguments.get("x-cancel-on-ha-failover") == Some(FieldValue::Bool(true));
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
-        new.ends_with_leader = ends_with_leader;
         new.keep_arguments(&arguments);
-        new.marking = Marking::asked_by(&arguments);
         new.own_timeout_ms = timeout_of(&arguments, name.as_str(), &caller.vhost)?;
+        if is_stream {
+            let (queue, vhost, tag, arguments) = (name.as_str(), caller.vhost.as_str(), &tag, &arguments);
+            let (is_shared, is_link) = (room.is_some(), client.forwarder.is_some());
+            let subscription = Subscription { queue, vhost, tag, no_ack, prefetch, is_shared, is_link, arguments };
+            return self.read_stream(id, new, &subscription, cluster, cx);
+        }
+        new.ends_with_leader = ends_with_leader;
+        new.marking = Marking::asked_by(&arguments);
         self.add_consumer(conn, channel, consumer, new, cluster, cx);
         let command = QueueCommand::Subscribe {
             queue,
@@ -425,7 +435,7 @@ impl Clients {
         channel: ChannelId,
         consumer: u32,
         cluster: &mut Cluster,
-        cx: &Cx,
+        cx: &mut Cx,
     ) -> Checked<()> {
         let client = self.connected.get(&conn);
         let known = client.and_then(|client| {
@@ -437,6 +447,11 @@ impl Clients {
             self.reply(conn, channel, Reply::Done, cx);
             return Ok(());
         };
+        if self.streams.has(&id) {
+            self.remove_consumer(conn, channel, consumer, cx);
+            self.reply(conn, channel, Reply::Done, cx);
+            return Ok(());
+        }
         let waiter = Waiter::Call { conn, channel, then: Then::Cancel { consumer } };
         self.ask(group, QueueCommand::Cancel { queue, consumer: id }, waiter, cluster);
         Ok(())
@@ -454,6 +469,7 @@ impl Clients {
         cluster.check(caller, Permission::Read, "queue", name)?;
         cluster.check_usable(caller, name)?;
         let (queue, group) = cluster.find_queue(caller, name)?;
+        refuse_for_stream("basic.get", queue, cluster)?;
         let kind = cluster.type_of(queue);
         if !kind.capabilities().gets_with_single_active_consumer && cluster.has_single_active_consumer(queue) {
             let text = format!(

@@ -196,6 +196,7 @@ impl Clients {
             }
         }
         self.consumers.timed.remove(&id);
+        self.reader_cancelled(id, cx);
         if let Some(count) = self.consumers.in_group.get_mut(&consumer.group) {
             *count -= 1;
             if *count == 0 {
@@ -218,6 +219,7 @@ impl Clients {
         for id in self.consumers.by_queue.get(&queue).cloned().unwrap_or_default() {
             self.consumer_cancelled(id, cluster, cx);
         }
+        self.streams.forget_readers(Some(queue));
     }
 
     /// Ends a consumer that the broker has cancelled, and tells its client.
@@ -306,7 +308,7 @@ impl Clients {
     /// It would count those to `no_ack` consumers as delivered, although the client ignores them. Deliveries that the
     /// session does not get return to their queue when the channel ends. The same holds while all
     /// clients are dismissed.
-    fn is_closing(&self, id: &ConsumerId) -> bool {
+    pub(super) fn is_closing(&self, id: &ConsumerId) -> bool {
         let (conn, channel) = place_of(id);
         let Some(client) = self.connected.get(&conn) else { return true };
         let is_open = |open: &Channel| !open.closing && client.session.takes_deliveries(channel);
@@ -327,7 +329,7 @@ impl Clients {
         client.is_full(channel)
     }
 
-    fn hand_over(&mut self, delivery: Delivery, content: Message, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn hand_over(&mut self, delivery: Delivery, content: Message, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(consumer) = self.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;

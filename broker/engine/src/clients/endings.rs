@@ -93,6 +93,7 @@ impl Clients {
     /// now. The answer to the close may come much later, because it waits for publishes.
     pub(crate) fn stop_consuming(&mut self, conn: ConnId, channel: ChannelId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_consumers(conn, channel, cluster, cx);
+        self.end_readers(conn, channel, cluster);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         let reference = client.channel_ref(channel);
         let Some(open) = client.channels.get_mut(&channel) else { return };
@@ -161,6 +162,7 @@ impl Clients {
         let channels: Vec<ChannelId> = client.channels.keys().copied().collect();
         let opened = client.channels.values().map(|open| open.opened).min().unwrap_or_default();
         if client.closed_by_broker {
+            channels.iter().for_each(|channel| self.end_readers(conn, *channel, cluster));
             let groups: BTreeSet<GroupId> =
                 channels.into_iter().flat_map(|channel| self.forget_channel(conn, channel, cx)).collect();
             for group in groups {
@@ -234,6 +236,7 @@ impl Clients {
             client.delayed.clear();
         }
         self.consumers = Default::default();
+        self.streams.forget_readers(None);
         cx.metrics.consumers = 0;
     }
 

@@ -13,6 +13,7 @@ use holdfast_wire::ReplyCode;
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
+use crate::clients::consuming::BACKLOG_BYTES;
 use crate::clients::inner::hand_out;
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
@@ -60,6 +61,11 @@ impl Flow {
     pub(crate) fn delivered(&mut self, bytes: u64, budgets: &Budgets) {
         self.backlog_bytes += bytes;
         self.counted_backlog_bytes += bytes.min(budgets.client_share(self.counted_backlog_bytes));
+    }
+
+    /// How many more bytes of a stream a client may get now. One that has read everything may always get a message.
+    pub(super) fn room_for(&self, client: &Client, budgets: &Budgets) -> u64 {
+        budgets.client_share(self.counted_backlog_bytes).clamp(1, BACKLOG_BYTES).saturating_sub(client.backlog())
     }
 
     /// Counts bytes that a client has accepted.

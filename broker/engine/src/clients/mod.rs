@@ -11,6 +11,7 @@
 //! | `copies` | refuses publishes that would have too few copies |
 //! | `direct_replies` | answers to `amq.rabbitmq.reply-to`, which go from client to client without a queue |
 //! | `consuming`, `settling` | deliveries and credit; settlements |
+//! | `streams` | the readers of streams |
 //! | `places`, `moves` | tells the management API which message it has got; publishes the messages that it moves |
 //! | `forwarding` | the marks by which links between Holdfast clusters avoid duplicates |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
@@ -53,6 +54,7 @@ pub(crate) mod sessions;
 mod settling;
 mod shared_prefetch;
 mod short_lived;
+mod streams;
 pub(crate) mod traffic;
 mod transactions;
 pub(crate) mod use_limits;
@@ -99,6 +101,7 @@ pub(crate) struct Clients {
     commits: VecDeque<transactions::Committing>,
     deletions: Deletions,
     holders: Holders,
+    pub(crate) streams: streams::Streams,
     /// Clients whose user or virtual host has a limit for connections or channels. These clients wait until the
     /// connections or channels are counted on all members.
     to_count: Vec<ConnId>,

@@ -73,13 +73,14 @@ impl Clients {
     /// Continues the work that is spread over several rounds.
     pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.pacing.round_bytes = 0;
+        self.streams.begin_round();
         self.go_on_with_commits(cluster, cx);
     }
 
     /// Tells whether copies or a commit wait only for the next round.
     pub(crate) fn wants_round(&self, cluster: &Cluster, cx: &Cx) -> bool {
         let has_turn = !self.pacing.turns.is_empty() && self.pacing.has_room_next_round(&cx.config.budgets);
-        has_turn || self.has_commit_step(cluster, cx)
+        has_turn || self.has_commit_step(cluster, cx) || self.streams.wants_round()
     }
 
     /// Frees the budget of sequences that have ended or must attach again.

@@ -298,10 +298,12 @@ impl Clients {
             QueueEffect::ConsumerAt { consumer, queue, last } => {
                 self.consumer_at(group, consumer, queue, last, cluster, cx)
             }
+            QueueEffect::StreamTurn { consumer, turn, stored, ends, .. } => {
+                self.turn_told(consumer, turn, stored, ends)
+            }
             QueueEffect::QueueDeleted { .. }
             | QueueEffect::QueueUnknown { .. }
             | QueueEffect::DeadLetters { .. }
-            | QueueEffect::StreamTurn { .. }
             | QueueEffect::PackDue { .. }
             | QueueEffect::Deadline { .. } => {}
         }

@@ -245,6 +245,8 @@ impl Clients {
             let taken = total.saturating_sub(client.written);
             client.written += taken;
             self.flow.taken(taken);
+            let session = client.id;
+            self.wake_readers_of(session);
             self.raise_credits(conn, cluster, cx);
         }
     }
@@ -351,6 +353,7 @@ impl Clients {
     /// Called when an error has ended the channel. Its unsettled messages return to their queues. Earlier publishes and
     /// settlements are still carried out.
     fn channel_lost(&mut self, conn: ConnId, channel: ChannelId, cluster: &mut Cluster, cx: &mut Cx) {
+        self.store_offsets(conn, channel, cluster);
         let Some(client) = self.connected.get_mut(&conn) else { return };
         if let Some(open) = client.channels.get_mut(&channel) {
             let (publishes, settles) = (std::mem::take(&mut open.publishes), std::mem::take(&mut open.settles));

@@ -32,6 +32,7 @@ impl Clients {
             .chain(got)
             .filter(|(_, queue, ..)| is_kept(*queue))
             .map(|(group, queue, number, first)| (group, queue, client.consumer_id(channel, number), first))
+            .filter(|(_, _, consumer, _)| !self.streams.has(consumer))
             .collect();
         let end = Tracked::End { conn, opened: open.opened };
         for (group, queue, consumer, first) in consumers {
@@ -106,6 +107,9 @@ impl Clients {
                 counts.acknowledged.add(count, cx.wall_ms);
                 counts.of_queue(queue).acknowledged.add(count, cx.wall_ms);
             }
+        }
+        if self.streams.has(&consumer) {
+            return self.reader_settled(consumer, &settle);
         }
         let span = Span { first: settle.first, last: settle.last };
         let merged = self

@@ -273,6 +273,7 @@ impl Clients {
         for settle in settles {
             self.settle(conn, settle, cluster, cx);
         }
+        self.store_offsets(conn, channel, cluster);
         self.reply(conn, channel, Reply::Done, cx);
     }
 

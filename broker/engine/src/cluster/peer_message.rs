@@ -22,6 +22,7 @@ use crate::protocol::dead_letters::RoomWanted;
 use crate::protocol::points::PointMessage;
 use crate::protocol::report::{Question, ReportPart};
 use crate::protocol::shipping::ShipMessage;
+use crate::protocol::streams::ReaderMessage;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -260,6 +261,7 @@ pub(crate) enum PeerMessage {
         part: Box<ReportPart>,
     },
     Ship(ShipMessage),
+    Stream(ReaderMessage),
     ArchiveBulletin(Box<Bulletin>),
     ArchiveReceipt(Receipt),
     /// Asks the receiver to close a client's connection.
@@ -456,6 +458,7 @@ impl Codec for PeerMessage {
             Self::RejoinMetadata { generation } => tagged(out, 34, |out| generation.encode(out)),
             Self::Barrier(message) => tagged(out, 35, |out| message.encode(out)),
             Self::Point(message) => message.encode(out),
+            Self::Stream(message) => message.encode(out),
             Self::AskCopies { round } => tagged(out, 36, |out| round.encode(out)),
             Self::Copies { round, copies } => {
                 let lacks = copies.iter().any(|copy| copy.lacks > 0);
@@ -570,6 +573,9 @@ impl Codec for PeerMessage {
             34 => Self::RejoinMetadata { generation: Codec::decode(input)? },
             35 => Self::Barrier(Codec::decode(input)?),
             tag @ PointMessage::FIRST_TAG..=PointMessage::LAST_TAG => Self::Point(PointMessage::decode(tag, input)?),
+            tag @ ReaderMessage::FIRST_TAG..=ReaderMessage::LAST_TAG => {
+                Self::Stream(ReaderMessage::decode(tag, input)?)
+            }
             36 => Self::AskCopies { round: Codec::decode(input)? },
             37 => Self::Copies { round: Codec::decode(input)?, copies: reports(input)? },
             40 => Self::Copies { round: Codec::decode(input)?, copies: with_lacking(reports(input)?, input)? },

@@ -1,5 +1,6 @@
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::MessageRef;
+use holdfast_queue::queue::StreamStart;
 
 use super::*;
 use crate::cx::rng::Rng;
@@ -9,6 +10,7 @@ use crate::figures::{
     RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
 };
 use crate::protocol::archive::CutChange;
+use crate::protocol::streams::{Filter, Place, Record, StreamId, Stretch, Wanted};
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -61,6 +63,9 @@ fn a_plain_report_leaves_the_details_out() {
 fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
     let question = ClockQuestion { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
+    let stream = StreamId { group: GroupId(3), queue: QueueId(4) };
+    let place = Place { stream, filter: Some(Filter::new(&["b".into(), "a".into()], true)), from: 2 };
+    let record = Record { offset: 3, arrived_ms: 7, message: Message::default() };
     let mut samples = vec![
         PeerMessage::AskRoom(RoomWanted { group: GroupId(3), queue: QueueId(4), from: GroupId(5), bytes: 600 }),
         PeerMessage::Room { from: GroupId(5), queue: QueueId(4), room: Room::UNLIMITED },
@@ -84,6 +89,13 @@ fn samples() -> Vec<PeerMessage> {
             drained: 1,
         }),
         PeerMessage::ReplyTaken { number: 7, is_refused: true },
+        PeerMessage::Stream(ReaderMessage::Watch { stream, end: 5 }),
+        PeerMessage::Stream(ReaderMessage::End { stream, end: 1 << 40 }),
+        PeerMessage::Stream(ReaderMessage::Locate { stream, number: 8, start: StreamStart::Time { at_ms: 9 } }),
+        PeerMessage::Stream(ReaderMessage::Located { number: 8, offset: 2, end: 5 }),
+        PeerMessage::Stream(ReaderMessage::Read(Wanted { place: place.clone(), end: 5, most_bytes: 900 })),
+        PeerMessage::Stream(ReaderMessage::Messages(Stretch { place: place.clone(), to: 5, records: vec![record] })),
+        PeerMessage::Stream(ReaderMessage::Unreadable(place)),
         PeerMessage::Hello(Hello {
             protocol: 1,
             cluster_id: Some("c".into()),

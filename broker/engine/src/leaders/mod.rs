@@ -15,6 +15,7 @@
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
 //! | `heads` | the timestamps of the first messages of queues |
 //! | `reads`, `peeks` | read messages from the disk; show waiting messages to people |
+//! | `stream_ends` | tells the gateways of readers where a stream ends |
 //! | `pushed` | limits how many bytes of messages a round sends |
 //! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
 
@@ -33,6 +34,7 @@ mod pushed;
 mod queues;
 pub(crate) mod reads;
 mod stamps;
+mod stream_ends;
 mod streams;
 pub(crate) mod transient;
 mod transient_exchanges;
@@ -67,6 +69,7 @@ pub(crate) struct Leaders {
     history: History,
     pushed: Pushed,
     packing: Packing,
+    pub(crate) stream_ends: stream_ends::StreamEnds,
     /// Groups led here whose version may have to be raised to that of the metadata.
     behind: BTreeSet<GroupId>,
 

@@ -20,6 +20,8 @@ impl Member {
             self.metadata_applied(index, leading, effects);
         } else {
             self.shovels.group_applied(group);
+            self.clients.streams.group_applied(group);
+            self.leaders.stream_ends.group_applied(group);
             self.leaders.applied(group, index, leading, effects, &mut self.cluster, &mut self.cx);
         }
     }

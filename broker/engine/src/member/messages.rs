@@ -170,6 +170,7 @@ impl Member {
                 self.safekeeping.archive.bulletin(from, *bulletin, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::ArchiveReceipt(receipt) => self.safekeeping.archive.coordinator.receipt(from, receipt),
+            PeerMessage::Stream(message) => self.about_stream(from, message),
             PeerMessage::Ship(message) => {
                 self.safekeeping.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)
             }

@@ -4,6 +4,9 @@ use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};
 use holdfast_queue::ids::GroupId;
 
+/// The bit that is set in the ids of readings for the readers of streams.
+pub(crate) const STREAM_LANE: u64 = 1 << 63;
+
 /// Payloads to read from the journal, on a thread that may wait for the disk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reading {
@@ -21,7 +24,19 @@ pub struct PayloadsRead {
     pub(crate) lost: Option<(GroupId, u64, Location, ReadError)>,
 }
 
+impl PayloadsRead {
+    pub(crate) fn is_for_stream(&self) -> bool {
+        self.id & STREAM_LANE != 0
+    }
+}
+
 impl Reading {
+    /// Other readings must not wait behind those for the readers of streams, which may replay for hours. A leader that
+    /// waits too long for a queue's messages gives its leadership away.
+    pub fn is_for_stream(&self) -> bool {
+        self.id & STREAM_LANE != 0
+    }
+
     /// Reads the payloads, and waits for the disk. A payload that cannot be read is tried twice.
     pub fn run(self, reader: &impl EntryReader) -> PayloadsRead {
         let locations: Vec<Location> = self.places.iter().map(|(_, location)| *location).collect();

@@ -87,7 +87,7 @@ fn confirms_and_deliveries_wait_until_the_barrier_gate_opens() {
 
 /// Member 2 begins a barrier. Member 0 closes its gate: it holds back all confirms and deliveries. Its answer about
 /// this does not reach member 2.
-fn gate_leader(cluster: &mut Cluster) {
+pub(crate) fn gate_leader(cluster: &mut Cluster) {
     cluster.settle();
     cluster.stopped.push((0, 2));
     begin(cluster, 2, "gated");

@@ -10,18 +10,34 @@ use crate::threads::inbox::{Arrival, Lane};
 
 /// Disks answer several requests at the same time, and network disks need long for each.
 const THREADS: usize = 4;
+/// The readers of streams have threads of their own. They are few, since each read is large and takes the disk's time
+/// from the journal.
+const STREAM_THREADS: usize = 2;
 
 /// Sends requests to the threads that read messages.
-pub struct Readers(Sender<Reading>);
+pub struct Readers {
+    queues: Sender<Reading>,
+    streams: Sender<Reading>,
+}
 
 impl Readers {
     /// Starts the threads. They send the messages to `control`.
     pub fn start<R: EntryReader>(reader: &R, control: &Lane) -> std::io::Result<Self> {
+        let queues = Self::start_lane("reader", THREADS, reader, control)?;
+        Ok(Self { queues, streams: Self::start_lane("stream-reader", STREAM_THREADS, reader, control)? })
+    }
+
+    fn start_lane<R: EntryReader>(
+        name: &str,
+        threads: usize,
+        reader: &R,
+        control: &Lane,
+    ) -> std::io::Result<Sender<Reading>> {
         let (todo, readings) = channel::<Reading>();
         let readings = Arc::new(Mutex::new(readings));
-        for _ in 0..THREADS {
+        for _ in 0..threads {
             let (reader, control, readings) = (reader.clone(), control.clone(), Arc::clone(&readings));
-            std::thread::Builder::new().name("reader".into()).spawn(move || {
+            std::thread::Builder::new().name(name.into()).spawn(move || {
                 while let Some(reading) = next(&readings) {
                     if control.send_blocking(Arrival::Input(Input::Read(reading.run(&reader)))).is_err() {
                         return;
@@ -29,13 +45,14 @@ impl Readers {
                 }
             })?;
         }
-        Ok(Self(todo))
+        Ok(todo)
     }
 
     /// Queues a request for the next free thread.
     pub fn read(&self, reading: Reading) {
+        let lane = if reading.is_for_stream() { &self.streams } else { &self.queues };
         // Sending fails only if the core has ended, since the threads end with the core.
-        let _ = self.0.send(reading);
+        let _ = lane.send(reading);
     }
 }
 

@@ -39,4 +39,5 @@ mod single;
 mod standby;
 mod starting;
 mod stopping;
+mod streams;
 mod survival;

@@ -17,7 +17,7 @@ use crate::needs::{Need, lacks};
 
 const QUEUE: &str = "orders";
 
-async fn channel(cluster: &Cluster, member: usize) -> (Connection, Channel) {
+pub async fn channel(cluster: &Cluster, member: usize) -> (Connection, Channel) {
     let address = cluster.members()[member].amqp;
     let connection = eventually("a connection", || async {
         Connection::connect(&uri(address), ConnectionProperties::default()).await.ok()

@@ -14,6 +14,7 @@ mod links;
 mod methods;
 pub mod recovery;
 mod regions;
+pub mod streams;
 
 use std::collections::{BTreeMap, VecDeque};
 

@@ -1,0 +1,148 @@
+//! Asks a stream's leader where a reader begins, and where the stream ends. No replica may answer that: it may be
+//! behind, or have entries that a backup's cut does not have.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::ids::{GroupId, MemberId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::queue::StreamStart;
+use holdfast_queue::time::{Duration, Instant};
+
+use super::Who;
+use super::supply::{Cursor, Supply, TooEarly};
+use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::protocol::streams::{Filter, ReaderMessage, StreamId};
+
+/// The leader is asked for the end this often, in case a message was lost. It answers only if there is news.
+const WATCH_AGAIN: Duration = Duration::from_secs(1);
+const LOCATE_AGAIN: Duration = Duration::from_millis(500);
+
+/// A stream that has readers here.
+#[derive(Default)]
+pub(super) struct Feed {
+    /// The highest end that a leader has told.
+    pub end: u64,
+    /// The readers that wait for a later end, or for the replica here to reach this one.
+    pub waiting: BTreeSet<Who>,
+    /// Since when the replica here lacks messages that a reader wants.
+    pub behind_since: Option<Instant>,
+    /// Members that have failed to give messages, and until when they are not asked.
+    pub avoided: BTreeMap<MemberId, Instant>,
+    /// Each reader, with the number of its question for its start.
+    readers: BTreeMap<Who, u64>,
+    asked: Asked,
+}
+
+pub(super) struct Locating {
+    who: Who,
+    stream: StreamId,
+    start: StreamStart,
+    filter: Option<Filter>,
+    asked: Asked,
+}
+
+/// The last time that a question was sent.
+#[derive(Default)]
+struct Asked {
+    /// The leader and its term.
+    of: Option<(MemberId, u64)>,
+    at: Instant,
+}
+
+impl Asked {
+    /// Sends the question if the group has another leader, or after the time `again`.
+    fn repeat(&mut self, group: GroupId, question: ReaderMessage, again: Duration, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some((leader, term)) = cluster.announced.get(&group).copied() else { return };
+        if self.of != Some((leader, term)) || cx.now.since(self.at) >= again {
+            *self = Asked { of: Some((leader, term)), at: cx.now };
+            cluster.send_or_take(leader, PeerMessage::Stream(question), cx);
+        }
+    }
+}
+
+impl Locating {
+    fn ask(&mut self, number: u64, cluster: &mut Cluster, cx: &mut Cx) {
+        let question = ReaderMessage::Locate { stream: self.stream, number, start: self.start };
+        self.asked.repeat(self.stream.group, question, LOCATE_AGAIN, cluster, cx);
+    }
+}
+
+impl Supply {
+    /// Adds a reader. [`Supply::located`] returns its cursor.
+    pub(super) fn enter(
+        &mut self,
+        (who, stream): (Who, StreamId),
+        start: StreamStart,
+        filter: Option<Filter>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        #[cfg(feature = "mutants")]
+        let start = match (start, super::replica::own_end(stream, cluster)) {
+            _ if !is_planted(Mutant::BehindReplicaClamps) => start,
+            (StreamStart::Offset { offset }, Some(end)) => StreamStart::Offset { offset: offset.min(end) },
+            (StreamStart::Next, Some(end)) => StreamStart::Offset { offset: end },
+            _ => start,
+        };
+        // Random, so that an answer to an earlier boot fits no question of this one.
+        let number = cx.rng.next_u64();
+        self.feeds.entry(stream).or_default().readers.insert(who, number);
+        self.readers += 1;
+        let mut locating = Locating { who, stream, start, filter, asked: Asked::default() };
+        locating.ask(number, cluster, cx);
+        self.locating.insert(number, locating);
+    }
+
+    pub(super) fn leave(&mut self, who: Who, stream: StreamId) {
+        let Some(feed) = self.feeds.get_mut(&stream) else { return };
+        let Some(number) = feed.readers.remove(&who) else { return };
+        self.readers -= 1;
+        self.locating.remove(&number);
+        feed.waiting.remove(&who);
+        if feed.readers.is_empty() {
+            self.feeds.remove(&stream);
+        }
+    }
+
+    pub(super) fn located(&mut self, number: u64, offset: u64, end: u64) -> Option<(Who, Cursor)> {
+        let Locating { who, stream, start, filter, .. } = self.locating.remove(&number)?;
+        self.end_told(stream, end);
+        self.wakes.wake(who);
+        let too_early = match start {
+            StreamStart::Time { at_ms } => Some(TooEarly { before_ms: at_ms, below: end }),
+            _ => None,
+        };
+        Some((who, Cursor { stream, filter, next: offset, too_early }))
+    }
+
+    pub(super) fn end_told(&mut self, stream: StreamId, end: u64) {
+        if let Some(feed) = self.feeds.get_mut(&stream).filter(|feed| feed.end < end) {
+            feed.end = end;
+            self.wakes.wake_all(std::mem::take(&mut feed.waiting));
+        }
+    }
+
+    pub(super) fn group_applied(&mut self, group: GroupId) {
+        for (_, feed) in self.feeds.range_mut(StreamId::all_of(group)) {
+            let is_awaited = feed.behind_since.is_some();
+            #[cfg(feature = "mutants")]
+            let is_awaited = is_awaited || is_planted(Mutant::ReadsPastTheEnd);
+            if is_awaited {
+                self.wakes.wake_all(std::mem::take(&mut feed.waiting));
+            }
+        }
+    }
+
+    pub(super) fn tick_feeds(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        for (stream, feed) in &mut self.feeds {
+            let question = ReaderMessage::Watch { stream: *stream, end: feed.end };
+            feed.asked.repeat(stream.group, question, WATCH_AGAIN, cluster, cx);
+        }
+        for (number, locating) in &mut self.locating {
+            locating.ask(*number, cluster, cx);
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! The readers of streams. A reader is a cursor in its gateway, so its deliveries and acknowledgements write nothing.
+//! Only a named consumer is known to the stream's group.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `arguments` | what `basic.consume` may ask of a stream; the calls that streams refuse |
+//! | `readers` | a consumer from its start to its end: prefetch, deliveries, settlements |
+//! | `named` | a named consumer's turn, and its stored offset |
+//! | `pages` | messages from an offset or a time, for the management API |
+//! | `supply` | gives a cursor its next messages, or lets its reader wait for them |
+//! | `feeds` | asks the leader where a reader begins and where the stream ends |
+//! | `fetches` | chooses the replica from which messages are read |
+//! | `replica` | reads this member's replica, for its own readers and for other gateways |
+//! | `cache` | the messages that were read, which all readers share |
+
+mod arguments;
+mod cache;
+mod feeds;
+mod fetches;
+mod named;
+mod pages;
+mod readers;
+mod replica;
+mod supply;
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::{ConsumerId, GroupId, MemberId};
+use holdfast_queue::time::Instant;
+
+use crate::clients::Clients;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::protocol::streams::ReaderMessage;
+use crate::seam::AdminRequestId;
+use crate::seam::reading::PayloadsRead;
+pub(super) use arguments::{Subscription, refuse_for_stream};
+use pages::Page;
+use readers::Reader;
+use supply::Supply;
+
+/// The work of all readers in one round, so that replays do not hold up queues. Each message that is looked at counts 1,
+/// and so does each KiB that is delivered or read.
+const ROUND_WORK: usize = 2_048;
+
+/// Whoever reads a stream here.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Who {
+    Consumer(ConsumerId),
+    Page(AdminRequestId),
+}
+
+#[derive(Default)]
+pub(crate) struct Streams {
+    /// A cancelled consumer stays until its deliveries are settled.
+    readers: BTreeMap<ConsumerId, Reader>,
+    pages: BTreeMap<AdminRequestId, Page>,
+    supply: Supply,
+    /// When the offsets of named consumers are stored next.
+    store_at: Instant,
+}
+
+impl Streams {
+    pub(super) fn has(&self, id: &ConsumerId) -> bool {
+        self.readers.contains_key(id)
+    }
+
+    pub(super) fn begin_round(&mut self) {
+        self.supply.work = 0;
+    }
+
+    pub(super) fn wants_round(&self) -> bool {
+        self.supply.wakes.is_any_ready()
+    }
+
+    /// Called when the replica here has applied an entry.
+    pub(crate) fn group_applied(&mut self, group: GroupId) {
+        self.supply.group_applied(group);
+    }
+
+    pub(crate) fn payloads_read(&mut self, read: PayloadsRead, cluster: &mut Cluster, cx: &mut Cx) {
+        self.supply.payloads_read(read, cluster, cx);
+    }
+}
+
+impl Clients {
+    /// Serves the readers that can go on, each in its turn. Returns true if there were any.
+    pub(crate) fn serve_readers(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let mut any = false;
+        while self.streams.supply.work < ROUND_WORK
+            && let Some(who) = self.streams.supply.wakes.next_ready()
+        {
+            any = true;
+            self.streams.supply.work += 1;
+            match who {
+                Who::Consumer(id) => self.serve_reader(id, cluster, cx),
+                Who::Page(request) => self.streams.serve_page(request, cluster, cx),
+            }
+        }
+        any
+    }
+
+    /// Handles the messages that are not for a stream's leader.
+    pub(crate) fn stream_message(
+        &mut self,
+        from: MemberId,
+        message: ReaderMessage,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        let supply = &mut self.streams.supply;
+        match message {
+            ReaderMessage::Watch { .. } | ReaderMessage::Locate { .. } => {}
+            ReaderMessage::End { stream, end } => supply.end_told(stream, end),
+            ReaderMessage::Located { number, offset, end } => match supply.located(number, offset, end) {
+                Some((Who::Consumer(id), cursor)) => self.reader_located(id, cursor, cluster, cx),
+                Some((Who::Page(request), cursor)) => self.streams.page_located(request, cursor),
+                None => {}
+            },
+            ReaderMessage::Read(wanted) => supply.read_replica(wanted, from, cluster, cx),
+            ReaderMessage::Messages(stretch) => supply.fetched(stretch, cx),
+            ReaderMessage::Unreadable(place) => supply.not_fetched(&place, from, cx.now),
+        }
+    }
+
+    pub(crate) fn tick_streams(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        self.tick_stored_offsets(cluster, cx);
+        let Streams { readers, pages, supply, .. } = &mut self.streams;
+        for (request, page) in pages.extract_if(.., |request, _| !cluster.is_expected(*request)) {
+            supply.leave(Who::Page(request), page.stream);
+        }
+        supply.tick_feeds(cluster, cx);
+        supply.tick_fetches(cluster, cx.now);
+        let cursors = readers.values().filter_map(|reader| reader.cursor.as_ref());
+        supply.cache.tick(cursors.map(|cursor| (cursor.stream, cursor.next)), cx);
+        supply.wakes.wake_stalled(..);
+    }
+}

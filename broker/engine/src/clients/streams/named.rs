@@ -1,0 +1,163 @@
+//! The gateway's side of a named consumer. It reads only in its *turn*, which the stream's group gives to one consumer
+//! of a name at a time. Its stored offset is the lowest one that is not settled.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::ConsumerId;
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::queue::QueueCommand;
+use holdfast_queue::time::Duration;
+use holdfast_session::{ChannelId, Outcome, Settle};
+
+use super::Who;
+use crate::clients::Clients;
+use crate::clients::consuming::place_of;
+use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
+use crate::cx::Cx;
+use crate::seam::ConnId;
+use crate::waiting::Tracked;
+
+/// Offsets are also stored before each synchronous reply on the channel, and at its end.
+const STORE_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Role {
+    Waiting,
+    Active,
+    /// The turn ends once the client has settled its deliveries.
+    GivingWay,
+}
+
+/// A message that a named consumer gets.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Attempt {
+    pub offset: u64,
+    /// How often the client has requeued it.
+    pub returns: u32,
+}
+
+#[derive(Debug)]
+pub(super) struct Named {
+    pub name: String,
+    pub role: Role,
+    /// The number of the present or last turn.
+    turn: Option<u64>,
+    /// The offset that the group has, or was sent.
+    stored: u64,
+    /// The unsettled deliveries of this turn, by number.
+    delivered: BTreeMap<u64, Attempt>,
+    /// The offsets that the client has requeued and not got again, each with its `returns`.
+    requeued: BTreeMap<u64, u32>,
+    #[cfg(feature = "mutants")]
+    past_highest_ack: u64,
+}
+
+impl Named {
+    pub(super) fn new(name: String) -> Named {
+        Named {
+            name,
+            role: Role::Waiting,
+            turn: None,
+            stored: 0,
+            delivered: BTreeMap::new(),
+            requeued: BTreeMap::new(),
+            #[cfg(feature = "mutants")]
+            past_highest_ack: 0,
+        }
+    }
+
+    pub(super) fn delivered(&mut self, number: u64, attempt: Attempt) {
+        self.delivered.insert(number, attempt);
+    }
+
+    pub(super) fn settled(&mut self, settle: &Settle) {
+        for (_, Attempt { offset, returns }) in self.delivered.extract_if(settle.first..=settle.last, |_, _| true) {
+            match settle.outcome {
+                Outcome::Requeue => drop(self.requeued.insert(offset, returns.saturating_add(1))),
+                Outcome::Return => drop(self.requeued.insert(offset, returns)),
+                #[cfg(feature = "mutants")]
+                Outcome::Ack => self.past_highest_ack = self.past_highest_ack.max(offset + 1),
+                _ => {}
+            }
+        }
+    }
+
+    /// The message that must be delivered before any new one.
+    pub(super) fn next_requeued(&self) -> Option<Attempt> {
+        self.requeued.first_key_value().map(|(offset, returns)| Attempt { offset: *offset, returns: *returns })
+    }
+
+    pub(super) fn forget_requeued(&mut self, offset: u64) {
+        self.requeued.remove(&offset);
+    }
+
+    /// `next` is the offset of the reader's cursor.
+    fn lowest_unsettled(&self, next: u64) -> u64 {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::HighestAckStored) {
+            return self.past_highest_ack.max(self.stored);
+        }
+        let delivered = self.delivered.values().map(|attempt| attempt.offset);
+        delivered.chain(self.requeued.keys().next().copied()).fold(next, u64::min)
+    }
+}
+
+impl Clients {
+    /// Called when the group tells a consumer of its turn, which begins at the offset `stored`. A new leader repeats
+    /// that. A reset of the stored offset begins a new turn.
+    pub(crate) fn turn_told(&mut self, id: ConsumerId, turn: u64, stored: u64, ends: bool) {
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        let (Some(named), Some(cursor)) = (&mut reader.named, &mut reader.cursor) else { return };
+        if named.turn < Some(turn) {
+            **named = Named { role: Role::Active, turn: Some(turn), stored, ..Named::new(named.name.clone()) };
+            cursor.too_early.take_if(|_| cursor.next != stored);
+            cursor.next = stored;
+        }
+        if ends && named.turn == Some(turn) && named.role == Role::Active {
+            named.role = Role::GivingWay;
+        }
+        self.streams.supply.wakes.wake(Who::Consumer(id));
+    }
+
+    /// Sends the offset of a named consumer to its group, if it has changed. Later replies on the channel wait for it
+    /// as for a settlement. With `release`, this ends the consumer's turn.
+    pub(super) fn store_offset(&mut self, id: ConsumerId, release: bool, cluster: &mut Cluster) {
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        let (Some(named), Some(cursor)) = (&mut reader.named, &reader.cursor) else { return };
+        let Some(turn) = named.turn.filter(|_| named.role != Role::Waiting) else { return };
+        let (stream, offset) = (reader.stream, named.lowest_unsettled(cursor.next));
+        if release {
+            named.role = Role::Waiting;
+        } else if offset == named.stored {
+            return;
+        }
+        named.stored = offset;
+        let (conn, channel) = place_of(&id);
+        let open = self.connected.get_mut(&conn).and_then(|client| client.channels.get_mut(&channel));
+        // Without a sequence, the group does not exist any more.
+        let Some(open) = open.filter(|_| self.sequences.contains(stream.group)) else { return };
+        let tracked = Tracked::Settle { conn, channel, number: open.settles.begin(1) };
+        let command = QueueCommand::StoreOffset { queue: stream.queue, consumer: id, turn, offset, release };
+        self.track(stream.group, command, 64, tracked, 0, cluster);
+    }
+
+    /// Stores the offsets of a channel's named consumers.
+    pub(crate) fn store_offsets(&mut self, conn: ConnId, channel: ChannelId, cluster: &mut Cluster) {
+        for id in self.readers_of(conn, channel) {
+            self.store_offset(id, false, cluster);
+        }
+    }
+
+    pub(super) fn tick_stored_offsets(&mut self, cluster: &mut Cluster, cx: &Cx) {
+        if cx.now < self.streams.store_at {
+            return;
+        }
+        self.streams.store_at = cx.now + STORE_EVERY;
+        let named = self.streams.readers.iter().filter(|(_, reader)| reader.named.is_some());
+        for id in named.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.store_offset(id, false, cluster);
+        }
+    }
+}

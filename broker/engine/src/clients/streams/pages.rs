@@ -1,0 +1,71 @@
+//! Shows people the messages of a stream from an offset or a time. A page is read as a consumer would read it.
+
+use holdfast_queue::codec::Message;
+use holdfast_queue::queue::StreamStart;
+
+use super::cache::Cached;
+use super::supply::{Cursor, Room};
+use super::{Streams, Who};
+use crate::amqp::messages::detached;
+use crate::api::{AdminReply, ManagementReply, ShownMessage, StreamPage};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::figures::SHOWN_BYTES;
+use crate::protocol::streams::{Record, StreamId};
+use crate::seam::AdminRequestId;
+
+const MOST_MESSAGES: u64 = 100;
+
+pub(super) struct Page {
+    pub stream: StreamId,
+    cursor: Option<Cursor>,
+    count: u64,
+    messages: Vec<ShownMessage>,
+}
+
+fn as_shown(cached: &mut Cached) -> ShownMessage {
+    let Record { offset, arrived_ms, message } = cached.record.clone();
+    let (body_bytes, body) = (message.body.len() as u64, message.body.slice(..message.body.len().min(SHOWN_BYTES)));
+    ShownMessage { offset, arrived_ms, message: detached(Message { body, ..message }), body_bytes }
+}
+
+impl Streams {
+    /// Answers the request with up to `count` messages, or with an error if that takes too long.
+    pub(crate) fn read_page(
+        &mut self,
+        request: AdminRequestId,
+        stream: StreamId,
+        (start, count): (StreamStart, u64),
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        cluster.expect_answer(request, cx);
+        self.pages
+            .insert(request, Page { stream, cursor: None, count: count.min(MOST_MESSAGES), messages: Vec::new() });
+        self.supply.enter((Who::Page(request), stream), start, None, cluster, cx);
+    }
+
+    pub(super) fn page_located(&mut self, request: AdminRequestId, cursor: Cursor) {
+        if let Some(page) = self.pages.get_mut(&request) {
+            page.cursor = Some(cursor);
+        }
+    }
+
+    pub(super) fn serve_page(&mut self, request: AdminRequestId, cluster: &mut Cluster, cx: &mut Cx) {
+        let who = Who::Page(request);
+        let Some(page) = self.pages.get_mut(&request).filter(|_| cluster.is_expected(request)) else { return };
+        let (Some(cursor), Some(feed)) = (&mut page.cursor, self.supply.feeds.get(&page.stream)) else { return };
+        let room = Room { messages: page.count - page.messages.len() as u64, bytes: u64::MAX };
+        if room.messages > 0 && cursor.next < feed.end {
+            if let Some(messages) = self.supply.take((who, cursor), room, as_shown, cluster, cx) {
+                page.messages.extend(messages);
+                self.supply.wakes.wake(who);
+            }
+            return;
+        }
+        let shown = StreamPage { messages: std::mem::take(&mut page.messages), next: cursor.next, end: feed.end };
+        self.supply.leave(who, page.stream);
+        self.pages.remove(&request);
+        cluster.admin_reply(request, Ok(AdminReply::Management(Box::new(ManagementReply::StreamPage(shown)))), cx);
+    }
+}

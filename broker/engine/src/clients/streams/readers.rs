@@ -1,0 +1,215 @@
+//! A consumer of a stream, from its start to its end. It is also one of its channel's [`Consumer`]s, so that time
+//! limits, counts and reports need no second path. But no queue sends it anything, and it asks for no credit.
+
+use holdfast_queue::codec::Message;
+use holdfast_queue::ids::{ChannelRef, ConsumerId, MessageRef, QueueId, SessionId};
+use holdfast_queue::queue::{Delivery, QueueCommand};
+use holdfast_session::{ChannelId, Refusal, Reply, Settle};
+
+use super::Who;
+use super::arguments::{Subscription, Wishes};
+use super::cache::Cached;
+use super::named::{Attempt, Named, Role};
+use super::supply::{Cursor, Room};
+use crate::clients::Clients;
+use crate::clients::consuming::{Consumer, place_of};
+use crate::cluster::Cluster;
+use crate::cluster::gateway::Gateway;
+use crate::cx::Cx;
+use crate::protocol::streams::StreamId;
+use crate::seam::ConnId;
+use crate::waiting::{Then, Waiter};
+
+#[derive(Debug)]
+pub(super) struct Reader {
+    pub stream: StreamId,
+    /// `None` until the leader has told where the reader begins. The client's `basic.consume` is unanswered until then.
+    pub cursor: Option<Cursor>,
+    pub named: Option<Box<Named>>,
+    prefetch: u64,
+    /// The number of the last delivery.
+    last: u64,
+    unsettled: u64,
+    is_cancelled: bool,
+}
+
+fn consumers_of(first: ChannelRef, last: ChannelRef) -> (ConsumerId, ConsumerId) {
+    (ConsumerId { channel: first, number: 0 }, ConsumerId { channel: last, number: u32::MAX })
+}
+
+impl Clients {
+    /// Begins a consumer of a stream. The client is answered when the leader has told where it begins, so that `next`
+    /// leaves out nothing that is published after the answer.
+    pub(in crate::clients) fn read_stream(
+        &mut self,
+        id: ConsumerId,
+        consumer: Consumer,
+        subscription: &Subscription<'_>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Result<(), Refusal> {
+        let Wishes { start, filter, name } = subscription.check(cluster.best_time_ms(cx))?;
+        let ((conn, channel), stream) = (place_of(&id), StreamId { group: consumer.group, queue: consumer.queue });
+        if self.connected.get(&conn).is_none_or(|client| !client.channels.contains_key(&channel)) {
+            return Ok(());
+        }
+        self.add_consumer(conn, channel, id.number, consumer, cluster, cx);
+        let (named, prefetch) = (name.map(|name| Box::new(Named::new(name))), u64::from(subscription.prefetch));
+        let reader = Reader { stream, cursor: None, named, prefetch, last: 0, unsettled: 0, is_cancelled: false };
+        self.streams.readers.insert(id, reader);
+        self.streams.supply.enter((Who::Consumer(id), stream), start, filter, cluster, cx);
+        Ok(())
+    }
+
+    pub(super) fn reader_located(&mut self, id: ConsumerId, cursor: Cursor, cluster: &mut Cluster, cx: &Cx) {
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        let ((conn, channel), StreamId { group, queue }, start) = (place_of(&id), reader.stream, cursor.next);
+        reader.cursor = Some(cursor);
+        let Some(named) = &reader.named else {
+            self.consumer_subscribed(conn, channel, id.number);
+            return self.reply_now(conn, channel, Reply::Done, cx);
+        };
+        let command = QueueCommand::JoinStream { queue, consumer: id, name: named.name.clone(), start };
+        let name = cluster.metadata().and_then(|meta| meta.queue(queue)).map(|info| info.name.to_string());
+        let then = Then::Consume { name: name.unwrap_or_default(), consumer: id.number };
+        self.ask(group, command, Waiter::Call { conn, channel, then }, cluster);
+    }
+
+    /// Gives a reader some messages, or ends what it has finished.
+    pub(super) fn serve_reader(&mut self, id: ConsumerId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(reader) = self.streams.readers.get(&id) else { return };
+        match reader.named.as_ref().map_or(Role::Active, |named| named.role) {
+            _ if reader.is_cancelled && reader.unsettled == 0 => self.end_cancelled_reader(id, cluster),
+            Role::GivingWay if reader.unsettled == 0 => self.store_offset(id, true, cluster),
+            Role::Active if !reader.is_cancelled && reader.unsettled < reader.prefetch && !self.is_closing(&id) => {
+                let (stream, free) = (reader.stream, reader.prefetch - reader.unsettled);
+                match self.room_of(&id, free, cx).filter(|_| cluster.lease_fresh_for(stream.group, cx)) {
+                    Some(room) => self.deliver_next(id, room, cluster, cx),
+                    None => self.streams.supply.wakes.stall(Who::Consumer(id)),
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// What the client can get now, of `free` messages that the consumer's prefetch allows.
+    fn room_of(&self, id: &ConsumerId, free: u64, cx: &Cx) -> Option<Room> {
+        let (conn, channel) = place_of(id);
+        let client = self.connected.get(&conn)?;
+        let is_subscribed = client.channels.get(&channel)?.consumers.get(&id.number)?.is_subscribed;
+        let messages = client.session.channel_room(channel).map_or(free, |shared| shared.min(free));
+        let bytes = self.flow.room_for(client, &cx.config.budgets);
+        (is_subscribed && messages > 0 && bytes > 0).then_some(Room { messages, bytes })
+    }
+
+    fn deliver_next(&mut self, id: ConsumerId, room: Room, cluster: &mut Cluster, cx: &mut Cx) {
+        let (who, supply) = (Who::Consumer(id), &mut self.streams.supply);
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        let Some(cursor) = &mut reader.cursor else { return };
+        let requeued = reader.named.as_ref().and_then(|named| named.next_requeued());
+        let stamped = |cached: &mut Cached| (cached.record.offset, cached.stamped());
+        let taken = match requeued {
+            None => supply.take((who, cursor), room, stamped, cluster, cx),
+            Some(Attempt { offset, .. }) => {
+                let mut back = Cursor { next: offset, ..cursor.clone() };
+                supply.take((who, &mut back), Room { messages: 1, ..room }, stamped, cluster, cx)
+            }
+        };
+        let Some(mut messages) = taken else { return };
+        supply.wakes.wake(who);
+        if let (Some(Attempt { offset, .. }), Some(named)) = (requeued, &mut reader.named) {
+            named.forget_requeued(offset);
+            // Retention may have taken the message.
+            messages.retain(|(found, _)| *found == offset);
+        }
+        let (queue, first) = (reader.stream.queue, reader.last + 1);
+        let returns = requeued.map_or(0, |attempt| attempt.returns);
+        reader.last += messages.len() as u64;
+        reader.unsettled += messages.len() as u64;
+        if let Some(named) = &mut reader.named {
+            for (number, (offset, _)) in (first..).zip(&messages) {
+                named.delivered(number, Attempt { offset: *offset, returns });
+            }
+        }
+        for (number, (offset, content)) in (first..).zip(messages) {
+            let (message, size) = (MessageRef { index: offset, sub: 0 }, size_of_content(&content));
+            let delivery = Delivery { queue, consumer: id, number, message, size, delivery_count: returns };
+            self.hand_over(delivery, content, cluster, cx);
+        }
+    }
+
+    /// Called when a client has settled deliveries of a stream.
+    pub(in crate::clients) fn reader_settled(&mut self, id: ConsumerId, settle: &Settle) {
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        reader.unsettled = reader.unsettled.saturating_sub(settle.last - settle.first + 1);
+        self.streams.supply.wakes.wake(Who::Consumer(id));
+        if let Some(named) = &mut reader.named {
+            named.settled(settle);
+        }
+    }
+
+    /// Called when a client's socket has accepted bytes.
+    pub(in crate::clients) fn wake_readers_of(&mut self, session: SessionId) {
+        let first = ChannelRef { session, channel: 0, generation: 0 };
+        let (first, last) = consumers_of(first, ChannelRef { session, channel: u16::MAX, generation: u32::MAX });
+        self.streams.supply.wakes.wake_stalled(Who::Consumer(first)..=Who::Consumer(last));
+    }
+
+    /// Called when any consumer has ended. A named one keeps its turn until its client has settled its deliveries.
+    pub(in crate::clients) fn reader_cancelled(&mut self, id: ConsumerId, cx: &Cx) {
+        let Some(reader) = self.streams.readers.get_mut(&id) else { return };
+        reader.is_cancelled = true;
+        self.streams.supply.leave(Who::Consumer(id), reader.stream);
+        self.streams.supply.wakes.wake(Who::Consumer(id));
+        let (conn, channel) = place_of(&id);
+        let is_open = self.connected.get(&conn).is_some_and(|client| !client.session.has_failed(channel));
+        // The stream was deleted, or the client has closed the channel. The session first needs the answer.
+        if reader.cursor.is_none() && is_open {
+            self.reply_now(conn, channel, Reply::Done, cx);
+        }
+    }
+
+    fn end_cancelled_reader(&mut self, id: ConsumerId, cluster: &mut Cluster) {
+        self.store_offset(id, false, cluster);
+        let Some(Reader { stream, named: Some(_), .. }) = self.streams.readers.remove(&id) else { return };
+        if self.sequences.contains(stream.group) {
+            self.tell(stream.group, QueueCommand::Cancel { queue: stream.queue, consumer: id }, cluster);
+        }
+    }
+
+    pub(super) fn readers_of(&self, conn: ConnId, channel: ChannelId) -> Vec<ConsumerId> {
+        let Some(client) = self.connected.get(&conn).filter(|_| !self.streams.readers.is_empty()) else {
+            return Vec::new();
+        };
+        let (first, last) = consumers_of(client.channel_ref(channel), client.channel_ref(channel));
+        self.streams.readers.range(first..=last).map(|(id, _)| *id).collect()
+    }
+
+    /// Called before the groups are told that a channel has ended, which ends its named consumers there.
+    pub(in crate::clients) fn end_readers(&mut self, conn: ConnId, channel: ChannelId, cluster: &mut Cluster) {
+        for id in self.readers_of(conn, channel) {
+            self.store_offset(id, false, cluster);
+            self.streams.forget(id);
+        }
+    }
+}
+
+impl super::Streams {
+    fn forget(&mut self, id: ConsumerId) {
+        if let Some(reader) = self.readers.remove(&id) {
+            self.supply.leave(Who::Consumer(id), reader.stream);
+        }
+    }
+
+    /// Forgets the readers of a deleted stream, or all if this boot has ended.
+    pub(in crate::clients) fn forget_readers(&mut self, of: Option<QueueId>) {
+        let ended = self.readers.iter().filter(|(_, reader)| of.is_none_or(|queue| reader.stream.queue == queue));
+        for id in ended.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.forget(id);
+        }
+    }
+}
+
+fn size_of_content(message: &Message) -> u32 {
+    u32::try_from(message.properties.len() + message.body.len()).unwrap_or(u32::MAX)
+}

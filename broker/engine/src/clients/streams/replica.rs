@@ -1,0 +1,189 @@
+//! Reads this member's replica of a stream, for its own readers and for other gateways. What must come from the disk is
+//! read in the lane for streams, so that no queue waits for a replay.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use holdfast_journal::Location;
+use holdfast_queue::ids::MemberId;
+use holdfast_queue::queue::{Payload, Stream};
+
+use super::cache::{MOST_READ_BYTES, bytes_of};
+use super::supply::Supply;
+use crate::amqp::messages::detached;
+use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::protocol::streams::{ReaderMessage, Record, StreamId, Stretch, Wanted};
+use crate::seam::reading::{PayloadsRead, Reading, STREAM_LANE};
+use crate::seam::{Output, Severity};
+
+/// The most payloads of one read in the lane, and of one read within a round.
+const MOST_PAYLOADS: usize = 1_024;
+const FEW_PAYLOADS: usize = 64;
+/// With this many readings under way, the disk is too slow for more.
+const MOST_READINGS: usize = 64;
+
+enum Content {
+    Here(Bytes),
+    OnDisk(Location),
+}
+
+/// The payloads that hold a stretch.
+struct Plan {
+    payloads: Vec<(Payload, Content)>,
+    /// The first payload may begin earlier.
+    from: u64,
+    to: u64,
+    /// Whether the stretch reaches the end of the stream.
+    is_last: bool,
+}
+
+/// The reads that wait for the disk, each with the member that has asked.
+#[derive(Default)]
+pub(super) struct Readings {
+    last: u64,
+    under_way: BTreeMap<u64, (MemberId, Wanted, Plan)>,
+    /// The last payload that did not fit its stream's state. Readers ask again and again, but it is logged once.
+    malformed: Option<(StreamId, u64)>,
+}
+
+/// The stream as the replica here has it. It may be behind.
+pub(super) fn own_stream(stream: StreamId, cluster: &Cluster) -> Option<&Stream> {
+    let machine = cluster.host.as_ref()?.machine(stream.group)?.queue()?;
+    machine.stream(stream.queue).filter(|_| !cluster.is_of_earlier_incarnation(stream.group))
+}
+
+#[cfg(feature = "mutants")]
+pub(super) fn own_end(stream: StreamId, cluster: &Cluster) -> Option<u64> {
+    own_stream(stream, cluster).map(Stream::next_offset)
+}
+
+impl Plan {
+    /// Returns `None` if the replica here does not have the first message that is wanted.
+    fn of(Wanted { place, end, most_bytes }: &Wanted, most_payloads: usize, cluster: &Cluster) -> Option<Plan> {
+        let (stream, host, group) = (own_stream(place.stream, cluster)?, cluster.host.as_ref()?, place.stream.group);
+        let end = Some(stream.next_offset().min(*end)).filter(|end| place.from < *end)?;
+        let from = place.from.max(stream.first_offset());
+        let from = place.filter.as_ref().map_or(from, |it| stream.next_match(from, it.values(), it.unfiltered));
+        let (mut payloads, mut bytes) = (Vec::new(), 0);
+        for payload in stream.payloads_from(from).take_while(|payload| payload.first < end) {
+            // Half, so that the last payload usually fits too, and need not be read twice.
+            if bytes > most_bytes / 2 || payloads.len() >= most_payloads {
+                return Some(Plan { payloads, from, to: payload.first, is_last: false });
+            }
+            let content = match host.place_on_disk(group, payload.index) {
+                Some(location) => Content::OnDisk(location),
+                None => Content::Here(host.payload_now(group, payload.index).ok()?),
+            };
+            bytes += match &content {
+                Content::Here(here) => here.len() as u64,
+                Content::OnDisk(location) => u64::from(location.len),
+            };
+            payloads.push((payload, content));
+        }
+        Some(Plan { payloads, from, to: end, is_last: true })
+    }
+
+    /// The same, if the disk is not needed. Only the last payloads are taken from the operating system's cache: those of
+    /// a replay are copied and checked in the lane.
+    fn at_hand(wanted: &Wanted, cluster: &Cluster) -> Option<Plan> {
+        let mut plan = Plan::of(wanted, FEW_PAYLOADS, cluster)?;
+        for (payload, content) in &mut plan.payloads {
+            if let Content::OnDisk(_) = content {
+                let host = cluster.host.as_ref().filter(|_| plan.is_last)?;
+                *content = Content::Here(host.payload_now(wanted.place.stream.group, payload.index).ok()?);
+            }
+        }
+        Some(plan)
+    }
+}
+
+impl Supply {
+    /// Puts the messages into the cache, unless that needs the disk. Returns true if it did.
+    pub(super) fn read_at_once(&mut self, wanted: &Wanted, cluster: &Cluster, cx: &mut Cx) -> bool {
+        let stretch = Plan::at_hand(wanted, cluster).and_then(|plan| self.decode(wanted, plan, cx));
+        stretch.map(|stretch| self.cache.insert(stretch, cx)).is_some()
+    }
+
+    /// Answers a gateway, which may be this member.
+    pub(super) fn read_replica(&mut self, wanted: Wanted, from: MemberId, cluster: &mut Cluster, cx: &mut Cx) {
+        if let Some(plan) = Plan::at_hand(&wanted, cluster) {
+            return self.answer(from, wanted, Some(plan), cluster, cx);
+        }
+        let has_room = self.readings.under_way.len() < MOST_READINGS;
+        let Some(plan) = has_room.then(|| Plan::of(&wanted, MOST_PAYLOADS, cluster)).flatten() else {
+            return self.answer(from, wanted, None, cluster, cx);
+        };
+        let on_disk = |(payload, content): &(Payload, Content)| match content {
+            Content::OnDisk(location) => Some((payload.index, *location)),
+            Content::Here(_) => None,
+        };
+        self.readings.last += 1;
+        let (id, group) = (STREAM_LANE | self.readings.last, wanted.place.stream.group);
+        cx.outputs.push_back(Output::Read(Reading {
+            id,
+            group,
+            places: plan.payloads.iter().filter_map(on_disk).collect(),
+        }));
+        self.readings.under_way.insert(id, (from, wanted, plan));
+    }
+
+    pub(super) fn payloads_read(&mut self, read: PayloadsRead, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some((from, wanted, mut plan)) = self.readings.under_way.remove(&read.id) else { return };
+        let on_disk = plan.payloads.iter_mut().filter(|(_, content)| matches!(content, Content::OnDisk(_)));
+        for ((_, content), bytes) in on_disk.zip(read.payloads.into_iter().map_while(|(_, bytes)| bytes.ok())) {
+            *content = Content::Here(bytes);
+        }
+        self.answer(from, wanted, Some(plan), cluster, cx);
+    }
+
+    fn answer(&mut self, to: MemberId, wanted: Wanted, plan: Option<Plan>, cluster: &mut Cluster, cx: &mut Cx) {
+        let stretch = plan.and_then(|plan| self.decode(&wanted, plan, cx));
+        let answer = stretch.map_or(ReaderMessage::Unreadable(wanted.place), ReaderMessage::Messages);
+        cluster.send_or_take(to, PeerMessage::Stream(answer), cx);
+    }
+
+    /// The stretch ends before the first payload that could not be read. Returns `None` if nothing is left of it.
+    fn decode(&mut self, Wanted { place, most_bytes, .. }: &Wanted, plan: Plan, cx: &mut Cx) -> Option<Stretch> {
+        let (mut records, mut to) = (Vec::new(), plan.to);
+        let (mut bytes, mut read_bytes) = (0, 0);
+        'payloads: for (payload, content) in plan.payloads {
+            let messages = match content {
+                Content::OnDisk(_) => None,
+                Content::Here(here) => {
+                    read_bytes += here.len() as u64;
+                    payload.messages(&here).map_err(|error| self.malformed(place.stream, &payload, &error, cx)).ok()
+                }
+            };
+            let Some(messages) = messages else {
+                to = payload.first;
+                break;
+            };
+            for one in messages.into_iter().filter(|one| (plan.from..plan.to).contains(&one.offset)) {
+                if place.filter.as_ref().is_some_and(|filter| !filter.matches(&one.message)) {
+                    continue;
+                }
+                if bytes > 0 && bytes + bytes_of(&one.message) > MOST_READ_BYTES.min(*most_bytes) {
+                    to = one.offset;
+                    break 'payloads;
+                }
+                bytes += bytes_of(&one.message);
+                records.push(Record { offset: one.offset, arrived_ms: one.arrived_ms, message: one.message });
+            }
+        }
+        self.work += (read_bytes >> 10) as usize;
+        // The messages are slices of the payloads, and would keep all the rest of them in memory.
+        if bytes < read_bytes / 2 {
+            records.iter_mut().for_each(|record| record.message = detached(std::mem::take(&mut record.message)));
+        }
+        (place.from < to).then(|| Stretch { place: place.clone(), to, records })
+    }
+
+    fn malformed(&mut self, stream: StreamId, payload: &Payload, error: &impl std::fmt::Display, cx: &mut Cx) {
+        if self.readings.malformed.replace((stream, payload.index)) != Some((stream, payload.index)) {
+            let text = format!("the messages from offset {} on cannot be read here: {error}", payload.first);
+            cx.event_about(stream.group, Severity::Error, text);
+        }
+    }
+}

@@ -1,0 +1,155 @@
+//! Gives a cursor its next messages, or lets its reader wait for them.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::RangeBounds;
+
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+
+use super::Who;
+use super::cache::{Cache, Cached, bytes_of};
+use super::feeds::{Feed, Locating};
+use super::fetches::Fetch;
+use super::replica::Readings;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::protocol::streams::{Filter, Place, StreamId};
+
+/// A reader looks at this many messages before the next reader has its turn.
+const STEP_MESSAGES: usize = 256;
+/// Nearer than this to the end, messages are read without a filter, so that all readers there can share them.
+const NEAR_THE_END: u64 = 1_024;
+
+/// A reader's place in its stream.
+#[derive(Clone, Debug)]
+pub(super) struct Cursor {
+    pub stream: StreamId,
+    pub filter: Option<Filter>,
+    /// The offset at which the reader goes on.
+    pub next: u64,
+    pub too_early: Option<TooEarly>,
+}
+
+/// The leader finds a time only to within a payload. So a reader that begins at a time leaves out the messages that
+/// arrived before it, among those that the stream had then.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TooEarly {
+    pub before_ms: u64,
+    pub below: u64,
+}
+
+impl Cursor {
+    fn wants(&self, Cached { record, .. }: &Cached) -> bool {
+        !self.too_early.is_some_and(|early| record.offset < early.below && record.arrived_ms < early.before_ms)
+            && self.filter.as_ref().is_none_or(|filter| filter.matches(&record.message))
+    }
+}
+
+/// How much a reader can take now. The last message may exceed `bytes`.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Room {
+    pub messages: u64,
+    pub bytes: u64,
+}
+
+/// Whose turn it is. A reader that is woken without cause only looks, and waits again.
+#[derive(Default)]
+pub(super) struct Wakes {
+    ready: VecDeque<Who>,
+    is_ready: BTreeSet<Who>,
+    /// Readers that look again at the next tick, or when their client has read something.
+    stalled: BTreeSet<Who>,
+}
+
+impl Wakes {
+    pub(super) fn wake(&mut self, who: Who) {
+        if self.is_ready.insert(who) {
+            self.ready.push_back(who);
+        }
+    }
+
+    pub(super) fn wake_all(&mut self, all: impl IntoIterator<Item = Who>) {
+        all.into_iter().for_each(|who| self.wake(who));
+    }
+
+    pub(super) fn stall(&mut self, who: Who) {
+        self.stalled.insert(who);
+    }
+
+    pub(super) fn wake_stalled(&mut self, range: impl RangeBounds<Who>) {
+        let stalled: Vec<Who> = self.stalled.extract_if(range, |_| true).collect();
+        self.wake_all(stalled);
+    }
+
+    pub(super) fn is_any_ready(&self) -> bool {
+        !self.ready.is_empty()
+    }
+
+    pub(super) fn next_ready(&mut self) -> Option<Who> {
+        let who = self.ready.pop_front()?;
+        self.is_ready.remove(&who);
+        Some(who)
+    }
+}
+
+#[derive(Default)]
+pub(super) struct Supply {
+    /// The streams that have readers here.
+    pub feeds: BTreeMap<StreamId, Feed>,
+    /// The number of their readers.
+    pub readers: usize,
+    /// The readers that wait to be told where they begin, by the number of the question.
+    pub locating: BTreeMap<u64, Locating>,
+    pub fetches: BTreeMap<Place, Fetch>,
+    /// The readers that wait because too many fetches are under way, in order.
+    pub next_to_fetch: Vec<Who>,
+    pub readings: Readings,
+    pub cache: Cache,
+    pub wakes: Wakes,
+    /// What this round has done of [`super::ROUND_WORK`].
+    pub work: usize,
+}
+
+impl Supply {
+    /// Moves the cursor on, and returns what `convert` makes of the messages that it wants on the way. There may be none.
+    /// Returns `None` if the cursor cannot move now. `who` is woken when it can.
+    pub(super) fn take<T>(
+        &mut self,
+        (who, cursor): (Who, &mut Cursor),
+        room: Room,
+        mut convert: impl FnMut(&mut Cached) -> T,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Option<Vec<T>> {
+        let feed = self.feeds.get_mut(&cursor.stream)?;
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::ReadsPastTheEnd) {
+            feed.end = feed.end.max(super::replica::own_end(cursor.stream, cluster).unwrap_or(0));
+        }
+        if cursor.next >= feed.end {
+            feed.waiting.insert(who);
+            return None;
+        }
+        let Some(kept) = self.cache.find(cursor.stream, cursor.filter.as_ref(), cursor.next, cx.now) else {
+            let filter = cursor.filter.clone().filter(|_| feed.end - cursor.next > NEAR_THE_END);
+            self.fetch(who, Place { stream: cursor.stream, filter, from: cursor.next }, cluster, cx);
+            return None;
+        };
+        let first = kept.messages.partition_point(|cached| cached.record.offset < cursor.next);
+        let (mut taken, mut bytes, mut at) = (Vec::new(), 0, first);
+        while at < kept.messages.len().min(first + STEP_MESSAGES)
+            && (taken.len() as u64) < room.messages
+            && bytes < room.bytes
+        {
+            let cached = &mut kept.messages[at];
+            if cursor.wants(cached) {
+                bytes += bytes_of(&cached.record.message);
+                taken.push(convert(cached));
+            }
+            at += 1;
+        }
+        cursor.next = kept.messages.get(at).map_or(kept.to, |cached| cached.record.offset);
+        self.work += at - first + (bytes >> 10) as usize;
+        Some(taken)
+    }
+}

@@ -1,0 +1,102 @@
+//! Tells the gateways of readers where a stream ends, and where a new reader begins. Readers see nothing beyond that
+//! end, so it leaves like an effect: only under a proven lease, and not while the gate is closed.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::AnyMachine;
+use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::queue::StreamStart;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::leaders::Leaders;
+use crate::protocol::streams::{ReaderMessage, StreamId};
+
+/// A gateway that has not asked for this long is forgotten. It asks each second while it has readers.
+const WATCHED_FOR: Duration = Duration::from_secs(5);
+
+struct Watcher {
+    /// The end that the gateway knows, or was sent.
+    end: u64,
+    /// Its unanswered `Locate`s, by number.
+    starts: BTreeMap<u64, StreamStart>,
+    until: Instant,
+}
+
+#[derive(Default)]
+pub(crate) struct StreamEnds {
+    watched: BTreeMap<StreamId, BTreeMap<MemberId, Watcher>>,
+    /// Streams whose watchers may have something to learn.
+    due: BTreeSet<StreamId>,
+}
+
+impl StreamEnds {
+    fn watcher(&mut self, stream: StreamId, from: MemberId, now: Instant) -> &mut Watcher {
+        self.due.insert(stream);
+        let new = || Watcher { end: 0, starts: BTreeMap::new(), until: now };
+        let watcher = self.watched.entry(stream).or_default().entry(from).or_insert_with(new);
+        watcher.until = now + WATCHED_FOR;
+        watcher
+    }
+
+    pub(crate) fn watch(&mut self, stream: StreamId, from: MemberId, end: u64, now: Instant) {
+        self.watcher(stream, from, now).end = end;
+    }
+
+    pub(crate) fn locate(&mut self, stream: StreamId, from: MemberId, number: u64, start: StreamStart, now: Instant) {
+        self.watcher(stream, from, now).starts.insert(number, start);
+    }
+
+    pub(crate) fn group_applied(&mut self, group: GroupId) {
+        self.due.extend(self.watched.range(StreamId::all_of(group)).map(|(stream, _)| *stream));
+    }
+
+    pub(crate) fn tick(&mut self, now: Instant) {
+        self.watched.retain(|_, watchers| {
+            watchers.retain(|_, watcher| now < watcher.until);
+            !watchers.is_empty()
+        });
+    }
+}
+
+impl Leaders {
+    /// Returns true if anything was sent.
+    pub(crate) fn tell_stream_ends(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let mut news = Vec::new();
+        let StreamEnds { watched, due } = &mut self.stream_ends;
+        due.retain(|id| {
+            let Some(host) = cluster.host.as_ref().filter(|_| cluster.led.contains_key(&id.group)) else {
+                watched.remove(id);
+                return false;
+            };
+            // A stream that is not created yet is due again with the group's next entry.
+            let stream = host.machine(id.group).and_then(AnyMachine::queue).and_then(|it| it.stream(id.queue));
+            let (Some(stream), Some(watchers)) = (stream, watched.get_mut(id)) else { return false };
+            let end = stream.next_offset();
+            // Look at this first, because `may_emit` wakes a quiesced group.
+            if watchers.values().all(|watcher| watcher.end >= end && watcher.starts.is_empty()) {
+                return false;
+            }
+            let serves = self.leaderships.is_adopted(id.group) && !cluster.gate.holds_back(id.group, cx.now);
+            if !serves || !host.may_emit(id.group, cx.now) {
+                return true;
+            }
+            for (member, watcher) in watchers {
+                for (number, start) in std::mem::take(&mut watcher.starts) {
+                    news.push((*member, ReaderMessage::Located { number, offset: stream.locate(start), end }));
+                }
+                if std::mem::replace(&mut watcher.end, end) < end {
+                    news.push((*member, ReaderMessage::End { stream: *id, end }));
+                }
+            }
+            false
+        });
+        let any = !news.is_empty();
+        for (member, message) in news {
+            cluster.send_or_take(member, PeerMessage::Stream(message), cx);
+        }
+        any
+    }
+}

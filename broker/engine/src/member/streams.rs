@@ -1,0 +1,25 @@
+//! Passes what concerns the readers of streams to the leader's side or to the gateway's.
+
+use holdfast_queue::ids::MemberId;
+
+use crate::member::Member;
+use crate::protocol::streams::ReaderMessage;
+use crate::seam::reading::PayloadsRead;
+
+impl Member {
+    pub(super) fn about_stream(&mut self, from: MemberId, message: ReaderMessage) {
+        let (ends, now) = (&mut self.leaders.stream_ends, self.cx.now);
+        match message {
+            ReaderMessage::Watch { stream, end } => ends.watch(stream, from, end, now),
+            ReaderMessage::Locate { stream, number, start } => ends.locate(stream, from, number, start, now),
+            message => self.clients.stream_message(from, message, &mut self.cluster, &mut self.cx),
+        }
+    }
+
+    pub(super) fn stream_payloads_read(&mut self, mut read: PayloadsRead) {
+        if let Some((group, index, location, error)) = read.lost.take() {
+            self.cluster.payload_lost(group, index, location, &error, &mut self.cx);
+        }
+        self.clients.streams.payloads_read(read, &mut self.cluster, &mut self.cx);
+    }
+}

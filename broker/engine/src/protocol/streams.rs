@@ -1,0 +1,194 @@
+//! What the gateways of a stream's readers ask its leader and its replicas. All messages need
+//! [`holdfast_queue::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
+
+use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use holdfast_queue::codec::{Codec, DecodeError, Message, Reader, Writer};
+use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::queue::{StreamStart, filter_value};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct StreamId {
+    pub group: GroupId,
+    pub queue: QueueId,
+}
+
+impl StreamId {
+    pub(crate) fn all_of(group: GroupId) -> RangeInclusive<StreamId> {
+        StreamId { group, queue: QueueId(0) }..=StreamId { group, queue: QueueId(u64::MAX) }
+    }
+}
+
+/// The messages that a reader wants, by their header `x-stream-filter-value`.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Filter {
+    /// Ascending.
+    values: Arc<[Bytes]>,
+    /// Whether messages without the header match.
+    pub unfiltered: bool,
+}
+
+impl Filter {
+    /// Copies the values, which may be slices of a large frame.
+    pub(crate) fn new(values: &[Bytes], unfiltered: bool) -> Filter {
+        let values: BTreeSet<Bytes> = values.iter().map(|value| Bytes::copy_from_slice(value)).collect();
+        Filter { values: values.into_iter().collect(), unfiltered }
+    }
+
+    pub(crate) fn values(&self) -> &[Bytes] {
+        &self.values
+    }
+
+    pub(crate) fn matches(&self, message: &Message) -> bool {
+        let value = filter_value(message);
+        value.map_or(self.unfiltered, |value| self.values.binary_search(&value).is_ok())
+    }
+}
+
+/// The beginning of a [`Stretch`].
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Place {
+    pub stream: StreamId,
+    pub filter: Option<Filter>,
+    pub from: u64,
+}
+
+/// A request for the next [`Stretch`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Wanted {
+    pub place: Place,
+    /// The end of the stream that its leader has told. Nothing from this offset on is read.
+    pub end: u64,
+    /// The first message may be larger.
+    pub most_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Record {
+    pub offset: u64,
+    pub arrived_ms: u64,
+    pub message: Message,
+}
+
+/// All messages from `place.from` to below `to` that the stream still has and that match the filter. There may be none.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Stretch {
+    pub place: Place,
+    pub to: u64,
+    pub records: Vec<Record>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum ReaderMessage {
+    /// To the leader: send `End` whenever the stream ends after `end`, for the next few seconds.
+    Watch { stream: StreamId, end: u64 },
+    /// The offset of the stream's next message.
+    End { stream: StreamId, end: u64 },
+    /// To the leader: at which offset does a reader begin?
+    Locate { stream: StreamId, number: u64, start: StreamStart },
+    /// Answers `Locate`. For a time, `offset` may be too early.
+    Located { number: u64, offset: u64, end: u64 },
+    /// To any replica.
+    Read(Wanted),
+    /// Answers `Read`.
+    Messages(Stretch),
+    /// Answers `Read`: the sender has no replica, or that one is behind, damaged or busy.
+    Unreadable(Place),
+}
+
+impl Codec for StreamId {
+    fn encode(&self, out: &mut Writer) {
+        (self.group, self.queue).encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Self { group: Codec::decode(input)?, queue: Codec::decode(input)? })
+    }
+}
+
+impl Codec for Place {
+    fn encode(&self, out: &mut Writer) {
+        self.stream.encode(out);
+        self.filter.as_ref().map(|filter| (filter.values.to_vec(), filter.unfiltered)).encode(out);
+        self.from.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let stream = Codec::decode(input)?;
+        let filter: Option<(Vec<Bytes>, bool)> = Codec::decode(input)?;
+        let filter = filter.map(|(values, unfiltered)| Filter::new(&values, unfiltered));
+        Ok(Self { stream, filter, from: Codec::decode(input)? })
+    }
+}
+
+impl Codec for Record {
+    fn encode(&self, out: &mut Writer) {
+        (self.offset, self.arrived_ms).encode(out);
+        self.message.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        Ok(Self { offset: Codec::decode(input)?, arrived_ms: Codec::decode(input)?, message: Codec::decode(input)? })
+    }
+}
+
+impl ReaderMessage {
+    pub(crate) const FIRST_TAG: u8 = 140;
+    pub(crate) const LAST_TAG: u8 = 146;
+
+    /// Writes the tag too.
+    pub(crate) fn encode(&self, out: &mut Writer) {
+        match self {
+            Self::Watch { stream, end } => {
+                out.u8(140);
+                (*stream, *end).encode(out);
+            }
+            Self::End { stream, end } => {
+                out.u8(141);
+                (*stream, *end).encode(out);
+            }
+            Self::Locate { stream, number, start } => {
+                out.u8(142);
+                (*stream, (*number, *start)).encode(out);
+            }
+            Self::Located { number, offset, end } => {
+                out.u8(143);
+                (*number, (*offset, *end)).encode(out);
+            }
+            Self::Read(Wanted { place, end, most_bytes }) => {
+                out.u8(144);
+                place.encode(out);
+                (*end, *most_bytes).encode(out);
+            }
+            Self::Messages(Stretch { place, to, records }) => {
+                out.u8(145);
+                place.encode(out);
+                to.encode(out);
+                records.encode(out);
+            }
+            Self::Unreadable(place) => {
+                out.u8(146);
+                place.encode(out);
+            }
+        }
+    }
+
+    pub(crate) fn decode(tag: u8, input: &mut Reader) -> Result<Self, DecodeError> {
+        fn next<T: Codec>(input: &mut Reader) -> Result<T, DecodeError> {
+            T::decode(input)
+        }
+        Ok(match tag {
+            140 => Self::Watch { stream: next(input)?, end: next(input)? },
+            141 => Self::End { stream: next(input)?, end: next(input)? },
+            142 => Self::Locate { stream: next(input)?, number: next(input)?, start: next(input)? },
+            143 => Self::Located { number: next(input)?, offset: next(input)?, end: next(input)? },
+            144 => Self::Read(Wanted { place: next(input)?, end: next(input)?, most_bytes: next(input)? }),
+            145 => Self::Messages(Stretch { place: next(input)?, to: next(input)?, records: next(input)? }),
+            146 => Self::Unreadable(next(input)?),
+            tag => return Err(DecodeError::UnknownTag { what: "message about a stream", tag }),
+        })
+    }
+}

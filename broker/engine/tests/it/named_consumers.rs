@@ -1,0 +1,133 @@
+//! Named consumers of streams: their stored offsets, and how they take over from each other.
+
+use crate::test_cluster::streams::from;
+use crate::test_cluster::{Client, Cluster, bind, exchange, short};
+use holdfast_queue::ids::GroupId;
+use holdfast_queue::time::Duration;
+use holdfast_wire::{FieldTable, FieldValue, Method};
+
+const STREAM: GroupId = GroupId(1);
+
+fn worker(cluster: &mut Cluster, at: usize, stream: &str, start: &str) -> Client {
+    let tracked = ("x-stream-automatic-offset-tracking", FieldValue::Bool(true));
+    cluster.reader(at, (stream, "w"), 3, &[from(start), tracked])
+}
+
+fn stored(cluster: &Cluster) -> Option<u64> {
+    let host = cluster.member(cluster.leader_of(STREAM)?).host()?;
+    let machine = host.machine(STREAM)?.queue()?;
+    machine.stream(machine.queues().next()?.0)?.stored_offset("w")
+}
+
+/// A stream with ten messages, and a worker that has got the first three, with the delivery tags 1 to 3.
+fn at_work() -> (Cluster, Client) {
+    let mut cluster = Cluster::ready(3);
+    cluster.stream("s", &[]).append(&mut cluster, "s", 0..10);
+    cluster.lead(STREAM, 0);
+    let mut first = worker(&mut cluster, 1, "s", "first");
+    assert_eq!([(); 3].map(|()| first.read(&mut cluster).offset), [0, 1, 2]);
+    (cluster, first)
+}
+
+#[test]
+fn the_stored_offset_never_passes_an_unsettled_message() {
+    let (mut cluster, mut first) = at_work();
+    let mut second = worker(&mut cluster, 2, "s", "next");
+    first.ack(&mut cluster, 1, false);
+    first.ack(&mut cluster, 3, false);
+    assert_eq!([(); 2].map(|()| first.read(&mut cluster).offset), [3, 4]);
+    second.expect_silence(&mut cluster);
+    assert_eq!(stored(&cluster), Some(1), "within a second");
+    first.nack(&mut cluster, 2, true);
+    let again = first.read(&mut cluster);
+    assert_eq!((again.offset, again.redelivered), (1, true));
+    first.qos(&mut cluster, 3);
+    assert_eq!(stored(&cluster), Some(1));
+    first.nack(&mut cluster, again.tag, false);
+    assert_eq!(first.read(&mut cluster).offset, 5);
+    first.qos(&mut cluster, 3);
+    assert_eq!(stored(&cluster), Some(3), "a synchronous reply proves it");
+    first.ack(&mut cluster, 4, false);
+    first.drop_connection(&mut cluster);
+    second.expect_offsets(&mut cluster, 4..10);
+}
+
+#[test]
+fn a_new_name_keeps_its_start_although_nothing_was_acknowledged() {
+    let mut cluster = Cluster::ready(1);
+    let mut publisher = cluster.stream("s", &[]);
+    publisher.append(&mut cluster, "s", 0..2);
+    worker(&mut cluster, 0, "s", "next").drop_connection(&mut cluster);
+    publisher.append(&mut cluster, "s", 2..4);
+    worker(&mut cluster, 0, "s", "next").expect_offsets(&mut cluster, 2..4);
+}
+
+#[test]
+fn a_cancelled_consumer_keeps_its_turn_until_it_has_settled() {
+    let (mut cluster, mut first) = at_work();
+    let mut second = worker(&mut cluster, 2, "s", "first");
+    let cancel = Method::BasicCancel { consumer_tag: short("w"), no_wait: false };
+    assert!(matches!(first.call(&mut cluster, 1, cancel), Method::BasicCancelOk { .. }));
+    first.ack(&mut cluster, 2, true);
+    second.expect_silence(&mut cluster);
+    first.nack(&mut cluster, 3, true);
+    second.expect_offsets(&mut cluster, 2..10);
+    assert_eq!(first.methods(&mut cluster), []);
+}
+
+#[test]
+fn acknowledgements_in_a_transaction_count_with_its_commit() {
+    let (mut cluster, mut first) = at_work();
+    assert_eq!(first.call(&mut cluster, 1, Method::TxSelect {}), Method::TxSelectOk {});
+    first.ack(&mut cluster, 2, true);
+    first.expect_silence(&mut cluster);
+    assert_eq!(stored(&cluster), Some(0));
+    first.send(&mut cluster, 1, Method::TxCommit {});
+    cluster.settle();
+    assert!(first.methods(&mut cluster).contains(&Method::TxCommitOk {}));
+    assert_eq!(stored(&cluster), Some(2));
+}
+
+#[test]
+fn a_turn_outlives_the_leader_but_not_the_gateway() {
+    let (mut cluster, mut first) = at_work();
+    let mut second = worker(&mut cluster, 2, "s", "first");
+    cluster.kill(0);
+    first.ack(&mut cluster, 3, true);
+    assert_eq!([(); 3].map(|()| first.read(&mut cluster).offset), [3, 4, 5]);
+    first.qos(&mut cluster, 3);
+    first.expect_silence(&mut cluster);
+    assert_eq!((stored(&cluster), second.methods(&mut cluster)), (Some(3), vec![]));
+    cluster.restart(0, |_| {});
+    cluster.wait("it is back", |cluster| cluster.member(0).ready());
+    cluster.kill(1);
+    cluster.run(Duration::from_secs(5));
+    second.expect_offsets(&mut cluster, 3..10);
+}
+
+#[test]
+fn a_partition_changes_hands_once_its_messages_are_settled() {
+    let mut cluster = Cluster::ready(3);
+    let mut publisher = cluster.stream("p-1", &[]);
+    let (mut declare, mut binding) = (exchange("p", "direct", false, true), bind("p-1", "p", "1"));
+    if let (Method::ExchangeDeclare { arguments: of_exchange, .. }, Method::QueueBind { arguments, .. }) =
+        (&mut declare, &mut binding)
+    {
+        *of_exchange = FieldTable::from_entries([("x-super-stream", FieldValue::Bool(true))]).expect("short");
+        *arguments = FieldTable::from_entries([("x-stream-partition-order", FieldValue::I64(1))]).expect("short");
+    }
+    assert_eq!(publisher.call(&mut cluster, 1, declare), Method::ExchangeDeclareOk {});
+    assert_eq!(publisher.call(&mut cluster, 1, binding), Method::QueueBindOk {});
+    publisher.append(&mut cluster, "p-1", 0..10);
+    let mut first = worker(&mut cluster, 1, "p-1", "first");
+    assert_eq!([(); 3].map(|()| first.read(&mut cluster).offset), [0, 1, 2]);
+    let mut second = worker(&mut cluster, 1, "p-1", "first");
+    first.ack(&mut cluster, 2, true);
+    second.expect_silence(&mut cluster);
+    first.ack(&mut cluster, 3, false);
+    second.expect_offsets(&mut cluster, 3..10);
+    assert_eq!(first.methods(&mut cluster), []);
+    second.drop_connection(&mut cluster);
+    publisher.append(&mut cluster, "p-1", 10..12);
+    first.expect_offsets(&mut cluster, 10..12);
+}
