@@ -59,6 +59,8 @@ impl MachineVersion {
     pub const LINKS: MachineVersion = MachineVersion(9);
     /// Streams and super streams: the queue type, `apply-to: streams`, and what members and queues do for them.
     pub const STREAMS: MachineVersion = MachineVersion(9);
+    /// The pause before a retry may grow exponentially: `x-delayed-retry-multiplier`, and its policy key.
+    pub const RETRY_MULTIPLIER: MachineVersion = MachineVersion(9);
     /// The newest version that this build supports.
     pub const NEWEST: MachineVersion = MachineVersion(9);
 }

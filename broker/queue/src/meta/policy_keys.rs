@@ -64,7 +64,7 @@ const FILTER_BYTES: Kind = Kind::Number { least: LEAST_FILTER_BYTES as i64, most
 const PROMOTE: Kind = Kind::OneOf(&["when-synced", "always"]);
 
 /// All keys: those of RabbitMQ, `min-in-sync-replicas` and `queue-leader-zones`.
-static KEYS: [Key; 36] = [
+static KEYS: [Key; 37] = [
     key("alternate-exchange", Kind::Text, Merge::UserOnly, SECOND),
     key("consumer-timeout", NOT_NEGATIVE, Merge::SmallerButZero, SECOND),
     key("dead-letter-exchange", Kind::Text, Merge::UserOnly, SECOND),
@@ -72,6 +72,7 @@ static KEYS: [Key; 36] = [
     key("dead-letter-strategy", Kind::OneOf(&["at-most-once", "at-least-once"]), Merge::UserOnly, SECOND),
     key("delayed-retry-max", POSITIVE, Merge::Operator, SECOND),
     key("delayed-retry-min", POSITIVE, Merge::Operator, SECOND),
+    key("delayed-retry-multiplier", POSITIVE, Merge::Operator, MachineVersion::RETRY_MULTIPLIER),
     key("delayed-retry-type", Kind::OneOf(&["disabled", "all", "failed", "returned"]), Merge::Operator, SECOND),
     key("delivery-limit", NOT_NEGATIVE, Merge::Smaller, SECOND),
     key("expires", POSITIVE, Merge::Smaller, SECOND),

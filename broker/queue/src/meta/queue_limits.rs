@@ -57,11 +57,14 @@ impl<'a> Rules<'a> {
 
     /// The pause before a returned message is delivered again. RabbitMQ distinguishes between returns that count as
     /// failures and others. Here, every return counts.
-    fn retry(&self) -> Option<Retry> {
+    fn retry(&self, version: MachineVersion) -> Option<Retry> {
         let kind = self.first("delayed-retry-type").and_then(Value::as_text).filter(|kind| *kind != "disabled");
         let number = |name| self.first(name).and_then(Value::as_integer).and_then(|number| u64::try_from(number).ok());
         let min_ms = kind.and_then(|_| number("delayed-retry-min")).filter(|min_ms| *min_ms > 0)?;
-        Some(Retry { min_ms, max_ms: number("delayed-retry-max").unwrap_or(u64::MAX).max(min_ms) })
+        // Earlier versions have stored the argument without a look at it.
+        let is_honoured = |multiplier: &u64| *multiplier > 0 && version >= MachineVersion::RETRY_MULTIPLIER;
+        let multiplier = number("delayed-retry-multiplier").filter(is_honoured);
+        Some(Retry { min_ms, max_ms: number("delayed-retry-max").unwrap_or(u64::MAX).max(min_ms), multiplier })
     }
 
     fn max_priority(&self) -> u8 {
@@ -103,7 +106,7 @@ impl MetaMachine {
             overflow: rules.overflow(),
             max_priority: rules.max_priority(),
             single_active: rules.arguments.get("x-single-active-consumer") == Some(&Value::Bool(true)),
-            retry: rules.retry(),
+            retry: rules.retry(self.version),
             deduplicates: rules.arguments.get("x-message-deduplication") == Some(&Value::Bool(true)),
             delays: false,
         };

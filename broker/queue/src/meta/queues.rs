@@ -411,6 +411,9 @@ const LIMIT_RULES: [(&str, Rule); 9] = [
     ("x-queue-version", Rule::AtMost(2)),
 ];
 
+/// Holds from [`MachineVersion::RETRY_MULTIPLIER`] on.
+const MULTIPLIER_RULE: (&str, Rule) = ("x-delayed-retry-multiplier", Rule::Positive);
+
 /// Rules that hold only for streams.
 const STREAM_RULES: [(&str, Rule); 5] = [
     ("x-max-age", Rule::Interval),
@@ -558,7 +561,8 @@ pub(super) fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Res
     let capabilities = check_type(queue, version)?.capabilities();
     let limit_rules = LIMIT_RULES.iter().filter(|_| version >= MachineVersion::QUEUE_LIMITS);
     let stream_rules = STREAM_RULES.iter().filter(|_| queue.is_stream());
-    for (name, rule) in RULES.iter().chain(limit_rules).chain(stream_rules) {
+    let multiplier_rule = Some(&MULTIPLIER_RULE).filter(|_| version >= MachineVersion::RETRY_MULTIPLIER);
+    for (name, rule) in RULES.iter().chain(limit_rules).chain(stream_rules).chain(multiplier_rule) {
         if let Some(reason) = queue.arguments.get(name).and_then(|value| rule.broken_by(value)) {
             return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
         }

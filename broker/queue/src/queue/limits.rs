@@ -1,6 +1,6 @@
 //! The limits and the order of delivery that a queue's arguments and policies set for its messages.
 
-use crate::codec::{codec_enum, codec_struct};
+use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 
 /// What happens to a message that a full queue has no room for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -51,12 +51,35 @@ pub struct Retry {
     pub min_ms: u64,
     /// The longest pause.
     pub max_ms: u64,
+    /// Each pause is this many times as long as the one before. `None` = it is longer by `min_ms`. Needs
+    /// [`crate::MachineVersion::RETRY_MULTIPLIER`].
+    pub multiplier: Option<u64>,
 }
 
 impl Retry {
     /// The pause after this number of returns.
     pub(super) fn pause_ms(&self, returns: u32) -> u64 {
-        self.min_ms.saturating_mul(u64::from(returns.max(1))).min(self.max_ms)
+        let returns = returns.max(1);
+        let factor = self.multiplier.map_or(u64::from(returns), |multiplier| multiplier.saturating_pow(returns - 1));
+        self.min_ms.saturating_mul(factor).min(self.max_ms)
+    }
+}
+
+/// A multiplier comes first, after a 0. Released versions have the shortest pause there, which is never 0.
+impl Codec for Retry {
+    fn encode(&self, out: &mut Writer) {
+        if self.multiplier.is_some() || self.min_ms == 0 {
+            (0u64, self.multiplier).encode(out);
+        }
+        (self.min_ms, self.max_ms).encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (multiplier, min_ms) = match input.varint()? {
+            0 => Codec::decode(input)?,
+            min_ms => (None, min_ms),
+        };
+        Ok(Retry { min_ms, max_ms: input.varint()?, multiplier })
     }
 }
 
@@ -64,7 +87,6 @@ codec_struct! {
     QueueLimits {
         message_ttl_ms, expires_ms, max_length, max_bytes, overflow, max_priority, single_active, retry, deduplicates, delays
     }
-    Retry { min_ms, max_ms }
 }
 
 impl QueueLimits {

@@ -50,7 +50,7 @@ fn with_header(name: &str, value: FieldValue) -> QueueCommand {
 
 #[test]
 fn a_requeued_message_is_delayed_longer_each_time() {
-    let retry = Some(Retry { min_ms: 100, max_ms: 150 });
+    let retry = Some(Retry { min_ms: 100, max_ms: 150, multiplier: None });
     let mut group = queue_with(QueueLimits { retry, ..QueueLimits::default() });
     at(&mut group, 2_000, vec![subscribe(consumer(1), 1), publish("a"), publish("b")]);
     let first = at(&mut group, 2_000, vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);
@@ -66,10 +66,29 @@ fn a_requeued_message_is_delayed_longer_each_time() {
 }
 
 #[test]
+fn a_multiplier_makes_the_pauses_grow_exponentially() {
+    let cases = [(2, [100, 200, 400, 800, 1_000]), (1, [100; 5]), (u64::MAX, [100, 1_000, 1_000, 1_000, 1_000])];
+    for (multiplier, pauses) in cases {
+        let retry = Some(Retry { min_ms: 100, max_ms: 1_000, multiplier: Some(multiplier) });
+        let (mut group, mut now_ms) = (Group::new(QueueMachine::new()), 2_000);
+        let (settings, limits) = (QueueSettings::default(), QueueLimits { retry, ..QueueLimits::default() });
+        let configure = QueueCommand::Configure { queue: QUEUE, settings, limits };
+        group.lead(create());
+        at(&mut group, now_ms, vec![configure, subscribe(consumer(1), 1), publish("a")]);
+        for (number, pause_ms) in (1..).zip(pauses) {
+            at(&mut group, now_ms, vec![settle(consumer(1), number, number, Outcome::Requeue)]);
+            now_ms += pause_ms;
+            assert_eq!(group.machine.next_deadline_ms(), Some(now_ms), "times {multiplier}, return {number}");
+            expire(&mut group, now_ms);
+        }
+    }
+}
+
+#[test]
 fn time_limits_that_began_adrift_are_postponed_by_the_jump_to_the_agreed_time() {
     let adrift = |time_ms| Stamp::Adrift(time_ms).to_bits();
     let ready = |group: &Queue| group.machine.stats(QUEUE).expect("a queue").ready;
-    let retry = Some(Retry { min_ms: 100, max_ms: 100 });
+    let retry = Some(Retry { min_ms: 100, max_ms: 100, multiplier: None });
     let mut group = queue_with(QueueLimits { message_ttl_ms: Some(1_000), retry, ..QueueLimits::default() });
     at(&mut group, adrift(2_000), vec![subscribe(consumer(1), 1), publish("rests"), publish("held"), publish("ready")]);
     at(&mut group, adrift(2_050), vec![settle(consumer(1), 1, 1, Outcome::Requeue)]);

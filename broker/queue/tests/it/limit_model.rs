@@ -38,7 +38,8 @@ fn step() -> impl Strategy<Value = Step> {
 fn limits() -> impl Strategy<Value = QueueLimits> {
     let overflow = prop_oneof![Just(Overflow::DropHead), Just(Overflow::Reject), Just(Overflow::RejectAndDeadLetter)];
     let some = |most: u64| prop::option::of(0..most);
-    let retry = prop::option::of((1..20u64, 20..50u64).prop_map(|(min_ms, max_ms)| Retry { min_ms, max_ms }));
+    let retry =
+        prop::option::of((1..20u64, 20..50u64).prop_map(|(min_ms, max_ms)| Retry { min_ms, max_ms, multiplier: None }));
     (some(50), some(5), some(30), overflow, 0..4u8, any::<bool>(), retry).prop_map(
         |(message_ttl_ms, max_length, max_bytes, overflow, max_priority, single_active, retry)| QueueLimits {
             message_ttl_ms,
@@ -157,7 +158,9 @@ impl Run {
             Step::Settle { consumer: number, outcome } => {
                 if let Some((last, index)) = self.last.remove(&consumer(number)) {
                     let known = self.known.get_mut(&index).expect("published");
-                    if let Some(Retry { min_ms, max_ms }) = self.limits.retry.filter(|_| outcome == Outcome::Requeue) {
+                    if let Some(Retry { min_ms, max_ms, .. }) =
+                        self.limits.retry.filter(|_| outcome == Outcome::Requeue)
+                    {
                         known.returns += 1;
                         known.rests_until_ms = self.now_ms + (min_ms * known.returns).min(max_ms).min(known.due_ms);
                     }

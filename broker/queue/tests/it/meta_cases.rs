@@ -382,6 +382,31 @@ fn the_smallest_limit_of_arguments_and_policies_counts() {
 }
 
 #[test]
+fn the_retry_multiplier_comes_from_arguments_and_policies_once_all_members_know_it() {
+    for (version, wanted) in
+        [(MachineVersion::QUEUE_LIMITS, [None, None]), (MachineVersion::NEWEST, [Some(2), Some(3)])]
+    {
+        let mut group = founded_in(MetaMachine::new().of_version(version), 1, 1, member);
+        let retrying = |name, multiplier: Option<Value>| {
+            let mut arguments = Arguments::from([
+                ("x-delayed-retry-type", Value::string("all")),
+                ("x-delayed-retry-min", Value::I32(100)),
+            ]);
+            arguments.0.extend(multiplier.map(|value| ("x-delayed-retry-multiplier".into(), value)));
+            Declare { arguments, ..durable(name) }
+        };
+        let queues = [retrying("own", Some(Value::I32(2))), retrying("other", None)].map(|it| declared(&mut group, it));
+        let definition = Arguments::from([("delayed-retry-multiplier", Value::I32(3))]);
+        let (vhost, name, policy) = ("/".into(), "p".into(), NewPolicy { definition, ..NewPolicy::default() });
+        ask(&mut group, MetaCommand::PutPolicy { kind: PolicyKind::User, vhost, name, policy });
+        assert_eq!(queues.map(|queue| group.machine.settings_of(queue)?.1.retry?.multiplier), wanted);
+        for wrong in [Value::I32(0), Value::F64(1.5f64.to_bits())].into_iter().filter(|_| wanted[0].is_some()) {
+            assert!(refusal(&mut group, retrying("wrong", Some(wrong))).contains("'x-delayed-retry-multiplier'"));
+        }
+    }
+}
+
+#[test]
 fn delivery_limit_and_dead_letter_arguments_are_applied() {
     let mut group = cluster(1);
     let arguments = Arguments::from([
