@@ -49,6 +49,7 @@ mod sessions;
 mod short_lived;
 mod shovel_guards;
 mod shovels;
+mod stream_leaders;
 mod streams;
 mod synchronising;
 mod tenants;

@@ -376,7 +376,7 @@ impl Queue {
             self.forget_if_done(&id);
             self.offer(id);
         }
-        if !lost.is_empty() {
+        if !lost.is_empty() || self.stream.as_ref().is_some_and(|stream| stream.indexes().any(entries)) {
             self.arrivals.forget_what_is_here();
             self.known_values.forget_entries(entries);
             // A link may bring a lost message again.

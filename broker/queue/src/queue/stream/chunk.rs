@@ -9,7 +9,7 @@ pub(super) const CHUNK_BYTES: u64 = 1 << 20;
 pub(super) const CHUNK_PAYLOADS: u32 = 4096;
 /// The longest time between the first and the last message of a chunk.
 pub(super) const CHUNK_MS: u64 = 3_600_000;
-/// A chunk has at most this part of the age and of the size that its stream keeps.
+/// A chunk has at most this part of the age and of the size that its stream keeps, apart from the rest of its last entry.
 pub(super) const CHUNKS_PER_LIMIT: u64 = 16;
 /// A chunk is packed if its payloads are smaller than this on average.
 const SMALL_PAYLOAD: u64 = 32 << 10;

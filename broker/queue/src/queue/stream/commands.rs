@@ -20,6 +20,11 @@ impl QueueMachine {
         self.queues.get(&queue)?.stream.as_deref()
     }
 
+    /// True if the group has a stream, or had one that was deleted lately. It costs nothing.
+    pub fn has_stream(&self) -> bool {
+        self.has_streams
+    }
+
     pub fn streams(&self) -> impl Iterator<Item = (QueueId, &Stream)> {
         let queues = self.queues.iter().take_while(|_| self.has_streams);
         queues.filter_map(|(id, queue)| Some((*id, queue.stream.as_deref()?)))

@@ -73,7 +73,7 @@ impl Stream {
     pub(super) fn append(&mut self, message: &Message, arrival: Arrival) -> bool {
         let Arrival { index, position, now_ms, is_adrift } = arrival;
         let (offset, bytes) = (self.next, stored_size(message));
-        if !self.has_room(bytes, now_ms) {
+        if !self.has_room(bytes, arrival) {
             self.close_chunk();
             let before = self.chunks.back().map_or(0, |last| last.before + u64::from(last.count));
             self.chunks.push_back(Chunk { first: offset, crc: Some(0), before, ..Chunk::default() });
@@ -107,11 +107,13 @@ impl Stream {
         is_new
     }
 
-    /// Whether the last chunk takes a message of this size.
-    fn has_room(&self, bytes: u32, now_ms: u64) -> bool {
+    /// Whether the last chunk takes a message of this size. A small limit does not split an entry, because readers
+    /// decode the whole entry for each of its pieces.
+    fn has_room(&self, bytes: u32, Arrival { index, now_ms, .. }: Arrival) -> bool {
         let Some((chunk, since_ms)) = self.chunks.back().zip(self.open_since_ms) else { return false };
         let most = |limit: Option<u64>, most: u64| limit.map_or(most, |limit| most.min(limit / CHUNKS_PER_LIMIT));
-        u64::from(chunk.bytes) + u64::from(bytes) <= most(self.rules.max_bytes, CHUNK_BYTES)
+        let max_bytes = self.rules.max_bytes.filter(|_| index != self.last_entry.0);
+        u64::from(chunk.bytes) + u64::from(bytes) <= most(max_bytes, CHUNK_BYTES)
             && now_ms.saturating_sub(since_ms) <= most(self.rules.max_age_ms, CHUNK_MS)
             && chunk.payloads < CHUNK_PAYLOADS
     }

@@ -3,6 +3,8 @@
 // Not every test file uses all functions of this module.
 #![allow(dead_code)]
 
+pub mod stream;
+
 use bytes::Bytes;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::{Batch, Codec, EntryBuilder, Message, Origin};
