@@ -48,6 +48,7 @@ fn the_stored_offset_never_passes_an_unsettled_message() {
     first.qos(&mut cluster, 3);
     assert_eq!(stored(&cluster), Some(3), "a synchronous reply proves it");
     first.ack(&mut cluster, 4, false);
+    cluster.settle();
     first.drop_connection(&mut cluster);
     second.expect_offsets(&mut cluster, 4..10);
 }
@@ -119,6 +120,8 @@ fn a_partition_changes_hands_once_its_messages_are_settled() {
     assert_eq!(publisher.call(&mut cluster, 1, declare), Method::ExchangeDeclareOk {});
     assert_eq!(publisher.call(&mut cluster, 1, binding), Method::QueueBindOk {});
     publisher.append(&mut cluster, "p-1", 0..10);
+    // The leader gives the stream its number at its next tick.
+    cluster.run(Duration::from_millis(100));
     let mut first = worker(&mut cluster, 1, "p-1", "first");
     assert_eq!([(); 3].map(|()| first.read(&mut cluster).offset), [0, 1, 2]);
     let mut second = worker(&mut cluster, 1, "p-1", "first");
@@ -127,6 +130,7 @@ fn a_partition_changes_hands_once_its_messages_are_settled() {
     first.ack(&mut cluster, 3, false);
     second.expect_offsets(&mut cluster, 3..10);
     assert_eq!(first.methods(&mut cluster), []);
+    cluster.settle();
     second.drop_connection(&mut cluster);
     publisher.append(&mut cluster, "p-1", 10..12);
     first.expect_offsets(&mut cluster, 10..12);

@@ -211,16 +211,17 @@ fn readers_go_on_under_the_next_leader() {
 #[test]
 fn readers_see_nothing_new_while_the_gate_is_closed() {
     let (mut cluster, mut publisher) = with_stream(&[]);
+    publisher.append(&mut cluster, "s", 0..1);
     let mut readers = [0, 1].map(|at| cluster.reader(at, READER, 4, &[]));
     crate::backup::gate_leader(&mut cluster);
     let before = applied(&cluster, 1);
-    publisher.publish(&mut cluster, "s", "0");
+    publisher.publish(&mut cluster, "s", "1");
     for reader in &mut readers {
         assert_eq!(reader.method_within(&mut cluster, Duration::from_millis(100)), None);
     }
     assert!(applied(&cluster, 1) > before, "the replicas have the message");
     cluster.let_through(0, 2);
-    readers.iter_mut().for_each(|reader| reader.expect_offsets(&mut cluster, 0..1));
+    readers.iter_mut().for_each(|reader| reader.expect_offsets(&mut cluster, 1..2));
 }
 
 #[test]

@@ -41,7 +41,7 @@ use supply::Supply;
 
 /// The work of all readers in one round, so that replays do not hold up queues. Each message that is looked at counts 1,
 /// and so does each KiB that is delivered or read.
-const ROUND_WORK: usize = 2_048;
+const ROUND_WORK: usize = 512;
 
 /// Whoever reads a stream here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -16,7 +16,7 @@ use crate::cx::Cx;
 use crate::protocol::streams::{Filter, Place, StreamId};
 
 /// A reader looks at this many messages before the next reader has its turn.
-const STEP_MESSAGES: usize = 256;
+const STEP_MESSAGES: usize = 128;
 /// Nearer than this to the end, messages are read without a filter, so that all readers there can share them.
 const NEAR_THE_END: u64 = 1_024;
 
