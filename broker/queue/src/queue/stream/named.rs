@@ -118,10 +118,7 @@ impl Stream {
         of.consumers.insert(consumer);
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::TwoActiveOfName) {
-            self.names.last_turn += 1;
-            of.turn = Some(Turn { consumer, number: self.names.last_turn, ends: false });
-            effects.extend(of.effect(queue));
-            return QueueReply::Subscribed;
+            of.turn = None;
         }
         self.choose(queue, name, effects);
         QueueReply::Subscribed
