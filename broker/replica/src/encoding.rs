@@ -4,6 +4,8 @@
 //! caller a copy of the machine as an [`Encoding`]. Any thread may run it, and [`crate::Host::handle_encoded`] takes
 //! the result. The copy is cheap, since it shares packed records with the machine. A small state is encoded
 //! immediately.
+//!
+//! Payloads that a snapshot needs from the disk take the same way ([`crate::snapshot_reads`]).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,20 +24,29 @@ use crate::group::Group;
 use crate::guard::guarded;
 use crate::host::Host;
 use crate::replica::Replica;
+use crate::snapshot_reads::Read;
 
 /// A copy of a machine at some index, to be encoded. It must be run: otherwise its group takes no checkpoint and sends
 /// no snapshot until the process restarts.
 pub struct Encoding {
     key: GroupKey,
-    place: Place,
-    work: Box<dyn FnOnce() -> State + Send>,
+    work: Work,
+}
+
+enum Work {
+    State(Place, Box<dyn FnOnce() -> State + Send>),
+    Payloads(Box<dyn FnOnce() -> Read + Send>),
 }
 
 pub struct Encoded {
     key: GroupKey,
-    place: Place,
+    done: Done,
+}
+
+enum Done {
     /// The encoded state, or the reason why encoding failed. Only a defect of the machine makes it fail.
-    state: Result<State, String>,
+    State(Place, Result<State, String>),
+    Payloads(Read),
 }
 
 /// The id of an encoding, and the position in the log that the state belongs to.
@@ -78,8 +89,21 @@ pub(crate) enum Purpose {
 }
 
 impl Encoding {
+    pub(crate) fn of_payloads(key: GroupKey, work: impl FnOnce() -> Read + Send + 'static) -> Self {
+        Self { key, work: Work::Payloads(Box::new(work)) }
+    }
+
+    /// Whether the work is to wait for the disk, instead of computing.
+    pub fn reads_disk(&self) -> bool {
+        matches!(self.work, Work::Payloads(_))
+    }
+
     pub fn run(self) -> Encoded {
-        Encoded { key: self.key, place: self.place, state: guarded(self.work) }
+        let done = match self.work {
+            Work::State(place, work) => Done::State(place, guarded(work)),
+            Work::Payloads(work) => Done::Payloads(work()),
+        };
+        Encoded { key: self.key, done }
     }
 }
 
@@ -91,14 +115,22 @@ impl Encoded {
 
 impl fmt::Debug for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the state of {} at index {}, to be written down", self.key, self.place.index)
+        match &self.work {
+            Work::State(place, _) => write!(f, "the state of {} at index {}, to be written down", self.key, place.index),
+            Work::Payloads(_) => write!(f, "payloads of {}, to be read", self.key),
+        }
     }
 }
 
 impl fmt::Debug for Encoded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bytes = self.state.as_ref().map_or(0, |state| state.machine.len());
-        write!(f, "the state of {} at index {}, {bytes} bytes", self.key, self.place.index)
+        match &self.done {
+            Done::State(place, state) => {
+                let bytes = state.as_ref().map_or(0, |state| state.machine.len());
+                write!(f, "the state of {} at index {}, {bytes} bytes", self.key, place.index)
+            }
+            Done::Payloads(read) => write!(f, "payloads of {}, {} bytes", self.key, read.bytes),
+        }
     }
 }
 
@@ -109,14 +141,15 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let (id, key) = (encoded.group(), encoded.key);
         if let Some(Replica::RunningRepair(repair)) = self.replicas.get_mut(&id)
             && repair.group.key == key
+            && let Done::State(place, _) = &encoded.done
         {
             // The replica has stopped, so this result is dropped. The checkpoint is taken again once the replica runs.
-            return repair.checkpoint_stored(encoded.place.id, false);
+            return repair.checkpoint_stored(place.id, false);
         }
-        self.guarded(id, |group, cx| {
-            if group.key == key {
-                group.encoded(encoded.place, encoded.state, cx);
-            }
+        self.guarded(id, |group, cx| match encoded.done {
+            _ if group.key != key => {}
+            Done::State(place, state) => group.encoded(place, state, cx),
+            Done::Payloads(read) => group.snapshot_payloads_read(read, cx),
         });
         // The group may now have messages for followers that waited for the snapshot.
         self.cx.dirty.insert(id);
@@ -134,7 +167,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
         let (machine, bodies) = (self.machine.clone(), is_snapshot.then(|| self.log().bodies().clone()));
         let work = Box::new(move || written_down(&machine, bodies.as_ref().map(|bodies| (prefix, bodies))));
-        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, place, work }));
+        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(place, work) }));
     }
 
     /// Takes the result of an encoding. Ignores a result that the group no longer waits for.

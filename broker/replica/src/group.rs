@@ -23,7 +23,7 @@ use crate::log::GroupLog;
 use crate::outdated::Unfit;
 use crate::room::Crowded;
 use crate::slow_links::Waiting;
-use crate::snapshot_receive::{Incoming, Install};
+use crate::snapshot_receive::{Incoming, Install, Received};
 use crate::snapshot_send::{Outgoing, Prepared};
 use crate::suspicion::LateVotes;
 
@@ -127,6 +127,8 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// The snapshot that is being received. Boxed because there are thousands of groups, and few of them receive a
     /// snapshot.
     pub incoming: Option<Box<Incoming<M>>>,
+    /// What is here of a snapshot that was not installed yet.
+    pub received: Option<Received>,
     /// Set after an incoming snapshot was given up for lack of disk space.
     pub crowded: Option<Crowded>,
     /// The received snapshot that raft-rs is about to hand out in a Ready.
@@ -227,6 +229,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             prepared: None,
             outgoing: BTreeMap::new(),
             incoming: None,
+            received: None,
             crowded: None,
             install: None,
             installing: false,

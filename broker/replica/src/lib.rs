@@ -96,6 +96,7 @@ mod running_repair;
 mod salvage;
 mod sharing;
 mod slow_links;
+mod snapshot_reads;
 mod snapshot_receive;
 mod snapshot_send;
 mod start_repair;

@@ -361,6 +361,10 @@ impl<R: EntryReader> GroupLog<R> {
         indexes.iter().map(move |index| bodies.seek(*index).or_else(|| self.location_above(*index)))
     }
 
+    pub fn reader(&self) -> &R {
+        &self.reader
+    }
+
     /// Returns the payload, from memory or from disk, or `None` if it is not here.
     pub fn payload(&self, index: u64) -> Option<std::result::Result<Bytes, ReadError>> {
         if let Some(payload) = self.cached(index) {

@@ -52,6 +52,11 @@ impl Pace {
         self.left = self.left.saturating_sub_unsigned(bytes as u64);
     }
 
+    /// Takes back bytes that have counted as sent.
+    pub fn give_back(&mut self, bytes: usize) {
+        self.left = self.left.saturating_add_unsigned(bytes as u64).min(self.burst());
+    }
+
     /// Queues a transfer until the budget allows it to continue.
     pub fn wait(&mut self, group: GroupId, to: ReplicaId) {
         self.waiting.push_back((group, to));

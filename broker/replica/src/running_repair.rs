@@ -336,7 +336,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let cx = &mut self.cx;
         group.release_as_follower(cx);
         group.stop_sending_snapshots();
-        group.incoming = None;
+        (group.incoming, group.received) = (None, None);
         let leader_gone = HostOutput::LeaderChanged { group: id, leader: None, term: group.term(), me_leading: false };
         cx.outbox.push_back(leader_gone);
         let repair = RunningRepair::new(*group, why, cx.now);

@@ -1,6 +1,9 @@
 //! Receives Raft snapshots. Payloads are written to the journal as they arrive. raft-rs gets the snapshot only when all
 //! payloads are durable and the machine's state is complete. It answers the leader only when the log's new position is
 //! durable too.
+//!
+//! A transfer of a large group may outlast several leaders. The payloads that have arrived are of committed entries, so
+//! a later snapshot need not bring them again ([`Received`]).
 
 use bytes::{Bytes, BytesMut};
 use holdfast_journal::{BatchId, EntryReader, Location, Op};
@@ -24,6 +27,15 @@ use crate::room::{Crowded, Promise};
 use crate::snapshot_send::first_payload;
 use crate::writes::After;
 
+/// How far an unfinished snapshot has come. A payload never becomes live again, so all that a snapshot at `index` or
+/// above needs up to `up_to` is here too.
+#[derive(Clone, Copy)]
+pub(crate) struct Received {
+    index: u64,
+    up_to: u64,
+    bytes: u64,
+}
+
 pub(crate) struct Incoming<M> {
     from: ReplicaId,
     term: u64,
@@ -31,6 +43,8 @@ pub(crate) struct Incoming<M> {
     /// The sender leaves out payloads up to this index. They are already here, or this replica is a partial one and
     /// does without them.
     have: u64,
+    /// Up to this index the log's own entries serve as payloads. Later ones may not be committed.
+    committed: u64,
     /// The position of the next expected chunk.
     position: u64,
     machine_bytes: BytesMut,
@@ -98,17 +112,21 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             // A partial replica does not ask for the older payloads, since it is meant to follow the group without
             // them.
             let have = here.max(self.missing_with(&offer));
+            let received = self.received.take().filter(|received| received.index <= offer.index);
+            let have = have.max(received.map_or(0, |received| received.up_to));
+            self.received = received;
             info!(group = %self.id, %from, index = offer.index, have, "receiving a raft snapshot");
             self.incoming = Some(Box::new(Incoming {
                 from,
                 term,
+                committed: here.max(self.missing_with(&offer)),
                 offer,
                 have,
                 position: 0,
                 machine_bytes: BytesMut::new(),
                 machine: None,
                 bodies: Bodies::default(),
-                bytes: 0,
+                bytes: received.map_or(0, |received| received.bytes),
                 _promise: self.crowded.map(|crowded| cx.room.promise(crowded.bytes)),
                 written: 0,
                 crowded: false,
@@ -225,6 +243,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         incoming.written = next;
+        if self.missing_up_to == 0 {
+            self.received = incoming.received().or(self.received);
+        }
         if incoming.crowded {
             self.give_up_if_crowded(cx);
         } else if last {
@@ -244,6 +265,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         warn!(group = %self.id, %from, bytes, "the disk has too little room for a raft snapshot; make the volume larger");
         self.crowded = Some(Crowded::again(self.crowded, bytes, cx.now, cx.config.snapshot_give_up));
         cx.room.give_back(bytes);
+        self.received = None;
         // All bodies above the prefix belong to this snapshot, unless another one is about to be installed. Above the
         // prefix, only bodies of committed entries may be dropped ([`Op::Dead`]). A snapshot has no others.
         if self.install.is_none() && !self.installing {
@@ -273,7 +295,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let mut came = Seeker::new(incoming.bodies.iter());
         let here = live.iter().zip(self.log().body_locations(&live));
         let found = here.filter_map(|(index, here)| {
-            let here = here.filter(|_| *index <= incoming.have);
+            let earlier = || self.log().bodies().get(index).filter(|_| *index <= incoming.have);
+            let here = here.filter(|_| *index <= incoming.committed).or_else(|| Some(earlier()?.location));
             match came.seek(*index).or(here) {
                 Some(location) => Some(Ok(PlacedBody { index: *index, location })),
                 None => (*index > missing_up_to).then_some(Err(*index)),
@@ -283,7 +306,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             Ok(bodies) => bodies,
             Err(index) => {
                 warn!(group = %self.id, index, "a payload that should be here is not; asking for all of them");
-                self.distrust_bodies = true;
+                (self.distrust_bodies, self.received) = (true, None);
                 self.answer_snapshot(from, offer.id, SnapshotState::Refused, cx);
                 return;
             }
@@ -338,7 +361,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.dead_but_needed.clear();
         (self.birth, self.pins) = Default::default();
         self.distrust_bodies = false;
-        self.crowded = None;
+        (self.crowded, self.received) = (None, None);
         self.installing = true;
         self.note_membership();
         info!(group = %self.id, index, term, "installed a raft snapshot");
@@ -363,6 +386,13 @@ fn raft_persisted<M: Machine, R: EntryReader>(group: &Group<M, R>) -> u64 {
 }
 
 impl<M: Machine> Incoming<M> {
+    /// `None` until the state has arrived.
+    fn received(&self) -> Option<Received> {
+        let (_, _, live) = self.machine.as_ref()?;
+        let count = usize::try_from(self.written.checked_sub(self.offer.machine_bytes)?).ok()?;
+        Some(Received { index: self.offer.index, up_to: *live.get(count.checked_sub(1)?)?, bytes: self.bytes })
+    }
+
     /// Takes a chunk of the machine's state. The last chunk completes the state, which is then verified.
     fn take_machine(&mut self, chunk: &SnapshotChunk) -> Result<Vec<(u64, Bytes)>, Malformed> {
         let total = self.offer.machine_bytes;

@@ -27,6 +27,7 @@ use crate::context::{Context, mix};
 use crate::encoding::{Place, Preparing, Purpose, State};
 use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 use crate::group::Group;
+use crate::snapshot_reads::{NoChunk, Read, ReadAhead};
 
 /// A machine's state at some index, ready to be sent to any follower.
 pub(crate) struct Prepared {
@@ -58,6 +59,7 @@ pub(crate) struct Outgoing {
     last_sent: Instant,
     /// The transfer waits because the rate limit is used up.
     held_back: bool,
+    ahead: ReadAhead,
 }
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
@@ -204,6 +206,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             last_heard: cx.now,
             last_sent: cx.now,
             held_back: false,
+            ahead: ReadAhead::default(),
         };
         let offer = outgoing.content.offer.clone();
         self.outgoing.insert(to, outgoing);
@@ -257,12 +260,21 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
+    /// Continues the transfer that has waited for these payloads.
+    pub fn snapshot_payloads_read(&mut self, read: Read, cx: &mut Context<M::Effect>) {
+        cx.pace.give_back(read.bytes);
+        let waiting = self.outgoing.iter_mut().find(|(_, outgoing)| outgoing.ahead.under_way == Some(read.id));
+        let Some((&to, outgoing)) = waiting else { return };
+        outgoing.ahead = ReadAhead { under_way: None, payloads: read.payloads };
+        self.send_chunks(to, cx);
+    }
+
     /// Sends chunks until the window is full or the rate limit is reached.
     fn send_chunks(&mut self, to: ReplicaId, cx: &mut Context<M::Effect>) {
         while let Some(outgoing) = self.outgoing.get_mut(&to) {
             let full = outgoing.on_the_way.len() >= cx.config.snapshot_window;
             let content = Arc::clone(&outgoing.content);
-            if full || outgoing.asked || outgoing.position >= content.end() {
+            if full || outgoing.asked || outgoing.ahead.under_way.is_some() || outgoing.position >= content.end() {
                 return;
             }
             // The metadata are exempt from the rate limit, since a member without them can serve nobody.
@@ -272,10 +284,16 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 }
                 return;
             }
-            let (position, have) = (outgoing.position, outgoing.have);
-            let chunk = match self.chunk(&content, position, have, cx.config.snapshot_chunk_bytes) {
-                Some(chunk) => chunk,
-                None => {
+            let chunk = match self.chunk(to, cx.config.snapshot_chunk_bytes) {
+                Ok(chunk) => chunk,
+                Err(NoChunk::OnDisk(number)) => {
+                    let under_way = Some(self.read_ahead(&content.live[number..], cx));
+                    if let Some(outgoing) = self.outgoing.get_mut(&to) {
+                        outgoing.ahead = ReadAhead { under_way, ..ReadAhead::default() };
+                    }
+                    return;
+                }
+                Err(NoChunk::Unreadable) => {
                     warn!(group = %self.id, %to, "a payload for a raft snapshot cannot be read");
                     self.end_sending(to, SnapshotStatus::Failure, cx);
                     return;
@@ -292,19 +310,24 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
     }
 
-    /// Builds the chunk at `position`. Returns `None` if a payload cannot be read.
-    fn chunk(&self, content: &Content, position: u64, have: u64, limit: usize) -> Option<SnapshotChunk> {
+    /// Builds the next chunk for a follower.
+    fn chunk(&self, to: ReplicaId, limit: usize) -> Result<SnapshotChunk, NoChunk> {
+        let Outgoing { content, position, have, ahead, .. } = self.outgoing.get(&to).ok_or(NoChunk::Unreadable)?;
+        let (position, have) = (*position, *have);
         let machine_bytes = content.offer.machine_bytes;
         let (piece, next) = if position < machine_bytes {
-            let from = usize::try_from(position).ok()?;
+            let from = usize::try_from(position).map_err(|_| NoChunk::Unreadable)?;
             let to = content.machine.len().min(from + limit);
             let next = if to == content.machine.len() { content.first_payload(have) } else { to as u64 };
             (content.machine.slice(from..to), next)
         } else {
             let mut piece = BytesMut::new();
-            let mut number = usize::try_from(position - machine_bytes).ok()?;
+            let mut number = usize::try_from(position - machine_bytes).map_err(|_| NoChunk::Unreadable)?;
             while let Some(index) = content.live.get(number) {
-                let payload = self.log().payload(*index)?.ok()?;
+                let payload = match ahead.payload(self.log(), number, *index) {
+                    Err(NoChunk::OnDisk(_)) if !piece.is_empty() => break,
+                    payload => payload?,
+                };
                 if !piece.is_empty() && piece.len() + payload.len() > limit {
                     break;
                 }
@@ -315,7 +338,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             (piece.freeze(), machine_bytes + number as u64)
         };
         let (id, last, crc) = (content.offer.id, next >= content.end(), crc32c::crc32c(&piece));
-        Some(SnapshotChunk { id, position, next, last, crc, piece })
+        Ok(SnapshotChunk { id, position, next, last, crc, piece })
     }
 
     /// Ends a transfer, and reports it to raft-rs. raft-rs then continues with that follower.

@@ -594,8 +594,9 @@ impl World {
             Output::Hold(order) => return self.hold(member, order),
             Output::Archive(job) => return self.archive_job(member, job),
             Output::Encode(encoding) => {
+                let times_us: &[u64] = if encoding.reads_disk() { &READING_US } else { &ENCODING_US };
                 let (life, encoded) = (self.processes[member].life, Box::new(encoding.run()));
-                let takes_us = ENCODING_US[self.steps as usize % ENCODING_US.len()].min(self.longest_encoding_us);
+                let takes_us = times_us[self.steps as usize % times_us.len()].min(self.longest_encoding_us);
                 self.schedule(self.now_us + takes_us, Event::Encoded { member, life, encoded });
             }
             Output::Read(reading) => {

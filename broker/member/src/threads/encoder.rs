@@ -1,4 +1,4 @@
-//! The thread that encodes the state of long queues, one at a time, while the core continues.
+//! The threads that encode the state of long queues, and that read payloads for Raft snapshots, while the core continues.
 
 use std::sync::mpsc::{Sender, channel};
 
@@ -6,25 +6,32 @@ use holdfast_engine::{Encoding, Input};
 
 use crate::threads::inbox::{Arrival, Lane};
 
-/// Sends states to the thread that encodes them.
-pub struct Encoder(Sender<Encoding>);
+/// Sends work to the threads. There are two, so that no checkpoint waits for a copy that reads the disk.
+pub struct Encoder {
+    states: Sender<Encoding>,
+    payloads: Sender<Encoding>,
+}
 
 impl Encoder {
-    /// Starts the thread. It sends the encoded states to `control`.
+    /// Starts the threads. They send their results to `control`.
     pub fn start(control: Lane) -> std::io::Result<Self> {
+        Ok(Self { states: Self::thread("encoder", control.clone())?, payloads: Self::thread("copy-reader", control)? })
+    }
+
+    fn thread(name: &str, control: Lane) -> std::io::Result<Sender<Encoding>> {
         let (todo, encodings) = channel::<Encoding>();
-        std::thread::Builder::new().name("encoder".into()).spawn(move || {
+        std::thread::Builder::new().name(name.into()).spawn(move || {
             for encoding in encodings {
                 if control.send_blocking(Arrival::Input(Input::Encoded(encoding.run()))).is_err() {
                     return;
                 }
             }
         })?;
-        Ok(Self(todo))
+        Ok(todo)
     }
 
     pub fn encode(&self, encoding: Encoding) {
         // Sending fails only if the core has ended, since the thread ends with the core.
-        let _ = self.0.send(encoding);
+        let _ = if encoding.reads_disk() { &self.payloads } else { &self.states }.send(encoding);
     }
 }

@@ -2,6 +2,7 @@
 //! written. It also checks that its caller follows the journal's rules.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
@@ -16,6 +17,8 @@ use tempfile::TempDir;
 #[derive(Clone, Default)]
 pub struct Reader {
     payloads: Arc<Mutex<Vec<Option<Bytes>>>>,
+    /// Every read would wait for the disk.
+    pub is_cold: Arc<AtomicBool>,
 }
 
 impl Reader {
@@ -28,6 +31,10 @@ impl EntryReader for Reader {
     fn read(&self, location: Location) -> Result<Bytes, ReadError> {
         let payloads = self.payloads.lock().unwrap();
         payloads.get(location.offset as usize).cloned().flatten().ok_or(ReadError::Gone { location })
+    }
+
+    fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
+        (!self.is_cold.load(Ordering::Relaxed)).then(|| self.read(location))
     }
 }
 

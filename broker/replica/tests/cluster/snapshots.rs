@@ -1,6 +1,7 @@
 //! Checkpoints, compaction and Raft snapshots.
 
 use holdfast_journal::{EntryReader, Upkeep};
+use holdfast_queue::Machine;
 use holdfast_queue::ids::MemberId;
 use holdfast_replica::{GroupCopy, HostConfig};
 
@@ -268,7 +269,7 @@ fn a_snapshot_survives_lost_and_reordered_chunks() {
 }
 
 #[test]
-fn a_new_leader_sends_its_own_snapshot() {
+fn a_new_leader_sends_its_own_snapshot_without_the_payloads_that_have_arrived() {
     for percent in [10, 50, 90] {
         let mut whole = far_behind(7);
         come_back(&mut whole);
@@ -281,10 +282,25 @@ fn a_new_leader_sends_its_own_snapshot() {
         cluster.suspect(1);
         cluster.run_until(2_000, |cluster| cluster.leading().is_some());
         assert_caught_up(&mut cluster);
+        let state = cluster.ledger(3).snapshot().len().div_ceil(config().snapshot_chunk_bytes) as u64;
+        let again = chunks(&cluster) - total;
+        assert!(again <= state + 4, "{again} more than {total} chunks, of which {state} are the state");
         cluster.restart(1);
         cluster.run_ms(1_000);
         assert_caught_up(&mut cluster);
     }
+}
+
+#[test]
+fn a_snapshot_leaves_it_to_another_thread_to_wait_for_the_disk() {
+    let mut cluster = far_behind(7);
+    cluster.member(1).disk.reader.is_cold.store(true, std::sync::atomic::Ordering::Relaxed);
+    cluster.member(1).encodes_later = true;
+    come_back(&mut cluster);
+    cluster.run_ms(2_000);
+    assert!(chunks(&cluster) > 0 && cluster.members[&3].snapshots_installed == 0, "only the state is sent");
+    cluster.encode_now(1);
+    assert_caught_up(&mut cluster);
 }
 
 #[test]
