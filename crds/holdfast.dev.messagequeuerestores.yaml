@@ -623,6 +623,10 @@ spec:
                       - Done
                       - Unusable
                       type: string
+                    streamsLeftOut:
+                      description: The streams of the virtual host, which are not restored in place.
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
@@ -632,6 +636,10 @@ spec:
                 x-kubernetes-list-type: map
               startedAt:
                 description: RFC 3339.
+                nullable: true
+                type: string
+              streamsLeftOut:
+                description: The streams of the virtual host, which are not restored in place.
                 nullable: true
                 type: string
             type: object

@@ -219,6 +219,18 @@ async fn a_queue_is_restored_once_from_the_fewest_snapshots() {
 }
 
 #[tokio::test]
+async fn the_streams_that_a_restore_leaves_out_are_named() {
+    let world = world(&[0, 1], both()).await;
+    create(&world, json!({}));
+    step(&world).await;
+    step(&world).await;
+    end_one(&world, 0, r#"{"queues":1,"messages":700,"streamsLeftOut":"events, audit"}"#);
+    until(&world, RestorePhase::Completed).await;
+    assert_eq!(status(&world).streams_left_out.as_deref(), Some("events, audit"));
+    assert!(ready(&world).1.ends_with("; these streams are left out: events, audit"), "{:?}", ready(&world));
+}
+
+#[tokio::test]
 async fn a_vhost_on_several_disks_is_restored_by_one_job_for_each() {
     let world = world(&[0, 1, 2], json!([["demo-0-0", "demo-1-0"], ["demo-2-0"]])).await;
     create(&world, json!({ "queue": null, "vhost": { "name": "shop", "newName": "-$$(x)" } }));

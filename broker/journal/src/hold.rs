@@ -37,6 +37,12 @@ pub struct HeldFile {
     pub file_bytes: u64,
 }
 
+/// Whether the held file of this name is a segment. Of the held files, only these keep their content and their name.
+#[must_use]
+pub fn is_segment(name: &str) -> bool {
+    crate::segment::segment_number(name).is_some()
+}
+
 impl<F: HoldingFileSystem> Journal<F> {
     /// Makes a hold with all files of the journal, as they are durable now. A start on the hold recovers the same as a
     /// start on the present files. Takes as long as syncing a directory.

@@ -74,7 +74,7 @@ mod writer;
 pub use any_reader::AnyReader;
 pub use chore::{Chore, Done};
 pub use filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
-pub use hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem};
+pub use hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
 pub use inspection::{Inspection, Scrutiny, SegmentReport, inspect, inspect_with_reader};
 pub use reader::{EntryReader, JournalReader, ReadError};
 pub use types::{

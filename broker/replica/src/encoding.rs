@@ -116,7 +116,9 @@ impl Encoded {
 impl fmt::Debug for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.work {
-            Work::State(place, _) => write!(f, "the state of {} at index {}, to be written down", self.key, place.index),
+            Work::State(place, _) => {
+                write!(f, "the state of {} at index {}, to be written down", self.key, place.index)
+            }
             Work::Payloads(_) => write!(f, "payloads of {}, to be read", self.key),
         }
     }

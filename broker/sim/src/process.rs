@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use holdfast_engine::backup::HoldOrder;
+use holdfast_engine::backup::{HoldOrder, KnownSums};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{
     ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Crew, Input, LinkId, Member, MemberConfig, Start, Worker,
@@ -113,6 +113,7 @@ pub struct Running {
     pub written: u64,
     /// Orders about holds. Each waits until this number of batches is durable.
     pub holds: VecDeque<(u64, HoldOrder)>,
+    pub known_sums: KnownSums,
     /// The lanes that have a job for the archive under way, each with the jobs that have not begun.
     pub archive_jobs: BTreeMap<ArchiveLane, VecDeque<ArchiveJob>>,
     /// Batches in the present write.
@@ -243,6 +244,7 @@ impl Process {
             handed: 0,
             written: 0,
             holds: VecDeque::new(),
+            known_sums: KnownSums::default(),
             archive_jobs: BTreeMap::new(),
             writing: Vec::new(),
             tick_at_us: 0,

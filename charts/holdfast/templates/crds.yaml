@@ -3616,6 +3616,10 @@ spec:
                       - Done
                       - Unusable
                       type: string
+                    streamsLeftOut:
+                      description: The streams of the virtual host, which are not restored in place.
+                      nullable: true
+                      type: string
                   required:
                   - name
                   type: object
@@ -3625,6 +3629,10 @@ spec:
                 x-kubernetes-list-type: map
               startedAt:
                 description: RFC 3339.
+                nullable: true
+                type: string
+              streamsLeftOut:
+                description: The streams of the virtual host, which are not restored in place.
                 nullable: true
                 type: string
             type: object

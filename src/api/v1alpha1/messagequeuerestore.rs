@@ -198,6 +198,9 @@ pub struct MessageQueueRestoreStatus {
     /// Restored messages.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<i64>,
+    /// The streams of the virtual host, which are not restored in place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams_left_out: Option<String>,
     /// The snapshots that are read, and those that were unusable.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
@@ -257,6 +260,9 @@ pub struct SnapshotReading {
     /// Messages that were sent from it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub messages: Option<i64>,
+    /// The streams of the virtual host, which are not restored in place.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams_left_out: Option<String>,
     /// Why it is unusable, as its reader reports.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

@@ -310,7 +310,9 @@ fn instead(observed: &ObservedRestore, readings: Vec<SnapshotReading>) -> Restor
 
 /// The result that a restore's Job writes.
 #[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase")]
 struct Sent {
+    streams_left_out: Option<String>,
     queues: Option<i64>,
     messages: Option<i64>,
 }
@@ -334,6 +336,7 @@ fn seen(
     if let Some(loader) = loader.filter(|loader| loader.succeeded) {
         let sent: Sent = loader.result.as_ref().and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default();
         (now.state, now.queues, now.messages) = (ReadingState::Done, sent.queues, sent.messages);
+        now.streams_left_out = sent.streams_left_out;
     } else if let Some(damage) = loader.and_then(|loader| loader.damage.as_ref()) {
         (now.state, now.error) = (ReadingState::Unusable, Some(damage.clone()));
     } else if !loader.is_some_and(|loader| loader.began) && !observed.copies.as_ref().is_ok_and(is_there) {

@@ -113,6 +113,7 @@ fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Time
             status.ended_at = Some(now.to_string());
             status.queues = sum(readings, |reading| reading.queues);
             status.messages = sum(readings, |reading| reading.messages);
+            status.streams_left_out = readings.iter().find_map(|reading| reading.streams_left_out.clone());
             status.snapshots = readings.clone();
         }
         RestoreStep::ChooseArchive(reading) => {
@@ -124,6 +125,7 @@ fn advance(status: &mut MessageQueueRestoreStatus, step: &RestoreStep, now: Time
             status.phase = RestorePhase::Completed;
             status.ended_at = Some(now.to_string());
             (status.queues, status.messages) = (result.queues, result.messages);
+            status.streams_left_out.clone_from(&result.streams_left_out);
             result.add_to(status.archive.get_or_insert_default());
         }
         RestoreStep::GiveUp(Blocker { reason, message }) => {
@@ -179,7 +181,8 @@ fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -> St
     let messages =
         status.messages.map(|messages| format!(", with {}", counted(messages, "message"))).unwrap_or_default();
     let point = status.archive.as_ref().and_then(point).unwrap_or_default();
-    format!("{} is restored{messages}{point}", restore.spec)
+    let streams = status.streams_left_out.as_ref().map(|names| format!("; these streams are left out: {names}"));
+    format!("{} is restored{messages}{point}{}", restore.spec, streams.unwrap_or_default())
 }
 
 /// Names the restored point and what it lacks, as the end of a message.

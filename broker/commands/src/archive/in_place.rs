@@ -18,7 +18,7 @@ use super::options::failure;
 use super::point::{Chosen, described, named};
 use super::queues_text;
 use super::work_dir::WorkDir;
-use crate::backup::in_place::{Scope, SourceArgs, vhost_of};
+use crate::backup::in_place::{Scope, SourceArgs, StreamsLeftOut, vhost_of};
 use crate::backup::loader::{Loader, refuse_incomplete};
 use crate::members::small_runtime;
 
@@ -73,6 +73,8 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     let allow_partial = args.origin.target.allow_partial;
     Chosen::new(&plan, &meta, |_| false).accept(allow_partial)?;
     let content = vhost_of(&meta, scope.vhost, &source).map_err(not_at_that_time)?;
+    let all = meta.vhost(scope.vhost).into_iter().flat_map(|vhost| &vhost.queues);
+    let streams = StreamsLeftOut::of(scope, all.filter(|(_, id)| meta.is_stream(**id)).map(|(name, _)| name.as_str()))?;
     let wanted = wanted(&meta, scope, &source)?;
     let groups: BTreeSet<GroupId> = wanted.iter().map(|one| one.group).collect();
     let chosen = Chosen::new(&plan, &meta, |group| groups.contains(&group)).accept(allow_partial)?;
@@ -89,6 +91,7 @@ pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Fa
     let backup = args.origin.target.backup_name(&plan);
     let (mut result, mut in_words) = loader.result(&backup, &source);
     chosen.add_to(&mut result, &mut in_words);
+    streams.add_to(&mut result, &mut in_words);
     match (loader.messages, claimed) {
         _ if lacks_tail => {
             result["tailIncomplete"] = true.into();
@@ -152,7 +155,7 @@ fn wanted<'a>(meta: &'a MetaMachine, scope: &Scope<'_>, source: &str) -> Result<
     let all = || meta.vhost(scope.vhost).into_iter().flat_map(|vhost| &vhost.queues);
     let mut wanted = Vec::new();
     for (_, id) in all().filter(|(name, _)| scope.queue.is_none_or(|(asked, _)| asked == *name)) {
-        let Some(info) = meta.queue(*id) else { continue };
+        let Some(info) = meta.queue(*id).filter(|_| !meta.is_stream(*id)) else { continue };
         match info.placement {
             Placement::Replicated { group } => {
                 refuse_incomplete(meta, info)?;

@@ -17,10 +17,14 @@ const NAMES_BYTES: usize = 2500;
 
 /// The first of these names that fit into a result.
 pub fn named(all: Vec<String>) -> NamedQueues {
+    named_within(all, NAMES_BYTES)
+}
+
+pub fn named_within(all: Vec<String>, most_bytes: usize) -> NamedQueues {
     let (count, mut bytes) = (all.len() as u64, 0);
     let fits = |name: &String| {
         bytes += json!(name).to_string().len();
-        bytes <= NAMES_BYTES
+        bytes <= most_bytes
     };
     NamedQueues { count, names: all.into_iter().take(NAMED).take_while(fits).collect() }
 }

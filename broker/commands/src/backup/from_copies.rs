@@ -11,7 +11,7 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget};
 use holdfast_queue::meta::{MetaMachine, Placement};
 
-use crate::backup::in_place::{Scope, SourceArgs, vhost_of};
+use crate::backup::in_place::{Scope, SourceArgs, StreamsLeftOut, vhost_of};
 use crate::backup::loader::{Loader, refuse_incomplete};
 
 /// A queue of the backup, and its new name.
@@ -23,6 +23,9 @@ struct Wanted<'a> {
 
 pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure> {
     let (manifest, _) = args.origin.manifest()?;
+    let all = manifest.groups.iter().flat_map(|group| &group.state.queues);
+    let streams = all.filter(|queue| queue.vhost == scope.vhost && queue.stream.is_some());
+    let streams = StreamsLeftOut::of(scope, streams.map(|stream| stream.name.as_str()))?;
     let mut copies = Copies::open(args, &manifest)?;
     let mut loader = Loader::new(&args.cluster)?;
     let id = args.id.clone().unwrap_or_else(|| format!("{}: {}", manifest.id, scope.names()));
@@ -48,13 +51,15 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
         }
         loader.step(RestoreStep::CompleteVhost { target: scope.target(&id), content }).await?;
     }
-    let (result, in_words) = loader.result(&manifest.id, &source);
+    let (mut result, mut in_words) = loader.result(&manifest.id, &source);
+    streams.add_to(&mut result, &mut in_words);
     args.report(&result, &in_words);
     Ok(())
 }
 
 fn wanted<'a>(manifest: &'a Manifest, scope: &Scope<'_>, id: &str) -> Result<Vec<Wanted<'a>>, Failure> {
     let all = manifest.groups.iter().flat_map(|group| group.state.queues.iter().map(move |queue| (group, queue)));
+    let all = all.filter(|(_, queue)| queue.stream.is_none());
     let mut of_vhost = all.filter(|(_, queue)| queue.vhost == scope.vhost).map(|(group, queue)| Wanted {
         group,
         queue,

@@ -5,6 +5,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
+use holdfast_admin::NamedQueues;
 use holdfast_member::admin::in_place::name_trouble;
 use holdfast_member::failure::{ExitKind, Failure};
 use holdfast_queue::in_place::RestoreTarget;
@@ -12,6 +13,8 @@ use holdfast_queue::meta::{MetaMachine, Vhost};
 use serde_json::Value;
 
 use crate::archive::in_place as from_archive;
+use crate::archive::point::named_within;
+use crate::archive::queues_text;
 use crate::backup::from_copies;
 use crate::backup::loader::Loader;
 use crate::backup::origin::OriginArgs;
@@ -171,6 +174,40 @@ fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure> {
     match &args.origin.archive {
         Some(url) => from_archive::restore(url, args, scope),
         None => small_runtime()?.block_on(from_copies::restore(args, scope)),
+    }
+}
+
+/// The streams of what is restored. They are left out: a copy beside the original would give its offsets to other
+/// messages.
+pub struct StreamsLeftOut(NamedQueues);
+
+impl StreamsLeftOut {
+    /// The result of a pod has little room, and may name queues that are behind too.
+    const NAMES_BYTES: usize = 1000;
+
+    /// `streams` are the names of those in the virtual host.
+    ///
+    /// # Errors
+    /// The one queue that is asked for is a stream.
+    pub fn of<'a>(scope: &Scope<'_>, mut streams: impl Iterator<Item = &'a str>) -> Result<Self, Failure> {
+        match scope.queue {
+            None => Ok(Self(named_within(streams.map(str::to_owned).collect(), Self::NAMES_BYTES))),
+            Some((name, _)) if streams.any(|stream| stream == name) => Err(Failure::new(
+                ExitKind::Config,
+                format!("'{name}' in vhost '{}' is a stream, which cannot be restored in place", scope.vhost),
+                "restore the backup as a new cluster, and read the stream there",
+            )),
+            Some(_) => Ok(Self(NamedQueues::default())),
+        }
+    }
+
+    /// Adds them to both forms of a result.
+    pub fn add_to(&self, result: &mut Value, in_words: &mut String) {
+        if self.0.count > 0 {
+            let names = queues_text(&self.0);
+            *in_words += &format!("\nthese streams are left out, since only a new cluster can have them: {names}");
+            result["streamsLeftOut"] = names.into();
+        }
     }
 }
 

@@ -90,7 +90,20 @@ pub struct QueueEntry {
     pub messages: u64,
     pub bytes: u64,
     /// SHA-256, in hex, over all messages in order: the position of each in the log, and the SHA-256 of its content.
+    /// For a stream, it is over one checksum of the CRC-32C and the offsets of its chunks.
     pub sha256: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<StreamEntry>,
+}
+
+/// The offsets of a stream. They are text, because JSON readers round large numbers.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct StreamEntry {
+    pub first_offset: String,
+    pub next_offset: String,
+    /// The stored offsets of named consumers.
+    pub stored_offsets: BTreeMap<String, String>,
 }
 
 /// A group that was left out because it had no quorum.

@@ -162,6 +162,9 @@ pub struct QueueSurvey {
     /// The settings from the queue's declaration. Known only for queues in copies.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declared: Option<Declared>,
+    /// Known only for queues in copies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_stream: bool,
 }
 
 /// The settings from a queue's declaration that its copy has; see [`QueueSettings`].

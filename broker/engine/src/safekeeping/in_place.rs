@@ -6,7 +6,7 @@
 
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
-use holdfast_queue::meta::{LinkCommand, MetaCommand, ParameterName};
+use holdfast_queue::meta::{LinkCommand, MetaCommand, ParameterName, QueueType};
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
@@ -90,6 +90,10 @@ impl InPlace<'_> {
         let command = match step {
             RestoreStep::BeginVhost { target: RestoreTarget { vhost, id, .. }, content } => {
                 MetaCommand::BeginVhostRestore { vhost, id, content }
+            }
+            RestoreStep::BeginQueue { target, arguments, .. } if QueueType::of(&arguments) == QueueType::Stream => {
+                let error = format!("'{}' is a stream, which cannot be restored in place", target.name);
+                return Err(refused(AdminErrorKind::Conflict, error, "restore the backup as a new cluster"));
             }
             RestoreStep::BeginQueue { target: RestoreTarget { vhost, name, id }, auto_delete, arguments } => {
                 MetaCommand::BeginQueueRestore { vhost, name, id, auto_delete, arguments }

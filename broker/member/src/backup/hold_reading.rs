@@ -2,11 +2,11 @@
 //! by a thread of its own. The thread stops soon after the hold has ended.
 
 use std::io;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
-use holdfast_engine::backup::Place;
 use holdfast_engine::backup::files::describe;
+use holdfast_engine::backup::{KnownSums, Place};
 use holdfast_journal::{DiskSpace, FileSystem, HeldFile, StoredFile};
 
 /// With this niceness, the reading thread gets a tenth of another thread's processor time when processor time is
@@ -44,13 +44,18 @@ pub fn read<F: FileSystem>(
     hold: F,
     (files, places): (Vec<HeldFile>, Vec<Place>),
     let_go: LetGo,
+    known: Arc<Mutex<KnownSums>>,
     done: impl FnOnce(Result<Bytes, String>) + Send + 'static,
 ) -> io::Result<()> {
     let work = move || {
         if let Err(error) = rustix::process::setpriority_process(None, NICENESS) {
             tracing::debug!("the priority of reading a backup cannot be lowered: {error}");
         }
-        let part = describe(&member, &WhileHeld { files: hold, let_go }, &files, &places);
+        // Several holds may be read at the same time.
+        let locked = || known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut sums = locked().clone();
+        let part = describe(&member, &WhileHeld { files: hold, let_go }, &files, &places, &mut sums);
+        *locked() = sums;
         done(part.map(|part| part.to_bytes()));
     };
     std::thread::Builder::new().name("hold-reader".into()).spawn(work).map(drop)

@@ -6,12 +6,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_engine::Input;
 use holdfast_engine::backup::files::{HoldNote, MANIFEST, note_of, read_file, remove_expired, set_note, write_file};
-use holdfast_engine::backup::{HoldNews, HoldOrder, Place};
+use holdfast_engine::backup::{HoldNews, HoldOrder, KnownSums, Place};
 use holdfast_journal::{HeldFile, HoldingFileSystem};
 use tokio::sync::oneshot;
 
@@ -152,7 +153,7 @@ impl<F: HoldingFileSystem> HoldKeeper<F> {
 }
 
 fn keep<F: HoldingFileSystem>(files: &F, inbox: &Lane, todo: &Receiver<Job<F>>) {
-    let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new() };
+    let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new(), known: Arc::default() };
     let mut next_look = Instant::now() + LOOK_EVERY;
     loop {
         match todo.recv_timeout(next_look.saturating_duration_since(Instant::now())) {
@@ -189,6 +190,7 @@ struct HoldThread<F> {
     files: F,
     /// Holds that are being read.
     reading: BTreeMap<String, LetGo>,
+    known: Arc<Mutex<KnownSums>>,
 }
 
 impl<F: HoldingFileSystem> HoldThread<F> {
@@ -231,7 +233,7 @@ impl<F: HoldingFileSystem> HoldThread<F> {
         let begun = noted.and_then(|()| {
             let (id, kept) = (id.clone(), let_go.clone());
             let done = move |part| drop(back.send(Job::Read(Read { barrier, hold: id, let_go: kept, part })));
-            hold_reading::read(note.member, hold, (files, places), let_go.clone(), done)
+            hold_reading::read(note.member, hold, (files, places), let_go.clone(), self.known.clone(), done)
                 .map_err(|error| format!("there is no thread to read it: {error}"))
         });
         begun.err().map(|why| self.described(Read { barrier, hold: id, let_go, part: Err(why) }))
@@ -359,7 +361,7 @@ mod tests {
         let files = RealFileSystem::new(directory.path()).unwrap();
         hold(&files, "a", Some(u64::MAX));
         hold(&files, "b", Some(u64::MAX));
-        let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new() };
+        let mut keeper = HoldThread { files: files.clone(), reading: BTreeMap::new(), known: Arc::default() };
         keeper.carry_out(Job::Order(HoldOrder::Release { barrier: 8, hold: "a".into() }));
         assert_eq!(files.holds().unwrap(), ["a", "b"], "another barrier's");
         keeper.carry_out(Job::Order(HoldOrder::Release { barrier: 7, hold: "a".into() }));

@@ -288,3 +288,27 @@ async fn a_vhost_is_restored_with_its_bindings_and_permissions() {
     assert_eq!(got.data, b"routed");
     guest(cluster.members()[0].management).get("parameters/federation-upstream/copy/kept").await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_is_in_a_backup_and_is_left_out_in_place_by_name() {
+    let cluster = Cluster::start().await;
+    cluster.ready().await;
+    let (_connection, amqp) = channel(&cluster, "%2f").await;
+    amqp.confirm_select(ConfirmSelectOptions::default()).await.unwrap();
+    for (name, kind) in [("events", "stream"), ("jobs", "quorum")] {
+        let mut arguments = FieldTable::default();
+        arguments.insert("x-queue-type".into(), AMQPValue::LongString(kind.into()));
+        let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+        amqp.queue_declare(name.into(), durable, arguments).await.unwrap();
+        let sent = amqp.basic_publish("".into(), name.into(), Default::default(), b"one", Default::default()).await;
+        assert!(sent.unwrap().await.unwrap().is_ack());
+    }
+    let backup = Backup::of(&cluster, ID).await;
+    let manifest = backup.hold().join("manifest.json");
+    let verified = program().args(["journal", "verify", "--manifest"]).arg(&manifest).arg(&backup.copy).output();
+    ended(&verified.unwrap(), 0, &["2 queues and 2 messages"]);
+    let run = |args: &[&str]| restore(&cluster, &backup.copy, &manifest, args).output().unwrap();
+    ended(&run(&["queue", "--queue", "events", "--new-name", "old"]), 78, &["'events'", "is a stream"]);
+    let vhost = run(&["vhost", "--vhost", "/", "--new-name", "then", "--output", "json"]);
+    ended(&vhost, 0, &[r#""streamsLeftOut":"events""#, r#""queues":1"#]);
+}

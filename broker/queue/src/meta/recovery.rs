@@ -52,6 +52,7 @@ pub struct Adopted {
     pub vhost: String,
     pub name: String,
     pub settings: QueueSettings,
+    pub is_stream: bool,
 }
 
 impl MetaMachine {
@@ -121,7 +122,11 @@ impl MetaMachine {
     /// Adds a queue that the metadata do not know. If they have a queue of the same name, that queue is older and was
     /// deleted in the meantime. The arguments stay unknown until the next declaration.
     fn adopt(&mut self, group: GroupId, adopted: &Adopted) {
-        let Adopted { queue, vhost, name, settings } = adopted;
+        let Adopted { queue, vhost, name, settings, is_stream } = adopted;
+        let mut arguments = Arguments::default();
+        if *is_stream {
+            super::QueueType::Stream.add_as_default(&mut arguments);
+        }
         let mut changes = Vec::new();
         let _ = self.put_vhost(vhost, &mut changes);
         if let Some(older) = self.vhosts.get(vhost).and_then(|vhost| vhost.queues.get(name)).copied() {
@@ -133,7 +138,7 @@ impl MetaMachine {
             durable: true,
             exclusive: None,
             auto_delete: settings.auto_delete,
-            arguments: Arguments::default(),
+            arguments,
             placement: Placement::Replicated { group },
         };
         if let Some(vhost) = self.vhosts.get_mut(vhost) {

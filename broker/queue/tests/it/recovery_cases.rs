@@ -152,7 +152,7 @@ fn a_disk_is_in_the_new_epoch_when_it_has_the_metadata() {
 }
 
 fn orders(settings: QueueSettings) -> Adopted {
-    Adopted { queue: QueueId(12), vhost: "/".into(), name: "orders".into(), settings }
+    Adopted { queue: QueueId(12), vhost: "/".into(), name: "orders".into(), settings, is_stream: false }
 }
 
 #[test]

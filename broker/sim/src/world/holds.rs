@@ -82,11 +82,11 @@ impl World {
     }
 
     pub(super) fn hold_read(&mut self, member: usize, life: u64, described: &Described) -> Result<(), String> {
-        if self.processes[member].life != life || self.processes[member].running.is_none() {
-            return Ok(());
-        }
+        let process = &mut self.processes[member];
+        let is_same = process.life == life;
+        let Some(running) = process.running.as_mut().filter(|_| is_same) else { return Ok(()) };
         let Described { barrier, name, hold, files, places } = described;
-        let part = files::describe(name, hold, files, places).map(|part| part.to_bytes());
+        let part = files::describe(name, hold, files, places, &mut running.known_sums).map(|part| part.to_bytes());
         if let Err(why) = &part
             && !self.troubled.contains(&member)
             && self.damaged != Some(member)

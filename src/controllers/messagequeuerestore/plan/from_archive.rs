@@ -14,6 +14,7 @@ use crate::{
 pub struct ArchiveResult {
     pub queues: Option<i64>,
     pub messages: Option<i64>,
+    pub streams_left_out: Option<String>,
     point: Option<i64>,
     point_time: Option<String>,
     short_seconds: Option<i64>,

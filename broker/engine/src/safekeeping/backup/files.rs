@@ -15,6 +15,7 @@ use holdfast_replica::{GroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+use super::{KnownSums, streams};
 use crate::api::manifest::{
     FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, StateEntry, hex,
 };
@@ -126,7 +127,7 @@ pub fn release<F: HoldingFileSystem>(fs: &F, hold: &str, barrier: u64) -> io::Re
 }
 
 /// Reads a member's hold: the checksums of its files, and the state that each group has where the barrier cuts it
-/// ([`Place`]).
+/// ([`Place`]). The messages of streams are not read, and a member with streams reads few of the files that are `known`.
 ///
 /// # Errors
 /// Names a file that cannot be read.
@@ -135,10 +136,35 @@ pub fn describe<F: FileSystem>(
     hold: &F,
     files: &[HeldFile],
     places: &[Place],
+    known: &mut KnownSums,
+) -> Result<MemberPart, String> {
+    let part = read_hold(name, hold, (files, known), places, Streams::Listed)?;
+    // Without streams, nearly all that the files hold is read anyway.
+    let has_streams = part.whole.iter().flat_map(|(_, state)| &state.queues).any(|queue| queue.stream.is_some());
+    known.keep(if has_streams { &part.entry.files } else { &[] });
+    Ok(part)
+}
+
+/// What is done with the messages of streams.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Streams {
+    /// The machine's word is taken for them.
+    Listed,
+    /// They are read, and compared with the machine's checksums.
+    Read,
+}
+
+fn read_hold<F: FileSystem>(
+    name: &str,
+    hold: &F,
+    (files, known): (&[HeldFile], &KnownSums),
+    places: &[Place],
+    streams: Streams,
 ) -> Result<MemberPart, String> {
     let mut part = MemberPart { entry: MemberEntry { name: name.into(), ..MemberEntry::default() }, whole: Vec::new() };
     for file in files {
-        let sha256 = match sum_of(hold, &file.name, file.length) {
+        let known = known.of(file).map(|sum| Ok((file.length, sum)));
+        let sha256 = match known.unwrap_or_else(|| sum_of(hold, &file.name, file.length)) {
             Ok((read, sum)) if read == file.length => sum,
             Ok((read, _)) => return Err(format!("{} has {read} bytes instead of {}", file.name, file.length)),
             Err(error) => return Err(format!("{} cannot be read: {error}", file.name)),
@@ -163,7 +189,7 @@ pub fn describe<F: FileSystem>(
             part.entry.incomplete.extend(why.map(|why| IncompleteGroup { group: place.group.0, why }));
             continue;
         };
-        match state_at(group, &reader, place.index, &mut |_, _| {}) {
+        match state_at(group, &reader, place.index, streams, &mut |_, _| {}) {
             Ok(state) => part.whole.push((PlaceEntry::from(place), state)),
             Err(why) => part.entry.incomplete.push(IncompleteGroup { group: place.group.0, why }),
         }
@@ -193,15 +219,17 @@ fn state_at<R: EntryReader>(
     group: RecoveredGroup,
     reader: &R,
     index: u64,
+    streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<StateEntry, String> {
-    state_of(&GroupCopy::read_cut(group, reader, index)?, reader, visit)
+    state_of(&GroupCopy::read_cut(group, reader, index)?, reader, streams, visit)
 }
 
 /// Returns the state of a group's copy in the form of the manifest, and passes each message to `visit`.
 pub(crate) fn state_of<R: EntryReader>(
     copy: &GroupCopy<AnyMachine>,
     reader: &R,
+    streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<StateEntry, String> {
     let places: BTreeMap<u64, _> = copy.live_payloads()?.into_iter().collect();
@@ -211,6 +239,15 @@ pub(crate) fn state_of<R: EntryReader>(
     for id in ids {
         let (vhost, name) = machine.queue_name(id).unwrap_or_default();
         let mut queue = QueueEntry { id: id.0, vhost: vhost.into(), name: name.into(), ..QueueEntry::default() };
+        if let Some(stream) = machine.stream(id) {
+            let queue = streams::listed(queue, stream);
+            if streams == Streams::Read {
+                let read = streams::read(stream, &places, reader, &mut |message| visit(&queue, message));
+                read.map_err(|why| format!("stream '{name}' in vhost '{vhost}': {why}"))?;
+            }
+            state.queues.push(queue);
+            continue;
+        }
         let mut sum = Sha256::new();
         let messages = machine.messages(id).unwrap_or_default();
         // Read an entry only once, even if it contains several messages.
@@ -255,7 +292,8 @@ pub fn contents<F: FileSystem>(
         let place = group.place.place()?;
         let recovered = groups.remove(&group_key(place.group, place.incarnation));
         let recovered = recovered.ok_or_else(|| format!("group {} is not there", place.group))?;
-        state_at(recovered, &reader, place.index, visit).map_err(|why| format!("group {}: {why}", place.group))?;
+        state_at(recovered, &reader, place.index, Streams::Read, visit)
+            .map_err(|why| format!("group {}: {why}", place.group))?;
     }
     Ok(())
 }
@@ -307,7 +345,9 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
     let groups: Vec<_> = manifest.groups.iter().filter(held).collect();
     let places: Result<Vec<Place>, String> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();
-    let part = match places.and_then(|places| describe(&member.name, hold, &files, &places)) {
+    let read =
+        |places: Vec<Place>| read_hold(&member.name, hold, (&files, &KnownSums::default()), &places, Streams::Read);
+    let part = match places.and_then(read) {
         Ok(part) => part,
         Err(why) => {
             problem(&member.name, why);

@@ -277,6 +277,7 @@ impl Plan {
             vhost: it.vhost.clone(),
             name: it.name.clone(),
             settings: it.declared.unwrap_or_default().into(),
+            is_stream: it.is_stream,
         };
         let reborn = |group: &GroupPlan| {
             let reborn = Reborn {

@@ -210,7 +210,7 @@ fn queues_in(machine: &AnyMachine, loss: Option<&Loss>) -> Vec<QueueSurvey> {
         let declared = machine.queue_settings(id).map(Declared::from);
         let unreadable = loss.and_then(|loss| loss.messages.get(&id)).copied().unwrap_or(0);
         let known = QueueSurvey { id: id.0, vhost: vhost.into(), name: name.into(), ..QueueSurvey::default() };
-        QueueSurvey { messages, unreadable, declared, ..known }
+        QueueSurvey { messages, unreadable, declared, is_stream: machine.stream(id).is_some(), ..known }
     };
     machine.queues().map(queue).collect()
 }

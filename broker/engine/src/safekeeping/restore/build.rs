@@ -193,11 +193,19 @@ impl<T: FileSystem> Builder<'_, T> {
     ) -> Result<(), RestoreError> {
         let unreadable = |why: String| RestoreError::Backup(format!("{} cannot be read: {why}", queues_of(&[group])));
         let place = group.place.place().map_err(RestoreError::Backup)?;
+        let incarnation = restored_incarnation(place.incarnation, self.new.nonce);
         match &mut copy.machine {
             AnyMachine::Meta(_) => self.refound(&mut copy)?,
-            AnyMachine::Queue(machine) => machine.forget_gateways(),
+            AnyMachine::Queue(machine) => {
+                machine.forget_gateways();
+                // The original may have gone on after the backup, and given the next offsets to other messages. A
+                // group without a queue may be about to create a stream.
+                if group.state.queues.iter().all(|queue| queue.stream.is_some()) {
+                    *machine = std::mem::take(machine).in_incarnation(incarnation.counter);
+                }
+            }
         }
-        let key = group_key(place.group, restored_incarnation(place.incarnation, self.new.nonce));
+        let key = group_key(place.group, incarnation);
         let live = copy.live_payloads().map_err(unreadable)?;
         let places: Vec<Location> = live.iter().map(|(_, location)| *location).collect();
         for ((index, _), payload) in live.iter().zip(reader.read_all(&places)) {

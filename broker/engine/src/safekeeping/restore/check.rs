@@ -10,7 +10,7 @@ use holdfast_replica::{GroupCopy, group_key};
 
 use super::{NewCluster, RestoreError};
 use crate::cluster::identity::Identity;
-use crate::safekeeping::backup::files::{differs, state_of};
+use crate::safekeeping::backup::files::{Streams, differs, state_of};
 use crate::safekeeping::backup::{GroupEntry, Manifest};
 
 /// Compares the journal in `files` with the manifest: the identity, the groups, and each queue's messages. The journal
@@ -44,7 +44,8 @@ pub fn check<T: FileSystem>(
             if copy.last_index != place.index {
                 return Err(format!("{name} ends at {}, and should at {}", copy.last_index, place.index));
             }
-            let state = state_of(&copy, &reader, &mut |_, _| {}).map_err(|why| format!("{name}: {why}"))?;
+            let state =
+                state_of(&copy, &reader, Streams::Read, &mut |_, _| {}).map_err(|why| format!("{name}: {why}"))?;
             check_queues(group, &state.queues)?;
             match copy.machine {
                 AnyMachine::Meta(machine) => metadata = Some(machine),

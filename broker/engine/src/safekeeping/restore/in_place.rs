@@ -14,7 +14,7 @@ use holdfast_queue::meta::MetaMachine;
 use holdfast_replica::{GroupCopy, group_key};
 
 use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
-use crate::safekeeping::backup::files::{damage_in, differs, state_of};
+use crate::safekeeping::backup::files::{Streams, damage_in, differs, state_of};
 use crate::safekeeping::backup::{FileEntry, GroupEntry, Manifest, StateEntry};
 
 /// The approximate size of a message besides its body and properties, in bytes.
@@ -171,7 +171,7 @@ pub fn some_queues(manifest: &Manifest) -> String {
 
 /// Checks that a copy of a group has the state that the manifest lists.
 fn is_as_listed<R: EntryReader>(copy: &GroupCopy<AnyMachine>, reader: &R, expected: &StateEntry) -> Result<(), String> {
-    let found = state_of(copy, reader, &mut |_, _| {})?;
+    let found = state_of(copy, reader, Streams::Listed, &mut |_, _| {})?;
     if let Some((expected, found)) = expected.queues.iter().zip(&found.queues).find(|(a, b)| a != b) {
         return Err(format!("queue '{}' in vhost '{}': {}", expected.name, expected.vhost, differs(expected, found)));
     }
