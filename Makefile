@@ -100,7 +100,7 @@ test: ## what CI runs
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes about 90 minutes more than make test."
-	@tests/stages test test-dashboards test-csi test-image test-store test-links "sim-faults SEEDS=4" "sim PROFILE=shovels" "e2e CASE=others" test-release mutants
+	@tests/stages test test-dashboards test-csi test-image test-store test-links "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
 compile:
@@ -171,7 +171,7 @@ test-image: images ## the broker's image without arguments, under a containerd o
 	$(CACHE)/python/bin/python tests/single-member $(IMAGES)/broker.tar
 
 .PHONY: sim
-sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, backups, archive, shovels or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
+sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, backups, archive, shovels, streams or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --seeds $(SEEDS) $(if $(AT_LEAST),--at-least-per-minute $(AT_LEAST)) $(if $(SEED),--seed $(SEED)) $(if $(MINIMIZE),--minimize $(MINIMIZE)) $(if $(PROFILE),--profile $(PROFILE)) $(if $(FAULT),--fault $(FAULT))
 

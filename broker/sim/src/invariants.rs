@@ -9,11 +9,13 @@ mod leases;
 mod one_leader;
 mod sound;
 mod space;
+mod sums;
 mod visible;
 
 pub use contents::voters_have_contents;
 pub use converged::{apart, converged, differences};
 pub use space::space_is_bounded;
+pub use sums::streams_have_their_sums;
 pub use visible::changes_are_visible;
 
 use holdfast_journal::GroupKey;

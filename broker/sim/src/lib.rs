@@ -21,6 +21,7 @@
 //! | `backups` | backups under load and other faults, with slow copies of the held files |
 //! | `archive` | an archive in a store that fails: every point is checked; standbys, switchovers, failovers |
 //! | `shovels` | two clusters, which shovels and federation join: each message arrives exactly once |
+//! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
 //! | `mutants` | planted bugs that the simulator must find |
 //! | `panics` | which panics a run expects, and does not print |
@@ -51,6 +52,7 @@ pub mod restored;
 pub mod rng;
 pub mod run;
 pub mod shovels;
+pub mod streams;
 pub mod trace;
 pub mod world;
 

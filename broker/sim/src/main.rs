@@ -37,6 +37,8 @@ enum Named {
     Archive,
     /// Two clusters, which shovels and federation join. Each message must arrive exactly once.
     Shovels,
+    /// Streams with readers and named consumers, also after restores and recoveries. An offset must name one message.
+    Streams,
     /// Whole members whose replication policies change while they die and are cut off.
     Policies,
     /// A member that joins three busy ones and takes its share.
@@ -127,6 +129,7 @@ impl Arguments {
             (None, Some(Named::Clients)) => Profile::Clients,
             (None, Some(Named::Archive)) => Profile::Archive,
             (None, Some(Named::Shovels)) => Profile::Shovels,
+            (None, Some(Named::Streams)) => Profile::Streams,
             (None, _) => Profile::Mixed,
         };
         Run { profile, seed, cut: self.cut(), mutation }
@@ -160,6 +163,7 @@ impl Arguments {
             | Named::Storm
             | Named::Clients
             | Named::Archive
+            | Named::Streams
             | Named::Shovels => {
                 fault.filter(|fault| matches!(fault.how, How::OfMembership(_))).map(|_| Drawn::Members(Kind::Members))
             }

@@ -225,6 +225,30 @@ pub enum Mutation {
     /// A link does not say that it has published a message on an earlier channel.
     #[cfg(feature = "mutants")]
     RepeatNotMarked,
+    /// After a recovery or a restore, a stream gives the offsets of lost messages to new ones.
+    #[cfg(feature = "mutants")]
+    NoJumpAfterRecovery,
+    /// A reader of a stream also takes the commands that were sent twice, and not applied.
+    #[cfg(feature = "mutants")]
+    SkippedCommandsRead,
+    /// Packing loses messages of a stream, and nobody compares the checksum.
+    #[cfg(feature = "mutants")]
+    PackLacksMessage,
+    /// Retention drops a chunk although the rest is smaller than the limit.
+    #[cfg(feature = "mutants")]
+    RetentionEarly,
+    /// Two consumers of one name are active.
+    #[cfg(feature = "mutants")]
+    TwoActiveOfName,
+    /// A replica that is behind decides where a reader begins.
+    #[cfg(feature = "mutants")]
+    BehindReplicaClamps,
+    /// Readers go to the end of their own replica, whatever the leader has told.
+    #[cfg(feature = "mutants")]
+    ReadsPastTheEnd,
+    /// The stored offset of a named consumer follows its highest acknowledgement.
+    #[cfg(feature = "mutants")]
+    HighestAckStored,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -363,6 +387,22 @@ impl Mutation {
         Self::ForgottenBeforeAcked,
         #[cfg(feature = "mutants")]
         Self::RepeatNotMarked,
+        #[cfg(feature = "mutants")]
+        Self::NoJumpAfterRecovery,
+        #[cfg(feature = "mutants")]
+        Self::SkippedCommandsRead,
+        #[cfg(feature = "mutants")]
+        Self::PackLacksMessage,
+        #[cfg(feature = "mutants")]
+        Self::RetentionEarly,
+        #[cfg(feature = "mutants")]
+        Self::TwoActiveOfName,
+        #[cfg(feature = "mutants")]
+        Self::BehindReplicaClamps,
+        #[cfg(feature = "mutants")]
+        Self::ReadsPastTheEnd,
+        #[cfg(feature = "mutants")]
+        Self::HighestAckStored,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -410,6 +450,15 @@ impl Mutation {
             Self::AckedBeforeConfirm | Self::OldRunAccepted | Self::ForgottenBeforeAcked | Self::RepeatNotMarked => {
                 Profile::Shovels
             }
+            #[cfg(feature = "mutants")]
+            Self::NoJumpAfterRecovery
+            | Self::SkippedCommandsRead
+            | Self::PackLacksMessage
+            | Self::RetentionEarly
+            | Self::TwoActiveOfName
+            | Self::BehindReplicaClamps
+            | Self::ReadsPastTheEnd
+            | Self::HighestAckStored => Profile::Streams,
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
             #[cfg(feature = "mutants")]
@@ -530,6 +579,14 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::OldRunAccepted) => Some(Mutant::OldRunAccepted),
             Some(Mutation::ForgottenBeforeAcked) => Some(Mutant::ForgottenBeforeAcked),
             Some(Mutation::RepeatNotMarked) => Some(Mutant::RepeatNotMarked),
+            Some(Mutation::NoJumpAfterRecovery) => Some(Mutant::NoJumpAfterRecovery),
+            Some(Mutation::SkippedCommandsRead) => Some(Mutant::SkippedCommandsRead),
+            Some(Mutation::PackLacksMessage) => Some(Mutant::PackLacksMessage),
+            Some(Mutation::RetentionEarly) => Some(Mutant::RetentionEarly),
+            Some(Mutation::TwoActiveOfName) => Some(Mutant::TwoActiveOfName),
+            Some(Mutation::BehindReplicaClamps) => Some(Mutant::BehindReplicaClamps),
+            Some(Mutation::ReadsPastTheEnd) => Some(Mutant::ReadsPastTheEnd),
+            Some(Mutation::HighestAckStored) => Some(Mutant::HighestAckStored),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });

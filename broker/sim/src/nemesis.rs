@@ -82,6 +82,8 @@ pub enum Strike {
     Confine { queue: &'static str, member: usize },
     /// A policy gives every queue two replicas, and lets it continue from one.
     Halve,
+    /// A policy gives every stream this many replicas. If it `promotes`, a stream continues from one of them.
+    StreamReplicas { member: usize, replicas: u8, promotes: bool },
     /// Something happens to the archive's store or its standbys, or is asked of the archive.
     Archive(ArchiveStrike),
     /// A fault in a run with two clusters, which [`crate::shovels`] carries out.
@@ -149,6 +151,11 @@ pub fn strike(world: &mut World, strike: &Strike) -> Result<(), String> {
         Strike::Halve => {
             let action = Box::new(crate::membership::halves("exactly", Value::I64(2)));
             world.schedule(world.now_us, Event::Admin { member: 0, action });
+        }
+        Strike::StreamReplicas { member, replicas, promotes } => {
+            world.note(format!("streams are to have {replicas} replicas"));
+            let action = Box::new(crate::streams::replicas(*replicas, *promotes));
+            world.schedule(world.now_us, Event::Admin { member: *member, action });
         }
         Strike::Archive(strike) => archive::strike(world, *strike),
         Strike::Heal => heal(world),

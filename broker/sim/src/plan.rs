@@ -30,6 +30,8 @@ pub enum Profile {
     Archive,
     /// Two clusters, which shovels and federation join.
     Shovels,
+    /// Streams, also after restores and recoveries.
+    Streams,
     /// One fault of the fault list, by its number.
     Fault(u8),
 }
@@ -140,6 +142,7 @@ impl Profile {
             Self::Clients => clients(&mut rng),
             Self::Archive => archive::plan(seed, &mut rng),
             Self::Shovels => crate::shovels::plan(seed, &mut rng),
+            Self::Streams => crate::streams::plan(seed, &mut rng),
             Self::Fault(number) => faults::plan(number, &mut rng),
         };
         if plan.min_in_sync > 1 {
@@ -161,6 +164,7 @@ impl Profile {
             Self::Clients => "--profile clients".to_owned(),
             Self::Archive => "--profile archive".to_owned(),
             Self::Shovels => "--profile shovels".to_owned(),
+            Self::Streams => "--profile streams".to_owned(),
             Self::Fault(number) => format!("--fault {number}"),
         }
     }

@@ -94,7 +94,10 @@ impl Run {
         if self.profile == Profile::Shovels {
             return crate::shovels::play(self.seed, &plan, self.mutation, live);
         }
-        in_world(self.seed, self.mutation, &mut rng, &plan, live, |world, _| play(world, &plan))
+        in_world(self.seed, self.mutation, &mut rng, &plan, live, |world, rng| match self.profile {
+            Profile::Streams => crate::streams::play(world, &plan, self.seed, rng),
+            _ => play(world, &plan),
+        })
     }
 }
 
@@ -193,6 +196,17 @@ pub fn found(world: &mut World) -> Result<(), String> {
     Ok(())
 }
 
+/// For a cluster that begins with a disk that has data.
+pub(crate) fn wait_until_ready(world: &mut World) -> Result<(), String> {
+    let end = world.now_us + SETTLES_WITHIN_US;
+    while !all_ready(world) {
+        if !world.step(end)? {
+            return Err(format!("the cluster does not begin: {}", what_is_missing(world)));
+        }
+    }
+    Ok(())
+}
+
 /// Whether the member must serve clients. A member whose disk was damaged need not.
 fn must_serve(world: &World, member: usize) -> bool {
     world.damaged != Some(member)
@@ -219,7 +233,7 @@ fn terms_climbed(world: &World, before: &std::collections::BTreeMap<u64, u64>, m
 const TAIL_US: u64 = 5 * SECOND_US;
 
 /// Ends the faults. Once all members run again, every client must make progress within the promised time.
-fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
+pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
     nemesis::heal(world);
     world.resume_all()?;
     let end = world.now_us + SETTLES_WITHIN_US;
@@ -270,7 +284,7 @@ fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
 const LOOKS_AGAIN_US: u64 = SECOND_US;
 
 /// Waits until the cluster has recovered by itself, and clients have settled all messages.
-fn settle(world: &mut World) -> Result<(), String> {
+pub(crate) fn settle(world: &mut World) -> Result<(), String> {
     for client in &mut world.clients {
         client.drain();
     }
@@ -319,7 +333,7 @@ fn what_is_missing(world: &World) -> String {
     ) + if world.is_whole_again() { "" } else { ", a replica with damage is neither repaired nor replaced" }
 }
 
-fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
+pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
     let mut summary = Summary {
         leaderships: world.invariants.leaderships(),
         starts: world.processes.iter().map(|process| process.life).sum(),

@@ -117,6 +117,8 @@ struct Attached {
 
 pub struct World {
     pub now_us: u64,
+    /// What a right wall clock shows at the virtual time 0.
+    epoch_ms: u64,
     pub cluster_id: &'static str,
     /// Whether a member gets only the ticks that it still wants, and must rest between them. Otherwise it also gets
     /// those of deadlines that have moved, which could hide a deadline that it forgot to ask for.
@@ -208,8 +210,23 @@ impl World {
     /// # Errors
     /// When a process cannot start.
     pub fn on(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, disks: Vec<SimDisk>) -> Result<Self, String> {
+        Self::at(EPOCH_MS, rng, plan, mutation, disks)
+    }
+
+    /// As [`Self::on`], at another date.
+    ///
+    /// # Errors
+    /// When a process cannot start.
+    pub fn at(
+        epoch_ms: u64,
+        rng: &mut Rng,
+        plan: &Plan,
+        mutation: Option<Mutation>,
+        disks: Vec<SimDisk>,
+    ) -> Result<Self, String> {
         let mut world = Self {
             now_us: 1_000_000,
+            epoch_ms,
             cluster_id: "simulated",
             has_exact_ticks: false,
             agenda: BinaryHeap::new(),
@@ -285,7 +302,7 @@ impl World {
     }
 
     fn wall_ms(&self, member: usize) -> u64 {
-        let virtual_ms = EPOCH_MS + self.now_us / 1000;
+        let virtual_ms = self.epoch_ms + self.now_us / 1000;
         virtual_ms.saturating_add_signed(self.wall_offset_ms[member])
     }
 

@@ -33,6 +33,14 @@ fn links_between_two_clusters_lose_and_repeat_nothing() {
     }
 }
 
+/// Faults of all kinds, two restores of one backup, and a forced recovery.
+#[test]
+fn an_offset_of_a_stream_names_one_message() {
+    for seed in [1, 2, 5] {
+        passes(Profile::Streams, seed);
+    }
+}
+
 #[test]
 fn most_damage_on_running_members_is_repaired_in_place() {
     let mut repaired = 0;

@@ -95,6 +95,28 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, String> {
     Ok(archived.audit.points.len() as u64)
 }
 
+/// For a cluster that has become idle: the disks of two new clusters. One is restored from an earlier point. The other
+/// is the standby's, which has caught up.
+///
+/// # Errors
+/// What does not hold.
+pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], String> {
+    until(world, ARCHIVED_WITHIN_US, "the standby does not have what the cluster has", |world, archived| {
+        let point = archived.standbys[0].running.as_ref().and_then(|standby| standby.restore.point());
+        has_caught_up(world, archived) && point == archived.audit.head.newest
+    })?;
+    let archived = archived(world)?;
+    let head = archived.verify()?;
+    let (first, last) = head.catalogue().first.zip(head.last()).ok_or("the archive has no point")?;
+    let point = archived.rng.range(first.point, (first.point + last.point) / 2);
+    let (earlier, restore) = archived.read(&head, &Target::Point(point))?;
+    let standby = archived.standbys[0].running.take().ok_or("the standby does not run")?;
+    for (restore, promotion) in [(restore, None), (standby.restore, Some(Promotion::Failover))] {
+        restore.finish(&new_cluster(&mut archived.rng), promotion).map_err(|error| error.to_string())?;
+    }
+    Ok([earlier, archived.standbys[0].disk.clone()])
+}
+
 /// Whether the newest point is exact, and has the groups as their leaders have them now.
 fn has_caught_up(world: &World, archived: &Archived) -> bool {
     let hosts = world.processes.iter().filter_map(|process| process.running.as_ref()?.member.host());

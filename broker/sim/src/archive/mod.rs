@@ -21,7 +21,7 @@ mod plan;
 mod standby;
 mod store;
 
-pub(crate) use ending::{has_successor, restore, succeed};
+pub(crate) use ending::{earlier_and_last, has_successor, restore, succeed};
 pub(crate) use operator::{heal, look, strike};
 pub use plan::{ArchivePlan, ArchiveStrike};
 pub(crate) use plan::{SMALL_DISK_BYTES, plan};

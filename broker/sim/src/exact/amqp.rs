@@ -75,6 +75,11 @@ impl Amqp {
         self.wire().is_draining
     }
 
+    /// The size of the body that was published last.
+    pub fn last_body_bytes(&self) -> u64 {
+        self.wire().last_body_bytes
+    }
+
     /// A number in `low..high`.
     pub fn range(&self, low: u64, high: u64) -> u64 {
         self.wire().rng.range(low, high)
@@ -258,6 +263,7 @@ impl Channel {
         wire.next_number += 1;
         let largest = if wire.rng.chance(LARGE_BODIES_PERCENT) { LARGE_BODY_BYTES } else { SMALL_BODY_BYTES };
         let body = encode_body(id, wire.rng.range(16, largest) as usize);
+        wire.last_body_bytes = body.len() as u64;
         let publish = Method::BasicPublish {
             exchange: ShortStr::truncated(to.exchange),
             routing_key: ShortStr::truncated(to.key),
@@ -321,6 +327,19 @@ impl Channel {
     /// Awaits the next message of a consumer.
     pub async fn next(&self) -> Result<Got, Stop> {
         self.until("a message".into(), |channel| channel.got.pop_front()).await
+    }
+
+    /// Awaits the next message of a consumer, for some time.
+    pub async fn next_within(&self, for_us: u64) -> Result<Option<Got>, Stop> {
+        let (number, until) = (self.number, self.amqp.now_us() + for_us);
+        let found = self.amqp.until(None, |wire| {
+            let got = wire.channels.get_mut(&number)?.got.pop_front();
+            (got.is_some() || wire.now_us >= until).then_some(got)
+        });
+        match (found.await?, self.failure()) {
+            (None, Some((code, text))) => Err(Stop::Broken(format!("channel {number} was closed with {code}: {text}"))),
+            (got, _) => Ok(got),
+        }
     }
 
     /// Returns the next message, if one has arrived.

@@ -47,6 +47,7 @@ pub struct Board {
     askers: BTreeSet<u32>,
     has_answerer: bool,
     pub relay: Relay,
+    pub streams: crate::streams::book::Book,
 }
 
 impl Board {

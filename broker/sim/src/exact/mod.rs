@@ -23,6 +23,7 @@
 //! | `sharers` | several consumers that share queues and prefetches |
 //! | `asker`, `answerer` | some ask, and get the answers without a queue; others answer |
 //! | `mourner` | dead letters with several targets |
+//! | `stream_writer`, `stream_reader`, `stream_worker` | clients of streams, which share a book ([`crate::streams`]) |
 //! | `board` | what is known of routes and answers by all clients together |
 
 pub mod amqp;
@@ -42,6 +43,9 @@ mod owner;
 mod router;
 mod sharers;
 mod single;
+mod stream_reader;
+mod stream_worker;
+mod stream_writer;
 mod timed;
 mod waiting;
 mod wire;
@@ -57,6 +61,7 @@ use crate::ledger::MessageId;
 use crate::rng::Rng;
 use amqp::{Amqp, Stop};
 use board::Board;
+use stream_writer::Streamer;
 use wire::Wire;
 
 pub use mourner::{AWAY, SOURCE};
@@ -92,6 +97,16 @@ pub enum Program {
     Asker,
     /// Answers the requests of askers.
     Answerer,
+    /// Publishes to streams.
+    StreamWriter,
+    /// Reads streams from every kind of start.
+    StreamReader,
+    /// Publishes a result for each message of a stream.
+    StreamRelay,
+    /// Reads a stream as a named consumer.
+    StreamWorker,
+    /// Reads all streams at the end of the run.
+    StreamAuditor,
 }
 
 type Life = Pin<Box<dyn Future<Output = Result<(), String>>>>;
@@ -124,6 +139,11 @@ impl Exact {
             Program::Mourner => Box::pin(mourner::live(amqp)),
             Program::Asker => Box::pin(asker::live(amqp, board)),
             Program::Answerer => Box::pin(answerer::live(amqp, board)),
+            Program::StreamWriter => Box::pin(Streamer { amqp, board }.live(stream_writer::write)),
+            Program::StreamReader => Box::pin(Streamer { amqp, board }.live(stream_reader::read)),
+            Program::StreamRelay => Box::pin(Streamer { amqp, board }.live(stream_reader::relay)),
+            Program::StreamWorker => Box::pin(Streamer { amqp, board }.live(stream_worker::work_a_while)),
+            Program::StreamAuditor => Box::pin(stream_reader::audit(Streamer { amqp, board })),
         };
         Self { wire, life: Some(life) }
     }

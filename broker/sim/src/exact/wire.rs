@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use holdfast_wire::{
-    ContentHeader, FieldTable, Frame, FrameDecoder, FrameKind, LongStr, Method, PROTOCOL_HEADER, ReplyCode, ShortStr,
+    ContentHeader, FieldTable, FieldValue, Frame, FrameDecoder, FrameKind, LongStr, Method, PROTOCOL_HEADER, ReplyCode,
+    ShortStr,
 };
 
 use crate::ledger::{MessageId, decode_body};
@@ -29,6 +30,9 @@ pub struct Got {
     pub key: ShortStr,
     /// Where its answers go; empty if it wants none.
     pub reply_to: ShortStr,
+    /// Its offset, if it is of a stream.
+    pub offset: Option<u64>,
+    pub arrived_us: u64,
 }
 
 /// What became of a publish.
@@ -104,6 +108,7 @@ pub(super) struct Wire {
     pub(super) lacks: String,
     /// The next message's number.
     pub(super) next_number: u64,
+    pub(super) last_body_bytes: u64,
     pub(super) confirmed: u64,
     pub(super) confirms: Vec<MessageId>,
     pub(super) notes: Vec<String>,
@@ -126,6 +131,7 @@ impl Wire {
             waits: None,
             lacks: String::new(),
             next_number: 1,
+            last_body_bytes: 0,
             confirmed: 0,
             confirms: Vec::new(),
             notes: Vec::new(),
@@ -276,6 +282,12 @@ impl Wire {
 
     /// Handles a complete message.
     fn content(&mut self, number: u16, Partial { method, header, body }: Partial) {
+        let headers = header.as_ref().and_then(|header| header.properties.headers().ok()?);
+        let offset = match headers.and_then(|headers| headers.get("x-stream-offset")) {
+            Some(FieldValue::I64(offset)) => u64::try_from(offset).ok(),
+            _ => None,
+        };
+        let arrived_us = self.now_us;
         let reply_to = header.and_then(|header| header.properties.reply_to()).unwrap_or_default();
         let Some(id) = decode_body(&body) else {
             return self.complain(format!("a body of {} bytes arrived damaged", body.len()));
@@ -284,11 +296,11 @@ impl Wire {
         let got = match method {
             Method::BasicDeliver { consumer_tag, delivery_tag, redelivered, routing_key, .. } => {
                 let (tag, key, consumer) = (delivery_tag, routing_key, Some(consumer_tag));
-                Got { id, tag, redelivered, consumer, left: 0, key, reply_to }
+                Got { id, tag, redelivered, consumer, left: 0, key, reply_to, offset, arrived_us }
             }
             Method::BasicGetOk { delivery_tag, redelivered, message_count, routing_key, .. } => {
                 let (tag, key) = (delivery_tag, routing_key);
-                Got { id, tag, redelivered, consumer: None, left: message_count, key, reply_to }
+                Got { id, tag, redelivered, consumer: None, left: message_count, key, reply_to, offset, arrived_us }
             }
             _ => {
                 channel.returned.insert(id);

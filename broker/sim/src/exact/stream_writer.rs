@@ -1,0 +1,127 @@
+//! Publishes to all streams, and notes in their book what was sent and confirmed.
+
+use std::cell::{RefCell, RefMut};
+use std::rc::Rc;
+
+use holdfast_wire::{BasicProperties, FieldTable, FieldValue};
+
+use super::amqp::{Amqp, Channel, Stop, To};
+use super::board::Board;
+use super::lasted;
+use super::wire::Outcome;
+use crate::ledger::MessageId;
+use crate::streams::book::{AGE_S, Book, KEPT_BYTES, SIZED_BYTES, Sent, Stream};
+
+pub(super) const FILTERS: [Option<&str>; 3] = [None, Some("red"), Some("blue")];
+
+/// A client of streams.
+pub(super) struct Streamer {
+    pub amqp: Amqp,
+    pub board: Rc<RefCell<Board>>,
+}
+
+/// A channel with confirms.
+pub(super) struct Writer<'a> {
+    client: &'a Streamer,
+    pub channel: Channel,
+    /// See [`Sent::channel`].
+    number: u64,
+}
+
+pub(super) fn text(text: &str) -> FieldValue {
+    FieldValue::LongStr(text.to_owned().into())
+}
+
+pub(super) fn table(entries: impl IntoIterator<Item = (&'static str, FieldValue)>) -> FieldTable {
+    FieldTable::from_entries(entries).unwrap_or_default()
+}
+
+impl Streamer {
+    pub fn book(&self) -> RefMut<'_, Book> {
+        RefMut::map(self.board.borrow_mut(), |board| &mut board.streams)
+    }
+
+    pub fn wall_us(&self) -> u64 {
+        self.book().wall_us(self.amqp.now_us())
+    }
+
+    /// Repeats `play`, on one connection after the other, until the run ends.
+    pub async fn live(self, play: impl AsyncFn(&Self) -> Result<(), Stop>) -> Result<(), String> {
+        self.book().busy += 1;
+        while !self.amqp.is_draining() {
+            self.amqp.connected().await;
+            lasted(play(&self).await)?;
+        }
+        self.book().busy -= 1;
+        Ok(())
+    }
+
+    /// Opens channel 1, and declares these streams.
+    pub async fn writer(&self, streams: &[Stream]) -> Result<Writer<'_>, Stop> {
+        let channel = self.amqp.open_with_confirms(1).await?;
+        for stream in streams {
+            let limit = match stream {
+                Stream::Kept => Some(("x-max-length-bytes", FieldValue::I64(KEPT_BYTES as i64))),
+                Stream::Sized => Some(("x-max-length-bytes", FieldValue::I64(SIZED_BYTES as i64))),
+                Stream::Aged => Some(("x-max-age", text(&format!("{AGE_S}s")))),
+                Stream::Results => None,
+            };
+            channel
+                .declare(stream.name(), false, table(limit.into_iter().chain([("x-queue-type", text("stream"))])))
+                .await?;
+        }
+        let number = self.book().next_channel();
+        Ok(Writer { client: self, channel, number })
+    }
+}
+
+impl Writer<'_> {
+    pub fn publish(&self, stream: Stream, result_of: Option<u64>) -> MessageId {
+        let amqp = &self.client.amqp;
+        let filter = amqp.pick(&FILTERS);
+        let headers = filter.map(|value| table([("x-stream-filter-value", text(value))]));
+        let to = To { exchange: "", key: stream.name(), mandatory: true, stays: stream.keeps_all() };
+        let id = self.channel.publish_with(to, BasicProperties { headers, ..BasicProperties::default() });
+        let (at_us, body_bytes) = (self.client.wall_us(), amqp.last_body_bytes());
+        self.client.book().note_sent(id, Sent { stream, channel: self.number, at_us, body_bytes, filter, result_of });
+        id
+    }
+
+    /// Notes the confirms that have arrived.
+    pub fn hear(&self) -> Result<(), Stop> {
+        self.note(self.channel.outcomes_so_far())
+    }
+
+    /// Awaits all confirms.
+    pub async fn hear_all(&self) -> Result<(), Stop> {
+        self.note(self.channel.outcomes().await?)
+    }
+
+    fn note(&self, outcomes: Vec<(MessageId, Outcome)>) -> Result<(), Stop> {
+        if let Some(other) = outcomes.iter().find(|(_, outcome)| *outcome != Outcome::Confirmed) {
+            return Err(Stop::Broken(format!("a publish to a stream: {other:?}")));
+        }
+        self.client.book().owed.confirmed.extend(outcomes.into_iter().map(|(id, _)| id));
+        Ok(())
+    }
+}
+
+pub(super) async fn write(client: &Streamer) -> Result<(), Stop> {
+    let (amqp, streams) = (&client.amqp, [Stream::Kept, Stream::Sized, Stream::Aged]);
+    let writer = client.writer(&streams).await?;
+    while !amqp.is_draining() {
+        for _ in 0..amqp.range(1, 8) {
+            let stream = amqp.pick(&streams);
+            if stream != Stream::Kept || client.book().kept_has_room() {
+                writer.publish(stream, None);
+            }
+        }
+        if amqp.chance(20) {
+            writer.hear_all().await?;
+        }
+        amqp.pause(amqp.range(0, 100_000)).await?;
+        writer.hear()?;
+    }
+    writer.hear_all().await?;
+    writer.channel.close().await
+}

@@ -1,0 +1,114 @@
+//! Backups of streams under load. Each must have what clients were told before it was asked for. If it has a reader's
+//! result or a stored offset, it must have the message too.
+
+use std::collections::BTreeSet;
+
+use holdfast_engine::admin::AdminAction;
+use holdfast_engine::backup::files::{MANIFEST, contents, read_file, verify};
+use holdfast_engine::backup::{BarrierRequest, Manifest};
+use holdfast_engine::restore::HoldCopy;
+use holdfast_journal::HoldingFileSystem;
+
+use super::book::{Book, Owed, Stream};
+use crate::disk::SimDisk;
+use crate::ledger::{MessageId, decode_body};
+use crate::plan::SECOND_US;
+use crate::restored::copy_of;
+use crate::world::{MEMBERS, World};
+
+/// There is no answer if the member that was asked has died.
+const ANSWERED_WITHIN_US: u64 = 4 * SECOND_US;
+
+pub(super) struct Backup {
+    pub manifest: Manifest,
+    pub copies: Vec<HoldCopy<SimDisk>>,
+    pub owed: Owed,
+}
+
+struct Asked {
+    request: u64,
+    at_us: u64,
+    owed: Owed,
+}
+
+/// Takes one backup after the other.
+#[derive(Default)]
+pub(super) struct Backups {
+    count: usize,
+    asked: Option<Asked>,
+    /// The last one that has succeeded.
+    pub last: Option<Backup>,
+}
+
+impl Backups {
+    /// Checks the backup that is complete, or asks for the next one.
+    pub fn go_on(&mut self, world: &mut World) -> Result<(), String> {
+        let id = format!("b{}", self.count);
+        let is_over = |asked: &mut Asked| {
+            world.answer(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
+        };
+        if let Some(Asked { request, owed, .. }) = self.asked.take_if(is_over) {
+            if world.answer(request).is_some_and(Result::is_ok) {
+                let backup = copy(world, &id, owed)?;
+                check(&backup, &world.board.borrow().streams).map_err(|why| format!("backup {id}: {why}"))?;
+                self.last = Some(backup);
+            }
+            for process in &world.processes {
+                // If this fails, the hold stays until it expires.
+                let _ = process.disk.remove_hold(&id);
+            }
+            self.count += 1;
+        } else if self.asked.is_none() {
+            let owed = world.board.borrow().streams.owed.clone();
+            let barrier = BarrierRequest { id, hold_seconds: 60, allow_partial: false };
+            let request = world.ask(self.count % MEMBERS, AdminAction::Barrier(barrier))?;
+            self.asked = Some(Asked { request, at_us: world.now_us, owed });
+        }
+        Ok(())
+    }
+}
+
+/// Copies the holds of two members, which together have every group.
+fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, String> {
+    let holds = || world.processes.iter().filter_map(|it| Some((&it.name, it.disk.open_hold(id).ok()?)));
+    let file = holds().find_map(|(_, hold)| read_file(&hold, MANIFEST).ok());
+    let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)?;
+    let mut copies = Vec::new();
+    for (name, hold) in holds().filter(|(name, _)| manifest.members.iter().any(|it| it.name == **name)).take(2) {
+        copies.push(HoldCopy { member: name.clone(), files: copy_of(&hold).map_err(|error| error.to_string())? });
+    }
+    Ok(Backup { manifest, copies, owed })
+}
+
+fn check(Backup { manifest, copies, owed }: &Backup, book: &Book) -> Result<(), String> {
+    let mut found: BTreeSet<MessageId> = BTreeSet::new();
+    for (number, copy) in copies.iter().enumerate() {
+        let member = manifest.members.iter().find(|it| it.name == copy.member).ok_or("an unknown member")?;
+        if let Some(problem) = (number == 0).then(|| verify(manifest, member, &copy.files).pop()).flatten() {
+            return Err(problem.to_string());
+        }
+        contents(manifest, member, &copy.files, &mut |_, message| found.extend(decode_body(&message.body)))?;
+    }
+    if found.len() as u64 != manifest.totals.messages {
+        return Err(format!("it counts {} messages, and has {}", manifest.totals.messages, found.len()));
+    }
+    let keeps = |id: &&MessageId| book.sent(**id).is_some_and(|sent| sent.stream.keeps_all());
+    if let Some(id) = owed.confirmed.iter().chain(owed.seen.values()).filter(keeps).find(|id| !found.contains(id)) {
+        return Err(format!("{id:?} was confirmed or read before, and is not there"));
+    }
+    let mut queues = manifest.groups.iter().flat_map(|group| &group.state.queues);
+    let kept = queues.find(|queue| queue.name == Stream::Kept.name()).and_then(|queue| queue.stream.as_ref());
+    let number = |text: &String| text.parse::<u64>().unwrap_or_default();
+    let end = kept.map_or(0, |kept| number(&kept.next_offset));
+    let stored = kept.and_then(|kept| kept.stored_offsets.values().next()).map_or(0, number);
+    if !(owed.stored..=end).contains(&stored) {
+        return Err(format!(
+            "its stored offset is {stored}; it was {} before, and the stream ends at {end}",
+            owed.stored
+        ));
+    }
+    match found.iter().filter_map(|id| book.sent(*id)?.result_of).find(|offset| *offset >= end) {
+        Some(offset) => Err(format!("it has a reader's result for offset {offset}, and the stream ends at {end}")),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,143 @@
+//! Runs with streams (the profile `streams`). Publishers, readers and named consumers keep one book of what each offset
+//! names. In some runs, other clusters then begin from a backup, an archive or a forced recovery, and are judged by the
+//! same book.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `plan` | the kinds of runs, and their strikes |
+//! | `book` | what clients were told, and the promises that follow from it |
+//! | `backups` | backups under load, and what each must have |
+//!
+//! The clients are `stream_writer`, `stream_reader` and `stream_worker` in [`crate::exact`].
+
+mod backups;
+pub mod book;
+mod plan;
+
+use holdfast_engine::recovery;
+use holdfast_journal::{Journal, JournalConfig, Scrutiny, inspect_with_reader};
+
+pub use plan::plan;
+pub(crate) use plan::replicas;
+
+use crate::disk::SimDisk;
+use crate::invariants::streams_have_their_sums;
+use crate::nemesis::{self, Strike};
+use crate::plan::{Plan, SECOND_US};
+use crate::restored::{copy_of, founder, new_cluster};
+use crate::rng::Rng;
+use crate::run::{self, Summary};
+use crate::world::World;
+use backups::Backups;
+use book::{Book, Owed};
+use plan::Kind;
+
+/// How often the backup under way is looked at.
+const LOOK_EVERY_US: u64 = SECOND_US / 5;
+/// When the first successor begins: in June 2026. Each further one begins an hour later.
+const SUCCESSORS_FROM_MS: u64 = 1_780_000_000_000;
+const HOUR_MS: u64 = 3_600_000;
+/// How long the clients of a successor work.
+const SUCCESSOR_SERVES_US: u64 = SECOND_US;
+
+/// The disk from which another cluster begins, and what that must have.
+type Origin = (SimDisk, Owed);
+
+pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, String> {
+    let kind = Kind::of(seed);
+    run::found(world)?;
+    let has_true_clocks = !plan.strikes.iter().any(|timed| matches!(timed.strike, Strike::Clock { .. }));
+    world.board.borrow_mut().streams.has_true_clocks = has_true_clocks;
+    world.board.borrow_mut().streams.is_partition = rng.chance(40);
+    add_clients(world, plan, 0);
+    let mut origins = under_faults(world, plan, kind, rng)?;
+    run::recover(world, plan)?;
+    end(world)?;
+    let summary = run::judge(world, plan)?;
+    if kind == Kind::Archive {
+        let [earlier, last] = crate::archive::earlier_and_last(world)?;
+        origins.extend([(earlier, Owed::default()), (last, world.board.borrow().streams.owed.clone())]);
+    }
+    let mut book = std::mem::take(&mut world.board.borrow_mut().streams);
+    let consumed = book.owed.seen.len() as u64;
+    for (number, (disk, owed)) in (1..).zip(origins) {
+        let successor = book.successor(owed, SUCCESSORS_FROM_MS + u64::from(number) * HOUR_MS);
+        book = succeed(disk, successor, plan, number, rng).map_err(|why| format!("successor {number}: {why}"))?;
+    }
+    Ok(Summary { consumed, ..summary })
+}
+
+/// The clients of each `cluster` have numbers of their own, and so have their messages.
+fn add_clients(world: &mut World, plan: &Plan, cluster: u32) {
+    for (place, client) in plan.clients.iter().enumerate() {
+        if let Some(client) = client {
+            world.add_client_as(100 * cluster + place as u32 + 1, &client.queue, client.role.clone());
+        }
+    }
+}
+
+fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Result<Vec<Origin>, String> {
+    let (start_us, mut strikes) = (world.now_us, plan.strikes.iter().peekable());
+    let (mut backups, mut origins) = (Backups::default(), Vec::new());
+    for look_us in (1..=plan.faults_us / LOOK_EVERY_US).map(|turn| turn * LOOK_EVERY_US) {
+        while let Some(timed) = strikes.next_if(|timed| timed.at_us < look_us) {
+            while world.step(start_us + timed.at_us)? {}
+            nemesis::strike(world, &timed.strike)?;
+        }
+        while world.step(start_us + look_us)? {}
+        match kind {
+            Kind::Backups if look_us.is_multiple_of(SECOND_US) => backups.go_on(world)?,
+            Kind::SlowBackups => backups.go_on(world)?,
+            Kind::Recovery if look_us == plan.faults_us / 2 => {
+                origins.push((recovered(&world.processes[0].disk, rng)?, Owed::default()));
+            }
+            _ => {}
+        }
+    }
+    if let Some(backup) = backups.last.filter(|_| kind == Kind::Backups) {
+        for _ in 0..2 {
+            let (disk, _) = founder(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?;
+            origins.push((disk, backup.owed.clone()));
+        }
+    }
+    Ok(origins)
+}
+
+/// What a forced recovery makes of a copy of this disk alone.
+fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, String> {
+    let mut recover = || -> Result<SimDisk, Box<dyn std::error::Error>> {
+        let (found, reader) = inspect_with_reader(&copy_of(disk)?, Scrutiny::AsAtStart)?;
+        let plan = recovery::plan(&[recovery::survey(&found, &reader)?])?;
+        let config = JournalConfig { segment_bytes: 64 << 10, nonce: rng.draw(), ..JournalConfig::default() };
+        let new = SimDisk::default();
+        let (mut journal, _) = Journal::open(new.clone(), config)?;
+        recovery::rebuild(&mut journal, &found, &reader, &plan, rng.draw())?;
+        journal.close()?;
+        Ok(new)
+    };
+    recover().map_err(|error| format!("the forced recovery: {error}"))
+}
+
+/// Lets the clients finish, and judges the cluster.
+fn end(world: &mut World) -> Result<(), String> {
+    run::settle(world)?;
+    run::compare(world)?;
+    streams_have_their_sums(&world.processes)?;
+    world.board.borrow().streams.judge()
+}
+
+/// Runs the cluster that begins with this disk and two blank ones. Returns the book.
+fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -> Result<Book, String> {
+    let plan = Plan { archive: None, ..plan.clone() };
+    let mut world = World::at(book.epoch_ms, rng, &plan, None, vec![disk])?;
+    world.board.borrow_mut().streams = book;
+    let serve = |world: &mut World| {
+        run::wait_until_ready(world)?;
+        add_clients(world, &plan, number);
+        let until_us = world.now_us + SUCCESSOR_SERVES_US;
+        while world.step(until_us)? {}
+        end(world)
+    };
+    serve(&mut world).map_err(|why| format!("{why}\n{}", world.trace.lines().collect::<Vec<_>>().join("\n")))?;
+    Ok(std::mem::take(&mut world.board.borrow_mut().streams))
+}

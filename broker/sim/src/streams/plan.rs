@@ -1,0 +1,129 @@
+//! The kinds of runs with streams, and their strikes.
+
+use holdfast_engine::admin::AdminAction;
+use holdfast_queue::arguments::{Arguments, Value};
+use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
+
+use crate::client::Role;
+use crate::exact::Program;
+use crate::faults::{client_strikes, mixed_strikes, wrong_clock};
+use crate::nemesis::{Strike, Timed, Who};
+use crate::network::Slowness;
+use crate::plan::{MOVES_WITHIN_US, Plan, PlannedClient, Profile, Promises, SECOND_US};
+use crate::rng::Rng;
+use crate::world::MEMBERS;
+
+const FAULTS_US: u64 = 10 * SECOND_US;
+
+/// What a run has besides clients. The seed determines it, so that eight seeds have all kinds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Kind {
+    /// Faults of all kinds, damaged disks included.
+    Mixed,
+    /// Backups among faults. One is restored twice.
+    Backups,
+    WrongClocks,
+    /// Many backups over slow links, so that the streams get their places at different times.
+    SlowBackups,
+    /// A forced recovery from an old copy of one disk.
+    Recovery,
+    /// Policies move the streams, so that members read from their peers.
+    Moves,
+    /// Streams with two replicas lose one, and continue in a new incarnation.
+    LostHalf,
+    /// An archive with a standby. An earlier point and the last one are restored.
+    Archive,
+}
+
+impl Kind {
+    pub fn of(seed: u64) -> Self {
+        use Kind::{Archive, Backups, LostHalf, Mixed, Moves, Recovery, SlowBackups, WrongClocks};
+        [Archive, Mixed, Backups, WrongClocks, SlowBackups, Recovery, Moves, LostHalf][(seed % 8) as usize]
+    }
+}
+
+#[must_use]
+pub fn plan(seed: u64, rng: &mut Rng) -> Plan {
+    use Program::{StreamAuditor, StreamReader, StreamRelay, StreamWorker, StreamWriter};
+    let programs = [
+        StreamAuditor,
+        StreamWriter,
+        StreamWriter,
+        StreamReader,
+        StreamReader,
+        StreamRelay,
+        StreamWorker,
+        StreamWorker,
+    ];
+    let clients = programs.map(|program| Some(PlannedClient { queue: "exact".into(), role: Role::Exact(program) }));
+    let kind = Kind::of(seed);
+    let mut strikes = strikes(kind, clients.len(), rng);
+    strikes.sort_by_key(|timed| timed.at_us);
+    let moves = matches!(kind, Kind::Moves | Kind::LostHalf);
+    Plan {
+        has_small_limits: rng.chance(80),
+        min_in_sync: 0,
+        segment_bytes: 64 << 10,
+        clients: clients.to_vec(),
+        strikes,
+        faults_us: if kind == Kind::LostHalf { 2 * FAULTS_US } else { FAULTS_US },
+        quiet_us: 0,
+        least_us: 0,
+        rolls_from: None,
+        // The archive of this seed is continuous, and has one standby.
+        archive: Profile::Archive.plan(seed * 10 + 1).archive.filter(|_| kind == Kind::Archive),
+        promises: match moves {
+            true => Promises { replicas_stay: false, serves_within_us: MOVES_WITHIN_US, ..Promises::default() },
+            false => Promises::default(),
+        },
+    }
+}
+
+fn strikes(kind: Kind, clients: usize, rng: &mut Rng) -> Vec<Timed> {
+    let mut every = |every_us: u64, draw: fn(&mut Rng) -> Strike| -> Vec<Timed> {
+        let at = |turn| Timed { at_us: turn * every_us + rng.range(0, every_us), strike: draw(rng) };
+        (0..FAULTS_US / every_us).map(at).collect()
+    };
+    match kind {
+        Kind::Mixed => mixed_strikes(rng, clients, FAULTS_US, 2 * SECOND_US, false),
+        Kind::Backups | Kind::Recovery | Kind::Archive => client_strikes(rng, clients, FAULTS_US, false),
+        Kind::WrongClocks => {
+            let kill = |rng: &mut Rng| Strike::Kill {
+                who: Who::LeaderOr(0),
+                power_loss: false,
+                down_us: rng.range(20_000, SECOND_US),
+            };
+            [every(SECOND_US, wrong_clock), every(5 * SECOND_US, kill)].concat()
+        }
+        Kind::SlowBackups => {
+            let (delay_us, spikes_us) = (rng.range(1_000, 10_000), rng.range(30_000, 120_000));
+            let slowness = Slowness { delay_us, jitter_us: delay_us, spikes_us, ..Slowness::default() };
+            vec![Timed { at_us: 0, strike: Strike::Slow { slowness, for_us: FAULTS_US } }]
+        }
+        Kind::Moves => {
+            let policy = |rng: &mut Rng| Strike::StreamReplicas {
+                member: rng.index(MEMBERS),
+                replicas: rng.range(1, 4) as u8,
+                promotes: false,
+            };
+            [every(2 * SECOND_US, policy), client_strikes(rng, clients, FAULTS_US, false)].concat()
+        }
+        Kind::LostHalf => {
+            let wipe = Strike::Wipe { who: Who::Member(rng.index(MEMBERS)), down_us: SECOND_US };
+            let halve = Strike::StreamReplicas { member: 0, replicas: 2, promotes: true };
+            vec![
+                Timed { at_us: 0, strike: halve },
+                Timed { at_us: rng.range(4 * SECOND_US, 6 * SECOND_US), strike: wipe },
+            ]
+        }
+    }
+}
+
+/// The request for [`Strike::StreamReplicas`].
+pub(crate) fn replicas(replicas: u8, promotes: bool) -> AdminAction {
+    let mut definition =
+        Arguments::from([("ha-mode", Value::string("exactly")), ("ha-params", Value::I64(replicas.into()))]);
+    definition.0.extend(promotes.then(|| ("ha-promote-on-failure".into(), Value::string("always"))));
+    let policy = NewPolicy { pattern: String::new(), apply_to: ApplyTo::Streams, priority: 0, definition };
+    AdminAction::PutPolicy { kind: PolicyKind::User, vhost: "/".into(), name: "streams".into(), policy }
+}
