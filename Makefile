@@ -202,7 +202,7 @@ image: images ## the broker's and the operator's images, in target/images; TAG=â
 # Without arguments, the broker's image is a single member. The operator's pods give their own command, and would
 # inherit variables, so the image sets none. Its volume is where members mount theirs.
 BROKER_IMAGE := --cmd single --volume /var/lib/holdfast $(addprefix --expose ,5672 15672 15692) \
-  $(addprefix --link ,rabbitmqctl rabbitmq-diagnostics rabbitmq-upgrade)
+  $(addprefix --link ,rabbitmqctl rabbitmq-diagnostics rabbitmq-upgrade rabbitmq-streams)
 
 # The tag changes with the program. Otherwise a running cluster would keep the image of an earlier build.
 .PHONY: images

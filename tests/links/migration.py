@@ -106,8 +106,8 @@ class Report(Migration):
         expected = {
             "Comes over as it is": [f"queues in {host}: plain"],
             "Differs": ["retry (600 s)", "read (1 consumer)", f"upstreams in {host}: far", "users: guest"],
-            "Not supported": [f"exchanges in {host}: history", "no streams", "rabbitmq_recent_history_exchange", "rabbitmq_auth_backend_cache"],
-            "Cannot be drained": ["log (", "mine (0 messages)", "fleeting (0 messages)"],
+            "Not supported": [f"exchanges in {host}: history", "rabbitmq_recent_history_exchange", "rabbitmq_auth_backend_cache"],
+            "Cannot be drained": ["Streams come over empty", "log (", "mine (0 messages)", "fleeting (0 messages)"],
         }
         for title, texts in expected.items():
             for text in texts:

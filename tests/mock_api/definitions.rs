@@ -28,7 +28,7 @@ fn has_the_secrets_password(world: &World, user: &str) -> bool {
 /// Makes the brokers answer the import of `{}` with this status.
 fn refuse(world: &World, status: u16) {
     let error =
-        AdminError::Refused { member: "demo-0-0".into(), status, error: "no streams".into(), hint: String::new() };
+        AdminError::Refused { member: "demo-0-0".into(), status, error: "no such type".into(), hint: String::new() };
     world.brokers.refuse("import 2 bytes as holdfast", error);
 }
 
@@ -38,8 +38,8 @@ async fn missing_or_refused_definitions_stall_the_cluster_and_hold_up_no_roll_or
     let table: [(Change, &str); 4] = [
         (|world| world.api.remove(&format!("{SECRETS}file")), "Secret file does not exist"),
         (|world| world.set_spec("definitions", json!({ "secretName": "file", "key": "x" })), "has no key x"),
-        (|world| refuse(world, 400), "no streams"),
-        (|world| refuse(world, 404), "no streams"),
+        (|world| refuse(world, 400), "no such type"),
+        (|world| refuse(world, 404), "no such type"),
     ];
     for (change, expected) in table {
         let world = with_file("{}").await;

@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `requests`, `answers` | what every route shares: log-in, permissions and bodies; lists, fields and errors |
 //! | `users` | users and virtual hosts, with their permissions and limits |
-//! | `topology` | exchanges, bindings and queues |
+//! | `topology` | exchanges, bindings, queues and super streams |
 //! | `settings` | policies, parameters and feature flags |
 //! | `links` | shovels and federation: their parameters, status and control |
 //! | `traffic` | publishing, getting, moving and deleting messages |
@@ -102,6 +102,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(topology::exchanges::router())
         .merge(topology::bindings::router())
         .merge(topology::queues::router())
+        .merge(topology::super_streams::router())
         .merge(traffic::messages::router())
         .merge(clients::connections::router())
         .merge(clients::closing::router())

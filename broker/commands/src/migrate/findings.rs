@@ -61,7 +61,10 @@ impl Obstacle {
 
     pub fn explanation(self) -> &'static str {
         match self {
-            Self::Stream => "Streams keep their messages, and Holdfast has none.",
+            Self::Stream => {
+                "Streams come over empty, and their offsets begin at 0. Let readers finish in the old cluster, and drop \
+                 the offsets that they have stored."
+            }
             Self::Exclusive => {
                 "Exclusive queues belong to one connection, whose client declares a new one in Holdfast."
             }

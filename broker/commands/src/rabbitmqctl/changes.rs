@@ -155,7 +155,7 @@ fn watermark(wanted: &[&str]) -> Result<WantedWatermark, Trouble> {
 }
 
 /// RabbitMQ's sizes: `kB`, `MB` and so on are powers of 1000; `k`, `KiB`, `M`, `MiB` and so on are powers of 1024.
-fn size_bytes(text: &str) -> Option<u64> {
+pub fn size_bytes(text: &str) -> Option<u64> {
     let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let unit = unit.to_ascii_lowercase();
@@ -187,7 +187,7 @@ pub fn read(text: &str) -> Result<Json, Trouble> {
     serde_json::from_str(text).map_err(|error| Trouble::usage(format!("that is not JSON: {error}")))
 }
 
-fn without_nulls(mut body: Json) -> Json {
+pub fn without_nulls(mut body: Json) -> Json {
     if let Json::Object(fields) = &mut body {
         fields.retain(|_, value| !value.is_null());
     }

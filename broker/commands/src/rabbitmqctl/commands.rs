@@ -14,6 +14,7 @@ pub enum Kind {
     Links,
     Members,
     Check,
+    SuperStreams,
     Upgrade,
 }
 
@@ -31,12 +32,28 @@ pub struct Command {
 const OF_ALL: [&str; 6] = ["node", "longnames", "quiet", "silent", "timeout", "formatter"];
 const OF_LISTS: [&str; 1] = ["no-table-headers"];
 /// Pairs of options that contradict each other.
-const CONTRARY: [[&str; 2]; 5] =
-    [["global", "vhost"], ["global", "user"], ["online", "offline"], ["online", "local"], ["offline", "local"]];
+const CONTRARY: [[&str; 2]; 6] = [
+    ["global", "vhost"],
+    ["global", "user"],
+    ["online", "offline"],
+    ["online", "local"],
+    ["offline", "local"],
+    ["partitions", "binding-keys"],
+];
 
 const BOTH: &[Tool] = &[Tool::Ctl, Tool::Diagnostics];
 const VHOST: &[&str] = &["vhost"];
 const POLICY: &[&str] = &["vhost", "priority", "apply-to"];
+const SUPER_STREAM: &[&str] = &[
+    "vhost",
+    "partitions",
+    "binding-keys",
+    "max-age",
+    "max-length-bytes",
+    "stream-max-segment-size-bytes",
+    "initial-cluster-size",
+    "leader-locator",
+];
 
 const fn ctl(kind: Kind, usage: &'static str, options: &'static [&'static str]) -> Command {
     Command { usage, options, kind, tools: &[Tool::Ctl], is_local: false }
@@ -150,6 +167,8 @@ static COMMANDS: &[Command] = &[
     check("check_certificate_expiration", &["within", "unit"]),
     check("server_version", &[]),
     check("node_health_check", &[]),
+    ctl(Kind::SuperStreams, "add_super_stream NAME", SUPER_STREAM).of(&[Tool::Streams]),
+    ctl(Kind::SuperStreams, "delete_super_stream NAME", VHOST).of(&[Tool::Streams]),
     upgrade("await_online_quorum_plus_one"),
     upgrade("await_online_synchronized_mirror"),
     upgrade("drain"),

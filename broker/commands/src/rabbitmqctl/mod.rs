@@ -1,6 +1,6 @@
-//! The program behaves like `rabbitmqctl`, `rabbitmq-diagnostics` or `rabbitmq-upgrade` when it is called by that name.
-//! Scripts, probes, Ansible modules and test suites of client libraries do so. The requests go to the local member with
-//! the certificate from that member's configuration, so no password is needed.
+//! The program behaves like `rabbitmqctl`, `rabbitmq-diagnostics`, `rabbitmq-upgrade` or `rabbitmq-streams` when it is
+//! called by that name. Scripts, probes, Ansible modules and test suites of client libraries do so. The requests go to
+//! the local member with the certificate from that member's configuration, so no password is needed.
 //!
 //! To add a command, begin with its row in `commands`.
 
@@ -28,6 +28,7 @@ mod links;
 mod lists;
 mod members;
 mod options;
+mod super_streams;
 mod tables;
 mod upgrade;
 
@@ -44,12 +45,13 @@ pub enum Tool {
     Ctl,
     Diagnostics,
     Upgrade,
+    Streams,
 }
 
 impl Tool {
     /// Returns the tool with this file name.
     pub fn named(name: &str) -> Option<Self> {
-        [Self::Ctl, Self::Diagnostics, Self::Upgrade].into_iter().find(|tool| tool.name() == name)
+        [Self::Ctl, Self::Diagnostics, Self::Upgrade, Self::Streams].into_iter().find(|tool| tool.name() == name)
     }
 
     fn name(self) -> &'static str {
@@ -57,6 +59,7 @@ impl Tool {
             Self::Ctl => "rabbitmqctl",
             Self::Diagnostics => "rabbitmq-diagnostics",
             Self::Upgrade => "rabbitmq-upgrade",
+            Self::Streams => "rabbitmq-streams",
         }
     }
 
@@ -139,6 +142,7 @@ async fn answer(tool: Tool, asked: &Asked, config: &Config) -> Result<(u8, Strin
         Kind::Definitions => definitions::carry_out(asked, &api).await,
         Kind::Links => links::carry_out(asked, &api).await,
         Kind::Members => members::carry_out(asked, &api).await,
+        Kind::SuperStreams => super_streams::carry_out(asked, &api).await,
         Kind::Upgrade => upgrade::make(asked, &api, config).await,
     };
     Ok((0, text?))

@@ -45,7 +45,7 @@ pub struct Asked {
     /// Priority of a policy.
     #[arg(long, default_value_t = 0, allow_negative_numbers = true)]
     pub(super) priority: i64,
-    /// What a policy applies to: `queues`, `classic_queues`, `quorum_queues`, `exchanges` or `all`.
+    /// What a policy applies to: `queues`, `classic_queues`, `quorum_queues`, `streams`, `exchanges` or `all`.
     #[arg(long, default_value = "all")]
     pub(super) apply_to: String,
     /// Description of a virtual host.
@@ -105,6 +105,27 @@ pub struct Asked {
     /// `days`, `weeks`, `months` or `years`.
     #[arg(long, default_value = "weeks")]
     pub(super) unit: String,
+    /// The number of a super stream's partitions.
+    #[arg(long, default_value_t = 3)]
+    pub(super) partitions: u32,
+    /// A super stream gets a partition for each of these keys, which are separated by commas.
+    #[arg(long, alias = "routing-keys")]
+    pub(super) binding_keys: Option<String>,
+    /// How long each partition keeps messages, such as `P7D` or `PT12H`.
+    #[arg(long)]
+    pub(super) max_age: Option<String>,
+    /// How much each partition keeps, such as `20gb`.
+    #[arg(long)]
+    pub(super) max_length_bytes: Option<String>,
+    /// Is checked and kept as an argument of each partition. Streams have no segments of their own.
+    #[arg(long)]
+    pub(super) stream_max_segment_size_bytes: Option<String>,
+    /// The number of replicas of each partition.
+    #[arg(long)]
+    pub(super) initial_cluster_size: Option<u32>,
+    /// Is kept as an argument of each partition. Their leaders are always spread over the members.
+    #[arg(long)]
+    pub(super) leader_locator: Option<String>,
     /// What to do, such as `list_queues`.
     pub(super) command: String,
     pub(super) arguments: Vec<String>,

@@ -32,9 +32,9 @@ const MOST_NAME_BYTES: usize = 255;
 
 /// The maximum size of an object's arguments. A client could not send larger arguments, because they would not fit into
 /// a frame.
-const MOST_ARGUMENTS_BYTES: usize = 128 << 10;
+pub(super) const MOST_ARGUMENTS_BYTES: usize = 128 << 10;
 
-fn bad(error: impl Into<String>) -> AdminError {
+pub(super) fn bad(error: impl Into<String>) -> AdminError {
     refused(AdminErrorKind::BadRequest, error, "")
 }
 
@@ -66,7 +66,7 @@ pub(super) fn streams_too_new() -> AdminError {
     refused(AdminErrorKind::BadRequest, error, "finish the upgrade first")
 }
 
-fn missing(error: impl Into<String>) -> AdminError {
+pub(super) fn missing(error: impl Into<String>) -> AdminError {
     refused(AdminErrorKind::NotFound, error, "")
 }
 
@@ -227,6 +227,12 @@ impl Member {
             }
             ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
             ManagementAction::ChangeLinks(command) => link_command(self.cluster.metadata(), command)?,
+            ManagementAction::CreateSuperStream { user, new } => {
+                self.cluster.create_super_stream(&user, new, &mut self.cx)?
+            }
+            ManagementAction::DeleteSuperStream { user, vhost, name } => {
+                self.cluster.delete_super_stream(&user, vhost, &name)?
+            }
             action => access_command(self.cluster.metadata(), action)?,
         };
         self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;

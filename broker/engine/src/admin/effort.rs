@@ -50,6 +50,8 @@ impl ManagementAction {
             | Self::Reach { .. }
             | Self::Clients
             | Self::CopyMetadata
+            | Self::CreateSuperStream { .. }
+            | Self::DeleteSuperStream { .. }
             | Self::Links { .. }
             | Self::LinkParameters { only: None, .. }
             | Self::Consumers { .. }

@@ -6,7 +6,8 @@
 //! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
 //! permissions, and `link_parameters` lists what defines shovels and federation. `effort` tells the driver
 //! which requests are much work, and `ask` which reply each request gets. `dry_run` makes changes in a copy of the
-//! metadata. `stream_pages` checks a request for the messages of a stream.
+//! metadata. `stream_pages` checks a request for the messages of a stream. `super_streams` checks the requests
+//! that create and delete super streams.
 
 mod access;
 mod access_reports;
@@ -24,6 +25,7 @@ mod queue_reports;
 mod reports;
 pub(crate) mod requests;
 mod stream_pages;
+mod super_streams;
 mod zone_faults;
 mod zone_risks;
 

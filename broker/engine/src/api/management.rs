@@ -4,8 +4,8 @@ use holdfast_queue::Machine;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{BootId, MessageRef, QueueId};
 use holdfast_queue::meta::{
-    Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewUser,
-    ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
+    Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,
+    NewUser, ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
 };
 
 use crate::api::{QueueReport, StreamPage, StreamStart};
@@ -93,6 +93,18 @@ pub enum ManagementAction {
     Declare {
         vhost: String,
         what: Declared,
+    },
+    /// Creates a super stream, if `user` may declare and bind its parts. The user is empty for an administrator who has
+    /// a certificate.
+    CreateSuperStream {
+        user: String,
+        new: NewSuperStream,
+    },
+    /// Deletes a super stream with its partitions, if `user` may delete each part.
+    DeleteSuperStream {
+        user: String,
+        vhost: String,
+        name: String,
     },
     /// Removes all ready messages of a queue, for an administrator who has a certificate but is no user. The engine
     /// checks no permissions here. For users, the node sends a `queue.purge` in an AMQP session, which checks them.

@@ -130,12 +130,17 @@ impl QueueLimit {
 
     /// If the limit is reached, returns the reason for a refusal, and what can be done about it.
     pub(crate) fn reached(self, meta: &MetaMachine) -> Option<String> {
+        self.reached_after(meta, 0)
+    }
+
+    /// The same after `more` new queues, each of which may have a replica on every member.
+    pub(crate) fn reached_after(self, meta: &MetaMachine, more: u64) -> Option<String> {
         let queues = meta.replicated_queues();
         let advice = match self {
             Self::Queues(most) => {
-                (queues >= most).then_some("the most that limits.queues allows: delete unused ones, or raise it")
+                (queues + more >= most).then_some("the most that limits.queues allows: delete unused ones, or raise it")
             }
-            Self::Replicas(most) => (meta.most_replicas() >= most)
+            Self::Replicas(most) => (meta.most_replicas() + more >= most)
                 .then_some("all that its members have memory for: delete unused ones, or give the members more memory"),
         };
         advice.map(|advice| format!("the cluster has {queues} durable queues, {advice}"))

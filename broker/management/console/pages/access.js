@@ -258,7 +258,7 @@ function newVhost(refresh) {
     fields: [
       { name: "name", label: "Name", required: true },
       { name: "description", label: "Description" },
-      { name: "kind", label: "Default queue type", choices: ["", "classic", "quorum"] },
+      { name: "kind", label: "Default queue type", choices: ["", "classic", "quorum", "stream"] },
     ],
     act: async ({ name = "", description, kind }) => {
       await mustBeNew("vhosts", name, "virtual host", "Its row has a button for its limits.");

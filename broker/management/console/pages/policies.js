@@ -12,11 +12,12 @@ import { hasTag, isAdministrator, makesPolicies } from "../session.js";
  * @type {Record<string, string[]>}
  */
 const APPLY_TO = {
-  queues: ["classic", "quorum"],
+  queues: ["classic", "quorum", "stream"],
   classic_queues: ["classic"],
   quorum_queues: ["quorum"],
+  streams: ["stream"],
   exchanges: [],
-  all: ["classic", "quorum"],
+  all: ["classic", "quorum", "stream"],
 };
 
 /**

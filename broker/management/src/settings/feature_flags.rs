@@ -14,18 +14,20 @@ use crate::requests::caller::Caller;
 use crate::{Answer, Management, Shared, done};
 
 /// Feature flags of RabbitMQ 3.13 whose features Holdfast has.
-const FEATURES: [&str; 7] = [
+const FEATURES: [&str; 9] = [
     "detailed_queues_endpoint",
     "implicit_default_bindings",
     "maintenance_mode_status",
     "quorum_queue",
     "quorum_queue_non_voters",
+    "stream_filtering",
+    "stream_queue",
     "user_limits",
     "virtual_host_metadata",
 ];
 /// Feature flags that only concern how RabbitMQ's nodes work together. They have no effect here, but scripts enable
 /// them before an upgrade.
-const BETWEEN_NODES: [&str; 10] = [
+const BETWEEN_NODES: [&str; 12] = [
     "classic_mirrored_queue_version",
     "classic_queue_type_delivery_support",
     "direct_exchange_routing_v2",
@@ -35,18 +37,12 @@ const BETWEEN_NODES: [&str; 10] = [
     "listener_records_in_ets",
     "message_containers",
     "message_containers_deaths_v2",
+    "stream_sac_coordinator_unblock_group",
+    "stream_update_config_command",
     "tracking_records_in_ets",
 ];
 /// Feature flags whose features Holdfast does not have. They cannot be enabled.
-const MISSING: [&str; 7] = [
-    "khepri_db",
-    "restart_streams",
-    "stream_filtering",
-    "stream_queue",
-    "stream_sac_coordinator_unblock_group",
-    "stream_single_active_consumer",
-    "stream_update_config_command",
-];
+const MISSING: [&str; 3] = ["khepri_db", "restart_streams", "stream_single_active_consumer"];
 
 pub(crate) fn router() -> Router<Arc<Management>> {
     Router::new()

@@ -342,6 +342,6 @@ mod tests {
         let emptied = json!({ "description": "", "tags": [], "tracing": false });
         assert_eq!(details_from(&emptied).expect("details"), Some(VhostDetails::default()));
         assert_eq!(details_from(&json!({ "tracing": false })).expect("details"), None);
-        assert!(details_from(&json!({ "default_queue_type": "stream" })).is_err());
+        assert!(details_from(&json!({ "default_queue_type": "log" })).is_err());
     }
 }

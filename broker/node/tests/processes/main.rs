@@ -40,4 +40,5 @@ mod standby;
 mod starting;
 mod stopping;
 mod streams;
+mod super_streams;
 mod survival;

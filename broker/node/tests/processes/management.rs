@@ -191,7 +191,7 @@ async fn what_provisioning_tools_ask(at: &[SocketAddr]) {
         ("PUT", "topic-permissions/shop/certified", topic, 201),
         ("DELETE", "topic-permissions/shop/certified", NONE, 204),
         ("PUT", "feature-flags/quorum_queue/enable", json!({"name": "quorum_queue"}), 204),
-        ("PUT", "feature-flags/stream_queue/enable", json!({}), 400),
+        ("PUT", "feature-flags/khepri_db/enable", json!({}), 400),
         ("GET", "queues/detailed", NONE, 200),
         ("GET", "connections/username/certified", NONE, 200),
         ("DELETE", "connections/username/certified", NONE, 204),

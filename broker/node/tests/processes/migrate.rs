@@ -39,7 +39,7 @@ async fn dry_run_and_import(root: &User<'_>) {
         "parameters": [shovel("good", "amqp:///v"), shovel("bad", "no URI")],
         "global_parameters": [{"name": "own", "value": 1}],
         "exchanges": [{"vhost": "v", "name": "history", "type": "x-recent-history"}],
-        "queues": [queue("good", json!({})), queue("log", json!({"x-queue-type": "stream"}))],
+        "queues": [queue("good", json!({})), queue("log", json!({"x-queue-type": "stream", "x-max-length": 5}))],
         "bindings": [binding("amq.direct"), binding("history")],
     });
     let before = root.get("definitions").await;

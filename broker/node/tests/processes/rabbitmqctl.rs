@@ -141,7 +141,7 @@ async fn rabbitmqctl_prints_what_ansible_modules_expect() {
         (&["set_global_parameter", "internal_cluster_id", "1"], "`internal_cluster_id` is not supported"),
         (&["clear_global_parameter", "region"], "Not Found"),
         (&["set_parameter", "mqtt", "s", "{}"], "`mqtt` is not supported"),
-        (&["enable_feature_flag", "stream_queue"], "`stream_queue` is not supported"),
+        (&["enable_feature_flag", "khepri_db"], "`khepri_db` is not supported"),
         (&["clear_parameter", "vhost-limits", "limits"], "Not Found"),
     ];
     for (words, reason) in refused {

@@ -259,7 +259,7 @@ impl LeaderLocator {
     pub(super) fn of(value: &Value) -> Option<LeaderLocator> {
         match value.as_text()? {
             "client-local" => Some(LeaderLocator::ClientLocal),
-            "balanced" | "min-masters" | "random" => Some(LeaderLocator::Balanced),
+            "balanced" | "min-masters" | "random" | "least-leaders" => Some(LeaderLocator::Balanced),
             _ => None,
         }
     }

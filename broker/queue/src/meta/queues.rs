@@ -40,7 +40,7 @@ const COMPARED: [&str; 18] = [
 
 /// Further arguments that must be equal when a stream is declared again.
 const COMPARED_OF_STREAMS: [&str; 4] =
-    ["x-max-age", "x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes", "x-initial-cluster-size"];
+    ["x-max-age", "x-stream-max-segment-size-bytes", "x-initial-cluster-size", "x-queue-leader-locator"];
 
 /// The settings from a declaration that the queue's own machine needs.
 pub fn queue_settings(queue: &QueueInfo) -> QueueSettings {
@@ -414,8 +414,10 @@ const LIMIT_RULES: [(&str, Rule); 9] = [
 /// Holds from [`MachineVersion::RETRY_MULTIPLIER`] on.
 const MULTIPLIER_RULE: (&str, Rule) = ("x-delayed-retry-multiplier", Rule::Positive);
 
-/// Rules that hold only for streams.
-const STREAM_RULES: [(&str, Rule); 5] = [
+/// Rules that hold only for streams. They replace other rules for the same arguments.
+const STREAM_RULES: [(&str, Rule); 6] = [
+    // Clients of RabbitMQ's stream protocol set the older names, so exported definitions have them.
+    ("x-queue-leader-locator", Rule::OneOf(&["client-local", "balanced", "least-leaders", "random"])),
     ("x-max-age", Rule::Interval),
     ("x-initial-cluster-size", Rule::Positive),
     ("x-stream-max-segment-size-bytes", Rule::AtMost(MOST_SEGMENT_BYTES)),
@@ -560,9 +562,10 @@ pub(super) fn check_arguments(queue: &QueueInfo, version: MachineVersion) -> Res
     let precondition = |text: String| Err(Refusal { code: 406, text });
     let capabilities = check_type(queue, version)?.capabilities();
     let limit_rules = LIMIT_RULES.iter().filter(|_| version >= MachineVersion::QUEUE_LIMITS);
-    let stream_rules = STREAM_RULES.iter().filter(|_| queue.is_stream());
     let multiplier_rule = Some(&MULTIPLIER_RULE).filter(|_| version >= MachineVersion::RETRY_MULTIPLIER);
-    for (name, rule) in RULES.iter().chain(limit_rules).chain(stream_rules).chain(multiplier_rule) {
+    let stream_rules: &[(&str, Rule)] = if queue.is_stream() { &STREAM_RULES } else { &[] };
+    let common = RULES.iter().chain(limit_rules).filter(|(name, _)| stream_rules.iter().all(|(own, _)| own != name));
+    for (name, rule) in common.chain(stream_rules).chain(multiplier_rule) {
         if let Some(reason) = queue.arguments.get(name).and_then(|value| rule.broken_by(value)) {
             return precondition(format!("invalid arg '{name}' for {what}: {reason}"));
         }

@@ -106,7 +106,6 @@ fn redeclaring_a_queue_is_checked_as_in_rabbitmq() {
 #[test]
 fn unknown_types_and_the_default_exchange_cannot_be_declared() {
     let default = "403 operation not permitted on the default exchange";
-    let stream = || queue("durable", &[("x-queue-type", Value::string("stream"))]);
     let cases = [
         (exchange("e", "odd", ""), "406 unknown exchange type 'odd'", "503 unknown exchange type 'odd'"),
         (exchange("e", "", "durable internal"), "406 unknown exchange type ''", "503 unknown exchange type ''"),
@@ -114,7 +113,6 @@ fn unknown_types_and_the_default_exchange_cannot_be_declared() {
         (exchange("", "direct", "durable"), default, "ok"),
         (exchange("", "direct", "auto-delete"), default, "406 inequivalent arg 'durable' for exchange ''"),
         (exchange("", "topic", "durable"), default, "406 inequivalent arg 'type' for exchange ''"),
-        (stream(), "406 invalid arg 'x-queue-type' for queue 'q' in vhost '/': there are no streams", "540 queue 'q'"),
     ];
     for (command, now, before) in cases {
         for (version, wanted) in [(MachineVersion::NEWEST, now), (BEFORE, before)] {

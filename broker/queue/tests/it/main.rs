@@ -28,6 +28,7 @@ mod recovery_cases;
 mod restore_cases;
 mod router_model;
 mod stream_log_cases;
+mod stream_meta_cases;
 mod stream_model;
 mod stream_name_cases;
 mod support;

@@ -280,9 +280,8 @@ fn invalid_queue_arguments_are_refused() {
         ),
         (
             "x-queue-type",
-            Value::string("stream"),
-            "406 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'q' in vhost '/': there are no streams in this \
-             version; declare a 'quorum' queue",
+            Value::string("log"),
+            "406 PRECONDITION_FAILED - invalid arg 'x-queue-type' for queue 'q' in vhost '/': unsupported queue type 'log'",
         ),
     ] {
         let arguments = Arguments::from([(name, value)]);

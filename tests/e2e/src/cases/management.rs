@@ -71,7 +71,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     let definitions = json!({
         "vhosts": [{ "name": "shop" }],
         "queues": [{ "name": "from-definitions", "vhost": "shop", "durable": true, "arguments": {} },
-                   { "name": "a-stream", "vhost": "shop", "durable": true, "arguments": { "x-queue-type": "stream" } }],
+                   { "name": "of-no-type", "vhost": "shop", "durable": true, "arguments": { "x-queue-type": "unknown" } }],
     });
     let text = format!("--from-literal=definitions.json={definitions}");
     kubernetes.kubectl(&["delete", "configmap", CONFIG_MAP, "--ignore-not-found"]).await?;
@@ -85,7 +85,7 @@ pub(super) async fn run(context: &Context) -> Result<()> {
         Ok(imported["refused"].as_str().unwrap_or_default().to_owned())
     })
     .await?;
-    ensure!(refused.contains("a-stream"), "what could not be taken is not named: {refused}");
+    ensure!(refused.contains("of-no-type"), "what could not be taken is not named: {refused}");
     kubernetes.wait_for_condition(CLUSTER, "Stalled", "True", STEP).await?;
     management.get("/api/queues/shop/from-definitions").await?;
     let uids = |pods: &[crate::kubernetes::Pod]| pods.iter().map(|pod| pod.uid.clone()).collect::<Vec<_>>();

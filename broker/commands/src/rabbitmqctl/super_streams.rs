@@ -1,0 +1,81 @@
+//! `rabbitmq-streams add_super_stream` and `delete_super_stream`.
+
+use holdfast_queue::meta::exchange_by_key;
+use serde_json::{Value as Json, json};
+
+use super::changes::{size_bytes, without_nulls};
+use super::{Api, Asked, Trouble, segment};
+
+/// Carries out the command. Returns what to print.
+pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+    let [name] = asked.words()[..] else { return Err(Trouble::other_arguments(asked)) };
+    let path = format!("stream/super-streams/{}/{}", segment(&asked.vhost), segment(name));
+    if asked.command == "delete_super_stream" {
+        api.remove(&path).await?;
+        return Ok(asked.progress(&format!("Super stream {name} has been deleted")));
+    }
+    let (arguments, created) = (arguments(asked)?, format!("Super stream {name} has been created"));
+    let (body, message) = match &asked.binding_keys {
+        Some(keys) => (json!({ "binding-keys": keys, "arguments": arguments }), created),
+        None => (
+            json!({ "partitions": asked.partitions, "arguments": arguments }),
+            format!("{created}. To publish by key, use the exchange {}", exchange_by_key(name)),
+        ),
+    };
+    api.put(&path, body).await?;
+    Ok(asked.progress(&message))
+}
+
+/// The arguments of each partition.
+fn arguments(asked: &Asked) -> Result<Json, Trouble> {
+    let size = |option: &str, text: &Option<String>| {
+        let wrong = || Trouble::usage(format!("--{option} must be a size, such as 20gb or 500mb"));
+        text.as_deref().map(|text| size_bytes(text).ok_or_else(wrong)).transpose()
+    };
+    let wrong_age = || Trouble::usage("--max-age must be a duration of ISO 8601, such as PT10M30S or P5DT8H");
+    let age = asked.max_age.as_deref().map(|text| duration_s(text).ok_or_else(wrong_age)).transpose()?;
+    Ok(without_nulls(json!({
+        "x-max-age": age.map(|seconds| format!("{seconds}s")),
+        "x-max-length-bytes": size("max-length-bytes", &asked.max_length_bytes)?,
+        "x-stream-max-segment-size-bytes": size("stream-max-segment-size-bytes", &asked.stream_max_segment_size_bytes)?,
+        "x-initial-cluster-size": asked.initial_cluster_size,
+        "x-queue-leader-locator": asked.leader_locator,
+    })))
+}
+
+/// Reads a duration of ISO 8601 that is not 0. As in `x-max-age`, a year has 365 days and a month 30.
+fn duration_s(text: &str) -> Option<u64> {
+    const DAY: u64 = 24 * 60 * 60;
+    let text = text.strip_prefix('P')?;
+    let (date, time) = text.split_once('T').unwrap_or((text, ""));
+    let parts =
+        [(date, [('Y', 365 * DAY), ('M', 30 * DAY), ('D', DAY)]), (time, [('H', 60 * 60), ('M', 60), ('S', 1)])];
+    let mut sum: u64 = 0;
+    for (mut rest, units) in parts {
+        for (unit, seconds) in units {
+            if let Some((number, after)) = rest.split_once(unit) {
+                sum = sum.checked_add(number.parse::<u64>().ok()?.checked_mul(seconds)?)?;
+                rest = after;
+            }
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    (sum > 0).then_some(sum)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn durations_are_read_as_in_iso_8601() {
+        for (text, seconds) in [("PT10M30S", 630), ("P5DT8H", 460_800), ("P1M", 2_592_000), ("P1YT1M", 31_536_060)] {
+            assert_eq!(duration_s(text), Some(seconds), "{text}");
+        }
+        for bad in ["", "P", "PT0S", "7D", "P1H", "PT1S1M", "P1.5D", "P-1D", "P99999999999999999Y"] {
+            assert_eq!(duration_s(bad), None, "{bad}");
+        }
+    }
+}

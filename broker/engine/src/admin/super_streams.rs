@@ -1,0 +1,72 @@
+//! Checks the requests that create and delete super streams. A user needs the permissions with which a client could
+//! declare, bind or delete each part. An empty user stands for an administrator with a certificate, who may do all.
+
+use holdfast_queue::Machine;
+use holdfast_queue::MachineVersion;
+use holdfast_queue::codec::Codec;
+use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, Permission};
+
+use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
+use crate::admin::requests::refusal_of_metadata;
+use crate::admin::{AdminError, AdminErrorKind};
+use crate::api::refused;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+
+fn need(meta: &MetaMachine, user: &str, vhost: &str, permission: Permission, name: &str) -> Result<(), AdminError> {
+    if user.is_empty() || meta.may(user, vhost, permission, name) {
+        return Ok(());
+    }
+    let wish = format!("{permission:?}").to_lowercase();
+    Err(bad(format!("{wish} access to '{name}' in vhost '{vhost}' refused for user '{user}'")))
+}
+
+impl Cluster {
+    fn metadata_with_streams(&self) -> Result<&MetaMachine, AdminError> {
+        self.metadata().filter(|meta| meta.version() >= MachineVersion::STREAMS).ok_or_else(streams_too_new)
+    }
+
+    pub(super) fn create_super_stream(
+        &mut self,
+        user: &str,
+        new: NewSuperStream,
+        cx: &mut Cx,
+    ) -> Result<MetaCommand, AdminError> {
+        let meta = self.metadata_with_streams()?;
+        // First, so that the answer tells others nothing about what exists.
+        need(meta, user, &new.vhost, Permission::Configure, &new.name)?;
+        meta.check_super_stream(&new).map_err(refusal_of_metadata)?;
+        // Each partition gets a copy of the arguments.
+        if new.arguments.to_bytes().len() * new.count() > MOST_ARGUMENTS_BYTES * 8 {
+            return Err(bad(format!(
+                "the arguments of all partitions have more than {} bytes",
+                MOST_ARGUMENTS_BYTES * 8
+            )));
+        }
+        let exchanges = new.exchanges().map(|(name, _)| (name, Permission::Read));
+        for (name, to_bind) in exchanges.chain(new.streams().map(|(_, name)| (name, Permission::Write))) {
+            need(meta, user, &new.vhost, Permission::Configure, &name)?;
+            need(meta, user, &new.vhost, to_bind, &name)?;
+        }
+        if let Some(why) = cx.config.budgets.queues.reached_after(meta, new.count() as u64 - 1) {
+            let error = format!("there is no room for {} partitions", new.count());
+            return Err(refused(AdminErrorKind::BadRequest, error, &why));
+        }
+        for (_, name) in new.streams() {
+            self.check_room_for_queue(&new.vhost, &name, true, cx).map_err(|refusal| bad(refusal.text))?;
+        }
+        Ok(MetaCommand::CreateSuperStream { new, silent: self.silent_members() })
+    }
+
+    pub(super) fn delete_super_stream(&self, user: &str, vhost: String, name: &str) -> Result<MetaCommand, AdminError> {
+        let meta = self.metadata_with_streams()?;
+        need(meta, user, &vhost, Permission::Configure, name)?;
+        if !meta.is_super_stream(&vhost, name) {
+            return Err(missing(format!("there is no super stream '{name}' in vhost '{vhost}'")));
+        }
+        let (exchanges, partitions) = (meta.exchanges_of_super_stream(&vhost, name), meta.partitions_of(&vhost, name));
+        let streams = partitions.iter().filter_map(|id| Some(&meta.queue(*id)?.name));
+        exchanges.iter().chain(streams).try_for_each(|name| need(meta, user, &vhost, Permission::Configure, name))?;
+        Ok(MetaCommand::DeleteSuperStream { vhost, exchanges, partitions })
+    }
+}

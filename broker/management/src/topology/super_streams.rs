@@ -1,0 +1,59 @@
+//! Creates and deletes super streams. `PUT` is that of RabbitMQ's plugin for the management of streams.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use holdfast_engine::admin::ManagementAction;
+use holdfast_queue::meta::{NewSuperStream, Partitions};
+use serde_json::Value as Json;
+
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::requests::caller::Caller;
+use crate::{Answer, Management, Shared, done, parse};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new().route("/stream/super-streams/{vhost}/{name}", axum::routing::put(create).delete(delete))
+}
+
+fn partitions_of(body: &Json) -> Result<Partitions, Refusal> {
+    match (&body["partitions"], &body["binding-keys"]) {
+        (Json::Null, Json::String(keys)) => {
+            Ok(Partitions::Named { keys: keys.split(',').map(|key| key.trim().to_owned()).collect() })
+        }
+        (count @ (Json::Number(_) | Json::String(_)), Json::Null) => {
+            let number = count.as_str().map_or_else(|| count.to_string().parse(), str::parse);
+            let count =
+                number.map_err(|_| Refusal::bad(format!("`partitions` must be a small number, not {count}")))?;
+            Ok(Partitions::Numbered { count })
+        }
+        _ => Err(Refusal::bad("give either `partitions`, a number, or `binding-keys`, a text with commas")),
+    }
+}
+
+async fn create(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Answer {
+    caller.sees(&vhost)?;
+    let body: Json = parse(&body)?;
+    let (partitions, mut arguments) = (partitions_of(&body)?, tables::from_json(&body["arguments"])?);
+    // RabbitMQ takes the names without `x-` here.
+    for (name, _) in arguments.0.iter_mut().filter(|(name, _)| !name.starts_with("x-")) {
+        name.insert_str(0, "x-");
+    }
+    tables::to_wire(&arguments)?;
+    let new = NewSuperStream { vhost, name, partitions, arguments };
+    management.change(ManagementAction::CreateSuperStream { user: caller.name, new }).await?;
+    done()
+}
+
+async fn delete(State(management): Shared, caller: Caller, Path((vhost, name)): Path<(String, String)>) -> Answer {
+    caller.sees(&vhost)?;
+    management.change(ManagementAction::DeleteSuperStream { user: caller.name, vhost, name }).await?;
+    done()
+}
