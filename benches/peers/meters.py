@@ -1,0 +1,66 @@
+"""What the kernel counts of processes and of the disk."""
+
+import os
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+SECTOR_BYTES = 512
+
+
+def cpu_seconds(task: Path) -> float:
+    # User and system time are the 12th and 13th field after the program's name.
+    fields = (task / "stat").read_text().rsplit(")", 1)[1].split()
+    return (int(fields[11]) + int(fields[12])) / TICKS_PER_S
+
+
+def core_thread(pid: int) -> Path | None:
+    """Only members of Holdfast have one."""
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        try:
+            if (task / "comm").read_text() == "core\n":
+                return task
+        except (FileNotFoundError, ProcessLookupError):  # The thread has ended meanwhile.
+            continue
+    return None
+
+
+def resident_mib(pids: list[int]) -> float:
+    return sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids) * os.sysconf("SC_PAGESIZE") / (1 << 20)
+
+
+def device(folder: Path) -> list[str]:
+    """The line of /proc/diskstats for the device of this folder."""
+    number = folder.stat().st_dev
+    for fields in map(str.split, Path("/proc/diskstats").read_text().splitlines()):
+        if (int(fields[0]), int(fields[1])) == (os.major(number), os.minor(number)):
+            return fields
+    raise OSError(f"{folder} is on no device of /proc/diskstats: give a --folder on ext4 or XFS")
+
+
+@dataclass(frozen=True)
+class Reading:
+    """Counters that only grow. CPU times are in seconds."""
+
+    time: float
+    members: float
+    core_threads: list[float]
+    client: float
+    machine: float
+    writes: int
+    written_bytes: int
+
+    @classmethod
+    def take(cls, members: list[int], client: int, folder: Path) -> "Reading":
+        disk = device(folder)
+        user, nice, system, _idle, _waiting, *interrupts_and_stolen = map(int, Path("/proc/stat").read_text().split()[1:9])
+        return cls(
+            time=time.monotonic(),
+            members=sum(cpu_seconds(Path(f"/proc/{pid}")) for pid in members),
+            core_threads=[cpu_seconds(thread) for thread in map(core_thread, members) if thread],
+            client=cpu_seconds(Path(f"/proc/{client}")),
+            machine=(user + nice + system + sum(interrupts_and_stolen)) / TICKS_PER_S,
+            writes=int(disk[7]),
+            written_bytes=int(disk[9]) * SECTOR_BYTES,
+        )
