@@ -128,10 +128,10 @@ impl Clients {
         }
     }
 
-    async fn plain(&self, mut stream: TcpStream, from: SocketAddr, stranger: Stranger) {
+    async fn plain(&self, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
         let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
         let socket = describe(&stream, None);
-        let (reader, writer) = stream.split();
+        let (reader, writer) = stream.into_split();
         self.connection((reader, writer), (from, Some(socket)), Port::Plain, gone, Some(stranger)).await;
     }
 
@@ -174,7 +174,7 @@ impl Clients {
     /// ready, because the client's host does not answer any more.
     async fn connection(
         &self,
-        (mut reader, mut writer): (impl AsyncRead + Unpin, impl AsyncWrite + Unpin),
+        (mut reader, writer): (impl AsyncRead + Unpin, impl AsyncWrite + Send + 'static),
         (from, socket): (impl Display, Option<SocketDetails>),
         port: Port,
         gone: impl Future<Output = ()>,
@@ -182,6 +182,7 @@ impl Clients {
     ) {
         let conn = ConnId(self.next.fetch_add(1, Ordering::Relaxed));
         let (out, mut queue) = outgoing::queue();
+        let mut writer = queue.share(writer).await;
         let (paused, pause) = watch::channel(false);
         let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
         let handle = ClientHandle { out, paused, stranger };
@@ -230,10 +231,9 @@ impl Clients {
         writer: &mut (impl AsyncWrite + Unpin),
         queue: &mut Writer,
     ) -> io::Result<ClosedBy> {
-        let mut total = 0;
-        while let Some(taken) = queue.write_some(writer).await? {
-            total += taken as u64;
-            let input = Input::ClientWritten { conn, total };
+        let level = queue.level();
+        while queue.write_some(writer).await?.is_some() {
+            let input = Input::ClientWritten { conn, total: level.written() };
             self.inbox.clients.send(Arrival::Input(input), 0).await.map_err(gone)?;
         }
         Ok(ClosedBy::Core)

@@ -13,7 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 pub const HEADER_BYTES: usize = 8;
 
 /// The largest payload. A message body of 128 MiB is sent as one entry, and everything else is much smaller. A false
-/// length takes no memory, since memory is allocated only as bytes arrive.
+/// length takes no memory, since the system gives pages only as bytes arrive.
 pub const MAX_PAYLOAD_BYTES: usize = 144 << 20;
 const _: () = assert!(MAX_PAYLOAD_BYTES >= (128 << 20) + holdfast_engine::FRAME_ROOM_BYTES);
 
@@ -63,8 +63,13 @@ impl FrameReader {
             if let Some(payload) = self.take()? {
                 return Ok(Some(payload));
             }
-            if self.buffer.capacity() - self.buffer.len() < LEAST_ROOM_BYTES {
-                self.buffer.reserve(READ_BYTES);
+            // A frame gets all its room at once, so that it is not copied again and again while it arrives.
+            let room = self.buffer.capacity() - self.buffer.len();
+            let missing = self.head().map(|(length, _)| HEADER_BYTES + length as usize - self.buffer.len());
+            if room < missing.unwrap_or(LEAST_ROOM_BYTES) {
+                let mut larger = BytesMut::with_capacity(self.buffer.len() + missing.unwrap_or(0).max(READ_BYTES));
+                larger.extend_from_slice(&self.buffer);
+                self.buffer = larger;
             }
             if stream.read_buf(&mut self.buffer).await? == 0 {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::CutShort) };
@@ -72,10 +77,15 @@ impl FrameReader {
         }
     }
 
+    /// The length and the checksum of the next frame, if they have arrived.
+    fn head(&self) -> Option<(u32, u32)> {
+        let mut head = self.buffer.get(..HEADER_BYTES)?;
+        Some((head.get_u32(), head.get_u32()))
+    }
+
     /// The next payload, if it has arrived completely.
     pub fn take(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let Some(mut head) = self.buffer.get(..HEADER_BYTES) else { return Ok(None) };
-        let (length, stated) = (head.get_u32(), head.get_u32());
+        let Some((length, stated)) = self.head() else { return Ok(None) };
         let size = length as usize;
         if size > MAX_PAYLOAD_BYTES {
             return Err(FrameError::TooLarge(size));

@@ -10,6 +10,7 @@ pub mod listen;
 mod outgoing;
 pub(crate) mod peers;
 pub(crate) mod remote;
+mod shared_socket;
 mod socket_details;
 mod strangers;
 mod unanswered;

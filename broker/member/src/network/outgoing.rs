@@ -1,9 +1,12 @@
 //! The queue of bytes from the core to one socket, which is written with few system calls.
+//!
+//! Waking the socket's thread costs more than a small write. The core therefore writes a few bytes itself, if none
+//! wait before them.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -11,8 +14,12 @@ use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
+use crate::network::shared_socket::{SharedSocket, Shortcut};
+
 /// Slices written with one system call.
-const SLICES: usize = 64;
+const SLICES: usize = 256;
+/// The core writes at most this many bytes itself.
+const AT_ONCE_BYTES: usize = 16 << 10;
 /// Pieces up to this size are copied together, which is cheaper than separate slices.
 const SMALL_BYTES: usize = 512;
 /// Small pieces are copied into one buffer until it has this size. Further ones go into the next buffer.
@@ -37,12 +44,19 @@ pub struct Sender {
 #[derive(Default)]
 pub struct Level {
     queued: AtomicUsize,
+    /// Bytes that the socket has taken since its beginning.
+    written: AtomicU64,
     closed: Notify,
+    shortcut: OnceLock<Shortcut>,
 }
 
 impl Level {
     pub fn queued(&self) -> usize {
-        self.queued.load(Ordering::Relaxed)
+        self.queued.load(Ordering::Acquire)
+    }
+
+    pub fn written(&self) -> u64 {
+        self.written.load(Ordering::Relaxed)
     }
 
     /// Returns when the queue is closed and the socket has taken nothing for `patience`.
@@ -62,7 +76,7 @@ impl Level {
     }
 
     fn remove(&self, bytes: usize) {
-        self.queued.fetch_sub(bytes, Ordering::Relaxed);
+        self.queued.fetch_sub(bytes, Ordering::Release);
     }
 }
 
@@ -80,6 +94,27 @@ impl Sender {
     pub fn write(&self, pieces: Vec<Bytes>) {
         self.level.add(pieces.iter().map(Bytes::len).sum());
         let _ = self.queue.send(ToSocket::Write(pieces));
+    }
+
+    /// As [`Sender::write`], but writes a few bytes on this thread if none wait. If the socket has taken any, returns
+    /// how many it has taken since its beginning.
+    pub fn write_at_once(&self, pieces: Vec<Bytes>) -> Option<u64> {
+        let len: usize = pieces.iter().map(Bytes::len).sum();
+        let Some(shortcut) = self.level.shortcut.get().filter(|_| len <= AT_ONCE_BYTES && self.queued() == 0) else {
+            self.write(pieces);
+            return None;
+        };
+        let mut bytes: Bytes = match <[Bytes; 1]>::try_from(pieces) {
+            Ok([only]) => only,
+            Err(pieces) => pieces.concat().into(),
+        };
+        let is_flushed = shortcut.write(&mut bytes);
+        let taken = (len - bytes.len()) as u64;
+        let total = self.level.written.fetch_add(taken, Ordering::Relaxed) + taken;
+        if !is_flushed {
+            self.write(vec![bytes]);
+        }
+        (taken > 0).then_some(total)
     }
 
     /// Closes the socket once everything before is written.
@@ -107,10 +142,19 @@ impl Writer {
         self.level.clone()
     }
 
+    /// Lets the core write to `socket`, too. The task that calls this must be the one that writes to the result.
+    pub async fn share(&self, socket: impl AsyncWrite + Send + 'static) -> SharedSocket {
+        let (socket, shortcut) = SharedSocket::new(socket).await;
+        self.level.shortcut.get_or_init(|| shortcut);
+        socket
+    }
+
     /// Waits for bytes if there are none, and writes some. Returns how many the socket took, or `None` if the socket is
     /// to be closed and everything is written.
     pub async fn write_some(&mut self, socket: &mut (impl AsyncWrite + Unpin)) -> io::Result<Option<usize>> {
         while self.pending.is_empty() {
+            // TLS may still have the end of a write, also of one by the core.
+            socket.flush().await?;
             if self.closing {
                 return Ok(None);
             }
@@ -123,21 +167,14 @@ impl Writer {
             self.take(item);
         }
         self.join_small();
-        let mut slices = [IoSlice::new(&[]); SLICES];
-        let mut count = 0;
-        for piece in self.pending.iter().take(SLICES) {
-            slices[count] = IoSlice::new(piece);
-            count += 1;
-        }
-        let taken = socket.write_vectored(&slices[..count]).await?;
+        let slices: Vec<_> = self.pending.iter().take(SLICES).map(|piece| IoSlice::new(piece)).collect();
+        let taken = socket.write_vectored(&slices).await?;
         if taken == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
         self.advance(taken);
+        self.level.written.fetch_add(taken as u64, Ordering::Relaxed);
         self.level.remove(taken);
-        if self.pending.is_empty() {
-            socket.flush().await?;
-        }
         Ok(Some(taken))
     }
 
@@ -159,10 +196,10 @@ impl Writer {
         }
     }
 
-    /// Copies neighbouring small pieces together, if the next system call would write at least four small ones.
+    /// Copies neighbouring small pieces together, if the next system call would write at least four such pairs.
     fn join_small(&mut self) {
-        let small = self.pending.iter().take(SLICES).filter(|piece| piece.len() <= SMALL_BYTES).count();
-        if small < 4 {
+        let next = || self.pending.iter().take(SLICES).map(|piece| piece.len() <= SMALL_BYTES);
+        if next().zip(next().skip(1)).filter(|(one, other)| *one && *other).count() < 4 {
             return;
         }
         let pieces = std::mem::take(&mut self.pending);
@@ -222,5 +259,30 @@ mod tests {
         drop(near);
         assert_eq!((total, sender.queued()), (expected.len(), 0));
         assert_eq!(read.await.unwrap(), expected);
+    }
+
+    /// The pipe holds less than most writes, and the buffer before it keeps bytes until it is flushed, as TLS does.
+    #[tokio::test]
+    async fn bytes_that_the_core_writes_itself_keep_their_place() {
+        let (sender, mut writer) = queue();
+        let (near, mut far) = tokio::io::duplex(1000);
+        let level = writer.level();
+        tokio::spawn(async move {
+            let mut socket = writer.share(tokio::io::BufWriter::with_capacity(1500, near)).await;
+            while writer.write_some(&mut socket).await.unwrap().is_some() {}
+        });
+        let (mut total, mut at_once) = (0, 0);
+        for round in 0..300usize {
+            let piece = |i: usize| Bytes::from(vec![(round + i) as u8; (i * 311 + round * 97) % 1200]);
+            let writes: Vec<Vec<Bytes>> = (0..=round % 3).map(|i| vec![piece(i), piece(i + 3)]).collect();
+            let expected = writes.concat().concat();
+            at_once += writes.into_iter().filter_map(|pieces| sender.write_at_once(pieces)).count();
+            let mut got = vec![0; expected.len()];
+            far.read_exact(&mut got).await.unwrap();
+            assert_eq!(got, expected, "round {round}");
+            total += expected.len() as u64;
+        }
+        assert_eq!((level.written(), level.queued()), (total, 0));
+        assert!(at_once >= 299, "{at_once}");
     }
 }

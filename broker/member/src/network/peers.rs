@@ -27,7 +27,7 @@ use bytes::Bytes;
 use holdfast_engine::{Input, LinkId, LinkOrigin, is_sent_again};
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout};
@@ -54,6 +54,9 @@ const STUCK: Duration = Duration::from_secs(5);
 /// A frame of at least this size holds one large message. Members fill a frame with several messages only up to about
 /// half of this size.
 const LARGE_BYTES: usize = 2 << 20;
+
+/// Bytes that are read from a socket at a time. By itself, TLS would read 4 KiB with each system call.
+const READ_BYTES: usize = 64 << 10;
 
 const CONNECT: Duration = Duration::from_secs(2);
 /// A link is cut and dialled again if sent data is not acknowledged for this long.
@@ -127,7 +130,7 @@ impl LinkHandle {
             }
             pieces.extend([header, payload]);
         }
-        self.out.write(pieces);
+        self.out.write_at_once(pieces);
         true
     }
 
@@ -221,6 +224,7 @@ impl Peers {
     ) -> io::Result<()> {
         try_when_idle(&stream)?;
         let socket = stream.as_raw_fd();
+        let stream = BufReader::with_capacity(READ_BYTES, stream);
         let stream = timeout(TLS_HANDSHAKE, acceptor.accept(stream)).await??;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default().to_vec();
         if !self.is_for_a_member(&chain) {
@@ -255,7 +259,7 @@ impl Peers {
                     warn_at = None;
                     let began = Instant::now();
                     let origin = LinkOrigin::Dialled { address: address.clone() };
-                    let socket = stream.get_ref().0.as_raw_fd();
+                    let socket = stream.get_ref().0.get_ref().as_raw_fd();
                     self.link((stream, socket), origin, stop.child_token()).await;
                     if began.elapsed() > BACKOFF_LAST {
                         backoff = BACKOFF_FIRST;
@@ -289,7 +293,7 @@ impl Peers {
         &self,
         address: &str,
         lookup: &mut Lookup,
-    ) -> io::Result<tokio_rustls::client::TlsStream<TcpStream>> {
+    ) -> io::Result<tokio_rustls::client::TlsStream<BufReader<TcpStream>>> {
         let (host, port) =
             host_and_port(address).ok_or_else(|| io::Error::other(format!("`{address}` is not host:port")))?;
         let name = ServerName::try_from(host.to_string()).map_err(io::Error::other)?;
@@ -300,14 +304,14 @@ impl Peers {
         let stream = stream.await??;
         stream.set_nodelay(true)?;
         try_when_idle(&stream)?;
-        timeout(TLS_HANDSHAKE, self.tls.to_peer().connect(name, stream)).await?
+        timeout(TLS_HANDSHAKE, self.tls.to_peer().connect(name, BufReader::with_capacity(READ_BYTES, stream))).await?
     }
 
     /// Carries frames until the link ends. Reports `LinkUp` at the beginning and `LinkDown` at the end. `stream` is the
     /// encrypted stream on this socket.
     async fn link(
         &self,
-        (stream, socket): (impl AsyncRead + AsyncWrite, RawFd),
+        (stream, socket): (impl AsyncRead + AsyncWrite + Send + 'static, RawFd),
         origin: LinkOrigin,
         stop: CancellationToken,
     ) {
@@ -327,6 +331,7 @@ impl Peers {
             return;
         }
         let (reader, writer) = tokio::io::split(stream);
+        let writer = queue.share(writer).await;
         let reason = tokio::select! {
             reason = self.receive(link, reader) => reason,
             reason = self.transmit(writer, queue, &progress) => reason,

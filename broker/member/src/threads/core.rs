@@ -46,6 +46,8 @@ const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// The engine's counters are copied at most this often, however many requests for metrics come. To count them, the
 /// engine visits every queue and group.
 const COUNTERS_EVERY: Duration = Duration::from_millis(100);
+/// In each round, the core itself writes to at most this many clients. Other threads write to the rest meanwhile.
+const CLIENTS_AT_ONCE: usize = 4;
 /// A round that takes this long is logged: other members begin to suspect a member that is silent for longer.
 const SLOW_ROUND: Duration = Duration::from_millis(300);
 
@@ -149,12 +151,18 @@ impl Core {
             if let Some(ended) = ended {
                 return Ok(ended);
             }
-            waiter.block_on(self.wait(&mut lanes, &mut arrivals));
+            let (open, patience) = self.next_round();
+            // Only bytes that the core has written itself have arrived so far.
+            if arrivals.is_empty() && !patience.is_zero() {
+                waiter.block_on(lanes.take(open, patience, &mut arrivals));
+            } else {
+                lanes.take_waiting(open, &mut arrivals);
+            }
         }
     }
 
-    /// Waits for an arrival or the member's deadline, then takes everything that is in the lanes.
-    async fn wait(&mut self, lanes: &mut Lanes, arrivals: &mut Vec<Queued>) {
+    /// Returns the lanes that the next round reads, and how long it waits for an arrival.
+    fn next_round(&mut self) -> (Open, Duration) {
         let backlog = self.services.journal.backlog_bytes();
         let peers_open = backlog < self.most_for_peers_bytes();
         let clients_open = backlog < CLIENTS_BACKLOG_BYTES || self.clients_read_at.elapsed() >= CLIENTS_READ_EVERY;
@@ -167,7 +175,7 @@ impl Core {
             .long
             .as_mut()
             .is_none_or(|it| it.since.get_or_insert_with(std::time::Instant::now).elapsed() >= LONG_TURN);
-        lanes.take(Open { peers: peers_open, clients: clients_open, long }, patience, arrivals).await;
+        (Open { peers: peers_open, clients: clients_open, long }, patience)
     }
 
     /// Returns the size of the journal's backlog above which peers are not read. If there is little memory, this is
@@ -196,7 +204,7 @@ impl Core {
                 output => self.carry_out(output),
             }
         }
-        self.hand_over();
+        self.hand_over(arrivals);
         let took = began.elapsed();
         if took >= SLOW_ROUND {
             tracing::warn!(
@@ -326,21 +334,14 @@ impl Core {
         });
     }
 
-    /// Passes this round's batches to the journal, and its bytes to the sockets.
-    fn hand_over(&mut self) {
+    /// Passes this round's batches to the journal, and its bytes to the sockets. What clients take at once is
+    /// reported in `arrivals`.
+    fn hand_over(&mut self, arrivals: &mut Vec<Queued>) {
         if !self.batches.is_empty() {
             self.services.journal.submit(std::mem::take(&mut self.batches));
         }
         for order in self.holds.drain(..) {
             self.services.journal.hold(order);
-        }
-        for conn in self.touched_clients.drain(..) {
-            if let Some(client) = self.clients.get_mut(&conn)
-                && !client.pending.is_empty()
-            {
-                client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
-                client.handle.out.write(std::mem::take(&mut client.pending));
-            }
         }
         self.services.remotes.hand_over();
         for link in self.touched_links.drain(..) {
@@ -348,6 +349,18 @@ impl Core {
                 && !entry.handle.send(std::mem::take(&mut entry.pending))
             {
                 tracing::warn!("cut a link to another member, which does not take what it is sent");
+            }
+        }
+        while let Some(conn) = self.touched_clients.pop() {
+            let Some(client) = self.clients.get_mut(&conn).filter(|client| !client.pending.is_empty()) else {
+                continue;
+            };
+            client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
+            let pieces = std::mem::take(&mut client.pending);
+            if self.touched_clients.len() >= CLIENTS_AT_ONCE {
+                client.handle.out.write(pieces);
+            } else if let Some(total) = client.handle.out.write_at_once(pieces) {
+                arrivals.push(Arrival::Input(Input::ClientWritten { conn, total }).into());
             }
         }
     }

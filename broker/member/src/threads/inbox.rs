@@ -52,6 +52,12 @@ pub(crate) struct Queued {
     _room: Option<OwnedSemaphorePermit>,
 }
 
+impl From<Arrival> for Queued {
+    fn from(arrival: Arrival) -> Self {
+        Self { arrival, _room: None }
+    }
+}
+
 impl Queued {
     /// False for an admin request whose sender has given up.
     fn is_awaited(&self) -> bool {
@@ -90,7 +96,7 @@ impl Lane {
 
     /// The same as [`Lane::send`], for threads that may block.
     pub(crate) fn send_blocking(&self, arrival: Arrival) -> Result<(), CoreGone> {
-        self.sender.blocking_send(Queued { arrival, _room: None }).map_err(|_| CoreGone)
+        self.sender.blocking_send(arrival.into()).map_err(|_| CoreGone)
     }
 }
 
@@ -134,6 +140,16 @@ impl Lanes {
             held = self.long.recv(), if open.long => long = held,
             () = tokio::time::sleep(patience) => {}
         }
+        self.take_with(open, (check, long), arrivals);
+    }
+
+    /// Takes the arrivals of one round without waiting.
+    pub fn take_waiting(&mut self, open: Open, arrivals: &mut Vec<Queued>) {
+        self.take_with(open, (None, None), arrivals);
+    }
+
+    /// `check` and `long` were taken from their lanes already.
+    fn take_with(&mut self, open: Open, (check, long): (Option<Queued>, Option<Queued>), arrivals: &mut Vec<Queued>) {
         arrivals.extend(waiting(&mut self.control).take(ROUND));
         if open.peers {
             arrivals.extend(waiting(&mut self.peers).take(ROUND));

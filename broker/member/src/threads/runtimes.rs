@@ -7,8 +7,14 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeFlavor};
 use tokio::sync::Semaphore;
 
-/// Threads of each runtime.
+/// Threads of the runtime for HTTP.
 const THREADS: usize = 2;
+
+/// Threads for clients, and for links: one for every two processor cores, at most four. The threads of a runtime wake
+/// each other, which is wasted if no core is free.
+fn threads_for_traffic() -> usize {
+    (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(1, 4)
+}
 
 pub(crate) struct Runtimes {
     /// AMQP clients, probes and metrics, signals.
@@ -21,16 +27,17 @@ pub(crate) struct Runtimes {
 
 impl Runtimes {
     pub fn start() -> io::Result<Self> {
-        let start = |name: &str| {
+        let start = |name: &str, threads: usize| {
             Builder::new_multi_thread()
-                .worker_threads(THREADS)
+                .worker_threads(threads)
                 .max_blocking_threads(4)
                 .thread_stack_size(512 << 10)
                 .thread_name(name)
                 .enable_all()
                 .build()
         };
-        Ok(Self { sockets: start("sockets")?, links: start("links")?, http: start("http")? })
+        let traffic = threads_for_traffic();
+        Ok(Self { sockets: start("sockets", traffic)?, links: start("links", traffic)?, http: start("http", THREADS)? })
     }
 
     /// Waits at most `patience` for the work of each runtime.
