@@ -72,6 +72,12 @@ pub trait Machine: Clone + Send + 'static {
         MachineVersion::OLDEST
     }
 
+    /// Whether followers serve requests from their copy. They are then told of each commit at once. Other followers
+    /// learn of it with the next entry or heartbeat, which spares half of a group's envelopes.
+    fn is_read_on_followers(&self) -> bool {
+        true
+    }
+
     /// Checks the invariants that hold after every log entry, for simulators and tests. Costs as much as a snapshot.
     ///
     /// # Errors
@@ -127,6 +133,10 @@ const QUEUE: u8 = 1;
 
 impl Machine for AnyMachine {
     type Effect = AnyEffect;
+
+    fn is_read_on_followers(&self) -> bool {
+        self.queue().is_none_or(QueueMachine::is_read_on_followers)
+    }
 
     fn apply(&mut self, meta: &ApplyMeta, payload: &Bytes, effects: &mut Vec<AnyEffect>) -> Result<(), DecodeError> {
         match self {

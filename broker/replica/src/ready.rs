@@ -40,6 +40,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 break;
             }
         }
+        self.raw.skip_bcast_commit(!self.machine.is_read_on_followers());
         self.note_dead(cx);
         self.maybe_checkpoint(cx);
         self.release_withheld(cx);

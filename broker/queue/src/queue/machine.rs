@@ -558,6 +558,10 @@ fn consumers_of_boot(boot: BootId) -> RangeInclusive<ConsumerId> {
 impl Machine for QueueMachine {
     type Effect = QueueEffect;
 
+    fn is_read_on_followers(&self) -> bool {
+        false
+    }
+
     fn apply(&mut self, meta: &ApplyMeta, payload: &Bytes, effects: &mut Vec<QueueEffect>) -> Result<(), DecodeError> {
         if payload.is_empty() {
             return Ok(());
