@@ -315,6 +315,7 @@ impl Member {
         }
         let host = self.cluster.host.as_ref().and_then(Hosts::next_deadline);
         host.into_iter()
+            .chain(self.leaders.next_deadline())
             .chain(self.cluster.gate.paused_until())
             .chain(self.safekeeping.archive.next_deadline())
             .chain(self.shovels.next_deadline(&self.clients, &self.cx))

@@ -17,6 +17,7 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
+use crate::leaders::acks::{WaitingAcks, has_only_acks};
 use crate::seam::Severity;
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -31,6 +32,8 @@ pub(crate) struct Leading {
     adopted: bool,
     /// The commands of this round. `None` if there are none, to save memory in thousands of groups.
     entry: Option<EntryBuilder>,
+    /// Whether `entry` has nothing but acknowledgements.
+    only_acks: bool,
     /// The size of the last entry, which is reserved for the next one.
     size_hint: usize,
     /// Payloads that the replica host could not accept yet.
@@ -44,6 +47,7 @@ pub(crate) struct Leading {
 pub(crate) struct Leaderships {
     pub(crate) led: BTreeMap<GroupId, Leading>,
     dirty: Vec<GroupId>,
+    acks: WaitingAcks,
     /// Groups with payloads that the replica host could not accept yet, and perhaps some groups without.
     refused: BTreeSet<GroupId>,
     /// The bytes of all these payloads at the last tick.
@@ -69,6 +73,21 @@ impl Leading {
     fn entry(&mut self) -> &mut EntryBuilder {
         let size = self.size_hint;
         self.entry.get_or_insert_with(|| EntryBuilder::with_capacity(size))
+    }
+
+    fn push(&mut self, batch: &Batch<QueueCommand>) {
+        self.only_acks = self.has_nothing_but_acks() && has_only_acks(batch);
+        self.entry().push(batch);
+    }
+
+    fn push_encoded(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
+        let only_acks = self.has_nothing_but_acks();
+        self.only_acks = has_only_acks(&self.entry().push_encoded(batch)?) && only_acks;
+        Ok(())
+    }
+
+    fn has_nothing_but_acks(&self) -> bool {
+        self.only_acks || self.entry.is_none()
     }
 }
 
@@ -126,7 +145,7 @@ impl Leaders {
 
     fn collect(&mut self, group: GroupId, batch: &Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
-            leading.entry().push(batch);
+            leading.push(batch);
             self.leaderships.dirty.push(group);
             self.bound_entry(group, cluster, cx);
         }
@@ -170,6 +189,12 @@ impl Leaders {
     /// Proposes the commands of this round. Returns true if there were any.
     pub(crate) fn propose_entries(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let mut dirty = std::mem::take(&mut self.leaderships.dirty);
+        if dirty.iter().all(|group| self.can_wait(*group, cluster)) {
+            dirty.drain(..).for_each(|group| self.leaderships.acks.add(group, cx.now));
+        }
+        if !dirty.is_empty() || self.next_deadline().is_some_and(|until| until <= cx.now) {
+            dirty.extend(self.leaderships.acks.take());
+        }
         dirty.sort_unstable();
         dirty.dedup();
         let any = !dirty.is_empty();
@@ -179,12 +204,24 @@ impl Leaders {
         any
     }
 
+    /// Tells whether the group's next entry can wait for another one; see [`crate::leaders::acks`].
+    fn can_wait(&self, group: GroupId, cluster: &Cluster) -> bool {
+        self.leaderships.led.get(&group).is_some_and(|leading| leading.only_acks)
+            && self.queue_machine(group, cluster).is_some_and(|machine| machine.queues().all(|(_, it)| it.ready == 0))
+    }
+
+    /// When the acknowledgements that wait must be proposed.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        self.leaderships.acks.until()
+    }
+
     fn propose_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         if group != GroupId::META && !cluster.clocks.were_compared() {
             return; // The entry is proposed when the group begins to serve.
         }
         let stamp = self.stamp(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
+        leading.only_acks = false;
         if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
             leading.size_hint = entry.len().min(2 * MAX_BATCH_BYTES);
             let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (EntryBuilder::new(), last));
@@ -378,9 +415,9 @@ impl Leaders {
             return;
         };
         let pushed = if group == GroupId::META {
-            leading.entry().push_encoded::<MetaCommand>(batch)
+            leading.entry().push_encoded::<MetaCommand>(batch).map(drop)
         } else {
-            leading.entry().push_encoded::<QueueCommand>(batch)
+            leading.push_encoded(batch)
         };
         if let Err(error) = pushed {
             return cx.malformed(group, from, &error);
@@ -404,6 +441,10 @@ impl Leaders {
             return;
         }
         self.end_late_runs(group, &effects, cluster, cx);
+        if self.leaderships.acks.contains(group) {
+            // The entry may have made messages ready.
+            self.leaderships.dirty.push(group);
+        }
         if !leading {
             return;
         }

@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `groups` | the groups led here; turns batches of commands into entries |
+//! | `acks` | acknowledgements that wait for the next entry |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
@@ -17,6 +18,7 @@
 //! | `pushed` | limits how many bytes of messages a round sends |
 //! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
 
+mod acks;
 pub(crate) mod arrivals;
 pub(crate) mod contents;
 pub(crate) mod copies;

@@ -209,14 +209,14 @@ impl EntryBuilder {
     }
 
     /// Adds a batch encoded by another member ([`Batch::to_bytes`]). It is checked first, since one malformed batch
-    /// would prevent the whole entry from being applied.
+    /// would prevent the whole entry from being applied. Returns the decoded batch.
     ///
     /// # Errors
     /// The bytes are not exactly one batch of commands `C`. The entry is unchanged.
-    pub fn push_encoded<C: Codec>(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
-        Batch::<C>::from_bytes(batch)?;
+    pub fn push_encoded<C: Codec>(&mut self, batch: &Bytes) -> Result<Batch<C>, DecodeError> {
+        let decoded = Batch::from_bytes(batch)?;
         self.out.raw(batch);
-        Ok(())
+        Ok(decoded)
     }
 
     pub fn is_empty(&self) -> bool {
