@@ -1,3 +1,4 @@
+import com.rabbitmq.perf.Log;
 import com.rabbitmq.perf.PerfTest;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
@@ -8,6 +9,7 @@ import java.io.InputStreamReader;
  */
 public class PerfTests {
     public static void main(String[] none) throws Exception {
+        Log.configureLog();
         var input = new BufferedReader(new InputStreamReader(System.in));
         for (String line; (line = input.readLine()) != null; ) {
             var arguments = line.split("\t");

@@ -75,7 +75,7 @@ PARTS = {
     ),
     "backlog": Part(
         "a backlog drained",
-        "Go, while 2,000 new ones come a second; filling ends after --fill-seconds, so a slower broker has a shorter backlog",
+        "Go, while 2,000 new ones come a second; RabbitMQ is filled only for --fill-seconds, so its backlog is shorter",
         turns.drain(Load(rate=2000)),
         [Ratio(Metric.DRAINED)],
     ),

@@ -2,6 +2,7 @@
 
 import contextlib
 import enum
+import math
 import statistics
 import time
 from collections.abc import Callable, Iterator
@@ -28,7 +29,7 @@ class Metric(enum.Enum):
     DRAINED = "messages consumed", "a second"
     BACKLOG = "backlog at the start", "messages"
     CPU = "CPU of all members for a message", "µs"
-    CORE = "of the busiest core thread", "µs"
+    CORE = "CPU of the busiest core thread for a message", "µs"
     CLIENT = "the client's share of their CPU and its own", "%"
     REST = "CPU of all else on the machine", "% of a core"
     MEDIAN = "confirms, median", "ms"
@@ -136,7 +137,7 @@ def drain(load: Load) -> Turn:
         with cluster.queues(1) as queues:
             publisher = Publisher(queues.names[0], load.size)
             with Channel(cluster.address) as channel:
-                end = time.monotonic() + bench.fill_seconds
+                end = time.monotonic() + (bench.fill_seconds if cluster.peer is Peer.RABBITMQ else math.inf)
                 while publisher.messages < bench.backlog and time.monotonic() < end:
                     publisher.write(channel)
                 channel.publish(b"", 0)
