@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from html import escape
 
 TEXT, BAR = "#767676", "#3b82c4"
-LABELS, BARS, MARGIN, ROW, TOP = 330, 380, 50, 22, 30
+LABELS, BARS, MARGIN, ROW, TOP = 380, 340, 60, 22, 30
 
 
 @dataclass(frozen=True)
