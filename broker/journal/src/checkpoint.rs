@@ -6,9 +6,10 @@
 //! A checkpoint file is valid only once a `Mark` record that names it is durable. The next start removes all other
 //! checkpoint files, unless a damaged disk may have lost the records that name them ([`crate::unnamed`]).
 
+use crate::checksum::crc_around;
 use crate::encoding::Cursor;
 use crate::filesystem::{FileSystem, StoredFile};
-use crate::record::{CheckpointPlace, Mark, crc_around};
+use crate::record::{CheckpointPlace, Mark};
 use crate::types::{Checkpoint, GroupKey, JournalError};
 use bytes::Bytes;
 use std::io;

@@ -8,6 +8,7 @@ use crate::reader::{ReadError, ReadableSegment};
 use crate::record::Mark;
 use crate::recovery::set_aside;
 use crate::relocation::LiveBody;
+use crate::reuse::{Reclaimed, reclaim};
 use crate::scrub::{ScrubPlace, Scrubbed, scrub};
 use crate::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
 use crate::segment::{SealedSegment, segment_name};
@@ -41,6 +42,8 @@ pub(crate) enum Task<F: FileSystem> {
     Spare { number: u32, size_bytes: u64 },
     /// Write the next zero bytes into the file of the next segment.
     Prepare(Piece),
+    /// Keep the file of a dead segment for a later one.
+    Reclaim { number: u32, segment: Segment<F>, size_bytes: u64 },
     /// Write the footer of a full segment, and cut off the space reserved behind it.
     Seal(Sealing<F>),
     /// Create the file [`crate::space::RESERVE`] again, which was removed when the disk was full.
@@ -72,6 +75,7 @@ pub(crate) enum Outcome<F: FileSystem> {
         number: u32,
         written: Result<(), JournalError>,
     },
+    Reclaimed(Result<Reclaimed, JournalError>),
     /// `footer_bytes` is 0 if there was no space for the footer.
     Sealed {
         sealing: Sealing<F>,
@@ -100,6 +104,16 @@ pub(crate) enum Outcome<F: FileSystem> {
     CheckpointScrubbed(CheckpointScrubbed),
 }
 
+impl<F: FileSystem> Outcome<F> {
+    /// Whether a footer or a checkpoint found the disk full. With a quota, the free space does not show that.
+    pub(crate) fn lacked_space(&self) -> bool {
+        matches!(
+            self,
+            Self::Sealed { footer_bytes: Ok(0), .. } | Self::Stored { stored: Err(JournalError::NoSpace { .. }), .. }
+        )
+    }
+}
+
 impl<F: FileSystem> Chore<F> {
     /// Runs the chore. This may take as long as writing a whole segment.
     pub fn run(self) -> Done<F> {
@@ -109,6 +123,9 @@ impl<F: FileSystem> Chore<F> {
                 Outcome::Spare { number, spare: Spare::make(&fs, number, size_bytes) }
             }
             Task::Prepare(piece) => Outcome::Prepared { number: piece.number, written: piece.write(&fs) },
+            Task::Reclaim { number, segment, size_bytes } => {
+                Outcome::Reclaimed(reclaim(&fs, number, segment, size_bytes))
+            }
             Task::Seal(sealing) => {
                 let Sealing { number, end, footer, segment } = &sealing;
                 let footer_bytes = seal(&segment.file, &segment_name(*number), *end, footer);

@@ -9,11 +9,13 @@ use crate::types::{Batch, BatchId, GroupKey, Incarnation, JournalConfig, Journal
 use crate::writer::Journal;
 use bytes::Bytes;
 use std::io;
+use std::sync::atomic::Ordering;
 
 /// Runs the checks that need no crash. `blank` returns a new empty file system at each call.
 pub fn check_all<F: FileSystem>(blank: impl Fn() -> F) {
     a_new_file_is_zero_and_its_name_cannot_be_reused(&blank());
     bytes_read_back_where_they_were_written(&blank());
+    parts_are_written_one_behind_the_other(&blank());
     cached_reads_return_the_same_bytes(&blank());
     a_cut_or_extended_file_has_that_length(&blank());
     names_follow_create_rename_and_remove(&blank());
@@ -32,11 +34,32 @@ pub fn check_holds<F: HoldingFileSystem>(blank: impl Fn() -> F) {
     a_hold_does_not_change_with_the_journal(&blank());
 }
 
+/// There are more parts than one system call takes.
+fn parts_are_written_one_behind_the_other<F: FileSystem>(fs: &F) {
+    let bytes: Vec<u8> = (0..9_000u32).map(|at| (at % 251) as u8).collect();
+    let parts: Vec<&[u8]> = bytes.chunks(3).chain([&[][..]]).collect();
+    let file = fs.create("a", 0).expect("create");
+    file.write_parts_at(5, &parts).expect("write");
+    let mut found = vec![0; 10_000];
+    let count = file.read_at(5, &mut found).expect("read");
+    assert!(found[..count] == bytes);
+}
+
+/// Plants a bug: the journal does not remember the holds that `make_holds` makes.
+pub fn forgetting_holds<F: FileSystem, T>(journal: &Journal<F>, make_holds: impl FnOnce() -> T) -> T {
+    let first = journal.keeper.reuse.first.load(Ordering::Relaxed);
+    let made = make_holds();
+    journal.keeper.reuse.first.store(first, Ordering::Relaxed);
+    made
+}
+
 fn a_held_file_survives_the_removal_of_its_name<F: HoldingFileSystem>(fs: &F) {
     let file = fs.create("a", 4).expect("create");
     let hold = fs.make_hold("h").expect("make a hold");
     assert!(fs.make_hold("h").is_err(), "its name is taken");
+    assert!(file.is_private());
     fs.link("a", &hold).expect("link");
+    assert!(!file.is_private());
     file.write_at(0, b"late").expect("write");
     fs.remove("a").expect("remove");
     let mut held = [0; 4];
@@ -470,4 +493,19 @@ fn a_journal_keeps_reported_writes_after_a_power_loss<F: FileSystem>(fs: &F, los
         drop(journal);
         lose_power(fs);
     }
+}
+
+/// Writes an entry of 3,000 bytes that replaces the previous one, and does all chores. Segments die soon after they are
+/// full. Returns the entry's location.
+///
+/// # Errors
+/// When the disk failed.
+pub fn churn<F: FileSystem>(journal: &mut Journal<F>, term: u64) -> Result<Location, JournalError> {
+    let entry = Op::Entry { key: test_key(1), index: 1, term, payload: Bytes::from(vec![term as u8; 3_000]) };
+    let written = journal.write(&Batch { id: BatchId(0), ops: vec![entry] })?;
+    while let Some(chore) = journal.next_chore() {
+        journal.chore_done(chore.run())?;
+    }
+    journal.upkeep()?;
+    Ok(written.records[0].location)
 }

@@ -1,10 +1,10 @@
 //! The file operations that the journal needs.
 
 use crate::hold::HoldingFileSystem;
-use rustix::fs::{self, Advice, FallocateFlags, SeekFrom};
+use rustix::fs::{self, Advice, FallocateFlags, FlockOperation, Mode, OFlags, SeekFrom};
 use rustix::io::{Errno, ReadWriteFlags};
 use std::fs::{File, OpenOptions};
-use std::io::{self, IoSliceMut};
+use std::io::{self, IoSlice, IoSliceMut};
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -32,6 +32,11 @@ pub trait FileSystem: Clone + Send + Sync + 'static {
     }
     /// Opens an existing file for reading and writing.
     fn open(&self, name: &str) -> io::Result<Self::File>;
+    /// Opens an existing file for writes that bypass the page cache. Their address, offset and length must be multiples
+    /// of 4096. They need `sync_data` like other writes. Returns `None` if the file system gains nothing from them.
+    fn open_direct(&self, _name: &str) -> Option<Self::File> {
+        None
+    }
     /// Ascending.
     fn list(&self) -> io::Result<Vec<String>>;
     fn remove(&self, name: &str) -> io::Result<()>;
@@ -52,12 +57,23 @@ pub struct DiskSpace {
 /// If the file system cannot reserve space for a new file, the file is written in pieces of this size.
 const PIECE_BYTES: usize = 1 << 20;
 
+/// See [`FileSystem::open_direct`].
+pub(crate) const DIRECT_ALIGNMENT: usize = 4096;
+
+/// The magic numbers of ext4 and XFS. Both overwrite blocks in place, and keep the page cache in step with direct
+/// writes.
+const WRITING_IN_PLACE: [u32; 2] = [0xef53, 0x5846_5342];
+
 /// The directory that has a subdirectory for each hold.
 const HOLDS: &str = "holds";
 
 /// An open file. It stays readable after its name is removed.
 pub trait StoredFile: Send + Sync + 'static {
     fn write_at(&self, offset: u64, data: &[u8]) -> io::Result<()>;
+    /// Writes the parts one behind the other.
+    fn write_parts_at(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        self.write_at(offset, &parts.concat())
+    }
     /// Fills `buffer` from `offset`. Returns less than its length only at the end of the file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize>;
     /// The same as [`StoredFile::read_at`], but returns `None` instead of waiting for the disk. An implementation may
@@ -70,6 +86,11 @@ pub trait StoredFile: Send + Sync + 'static {
     fn len(&self) -> io::Result<u64>;
     fn is_empty(&self) -> io::Result<bool> {
         Ok(self.len()? == 0)
+    }
+    /// Whether the file is known to have no second name, and not to be open for an inspection
+    /// ([`RealFileSystem::to_read`]).
+    fn is_private(&self) -> bool {
+        false
     }
     /// Truncates the file, or extends it with zero bytes.
     fn set_len(&self, size_bytes: u64) -> io::Result<()>;
@@ -98,7 +119,7 @@ impl RealFileSystem {
         Ok(Self::at(root.to_owned()))
     }
 
-    /// Opens an existing directory that is only read.
+    /// Opens an existing directory that is only read. A running journal does not reuse the files that are open here.
     pub fn to_read(root: &Path) -> io::Result<Self> {
         match std::fs::metadata(root)?.is_dir() {
             true => Ok(Self { only_reads: true, ..Self::at(root.to_owned()) }),
@@ -205,13 +226,23 @@ impl FileSystem for RealFileSystem {
     fn open(&self, name: &str) -> io::Result<File> {
         let path = self.root.join(name);
         if self.only_reads {
-            return File::open(path);
+            let file = File::open(&path)?;
+            // Where locks do not work, no file is private. A journal renames a file before it asks, so the lock has
+            // come in time if the name is still there.
+            let _ = fs::flock(&file, FlockOperation::NonBlockingLockShared);
+            return std::fs::metadata(path).map(|_| file);
         }
         match OpenOptions::new().read(true).write(true).open(&path) {
             // A copy of a backup may be mounted read-only. Writes then fail.
             Err(error) if error.kind() == io::ErrorKind::ReadOnlyFilesystem => File::open(&path),
             opened => opened,
         }
+    }
+
+    fn open_direct(&self, name: &str) -> Option<File> {
+        let flags = OFlags::WRONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+        let file = fs::open(self.path_to_change(name).ok()?, flags, Mode::empty()).ok()?;
+        WRITING_IN_PLACE.contains(&(fs::fstatfs(&file).ok()?.f_type as u32)).then(|| file.into())
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -306,6 +337,23 @@ impl StoredFile for File {
         self.write_all_at(data, offset)
     }
 
+    fn write_parts_at(&self, mut offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        let mut slices: Vec<_> = parts.iter().filter(|part| !part.is_empty()).map(|part| IoSlice::new(part)).collect();
+        let mut left = &mut slices[..];
+        while !left.is_empty() {
+            match rustix::io::pwritev(self, left, offset) {
+                Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
+                Ok(count) => {
+                    offset += count as u64;
+                    IoSlice::advance_slices(&mut left, count);
+                }
+                Err(Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let mut filled = 0;
         while filled < buffer.len() {
@@ -346,6 +394,11 @@ impl StoredFile for File {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.metadata()?.len())
+    }
+
+    fn is_private(&self) -> bool {
+        self.metadata().is_ok_and(|found| found.nlink() == 1)
+            && fs::flock(self, FlockOperation::NonBlockingLockExclusive).is_ok()
     }
 
     fn set_len(&self, size_bytes: u64) -> io::Result<()> {

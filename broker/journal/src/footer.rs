@@ -15,9 +15,10 @@
 //! A batch is *proven* if a later header says that it was durable. The footer lists only proven batches. If the last
 //! batch is not proven, the next segment has a copy of it.
 
+use crate::checksum::{Summed, crc_around};
 use crate::encoding::{Cursor, put_varint};
 use crate::filesystem::StoredFile;
-use crate::record::{Kind, RECORD_HEADER_BYTES, Record, crc_around};
+use crate::record::{Kind, RECORD_HEADER_BYTES, Record};
 use crate::segment::SealedSegment;
 use crate::types::{GroupKey, Incarnation, Location};
 use bytes::Bytes;
@@ -65,6 +66,12 @@ impl FooterBuilder {
     pub(crate) fn content(&mut self, bytes: &[u8]) {
         self.content_crc = crc32c::crc32c_append(self.content_crc, bytes);
         self.content_bytes += bytes.len() as u32;
+    }
+
+    /// The same as [`Self::content`], for bytes that another checksum has covered already.
+    pub(crate) fn summed_content(&mut self, summed: Summed) {
+        self.content_crc = summed.append_to(self.content_crc);
+        self.content_bytes += summed.len;
     }
 
     pub(crate) fn record(&mut self, record: &Record, location: Location) {

@@ -2,7 +2,8 @@
 //! all files that make up the journal at one moment. A [`HeldView`] shows the files as they were then.
 //!
 //! Nothing needs to be copied for a hold. Segments are only appended to, and checkpoints and identities are replaced by
-//! new files. So a backup can copy the files slowly while the journal is in use.
+//! new files. A segment that was in a hold is never used again. So a backup can copy the files slowly while the
+//! journal is in use.
 
 use crate::checkpoint::checkpoint_name;
 use crate::filesystem::{DiskSpace, FileSystem, StoredFile};
@@ -48,6 +49,8 @@ impl<F: HoldingFileSystem> Journal<F> {
         }
         let fs = self.file_system();
         let directory = fs.make_hold(hold).map_err(|error| JournalError::io("make the hold", hold, error))?;
+        // A reader of the hold may keep its files open even after the hold was removed.
+        self.keeper.reuse.exclude_up_to(self.active_number());
         let held = self.link_all(&directory);
         if held.is_err() {
             // The first error is more useful than an error of this removal.

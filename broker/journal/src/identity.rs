@@ -4,9 +4,9 @@
 //! missing notes this here, because later starts cannot see it in the log.
 
 use crate::checkpoint::{read_file, replace_file};
+use crate::checksum::crc_around;
 use crate::encoding::Cursor;
 use crate::filesystem::FileSystem;
-use crate::record::crc_around;
 use crate::recovery::UnreadFiles;
 use crate::types::{Finding, JournalError};
 use bytes::Bytes;

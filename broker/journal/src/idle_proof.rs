@@ -15,6 +15,8 @@ const IDLE_CALL: u32 = 5;
 const BUSY_CALL: u32 = 1;
 /// The empty batch is written when [`IdleProof::quiet`] reaches this value, which takes one to two seconds.
 const ENOUGH: u32 = 10;
+/// [`IdleProof::quiet`] after about a minute.
+const LONG: u32 = 60 * IDLE_CALL;
 
 /// Measures how long nothing was written.
 #[derive(Debug, Default)]
@@ -30,6 +32,10 @@ pub(crate) struct IdleProof {
 }
 
 impl IdleProof {
+    pub(crate) fn is_long_idle(&self) -> bool {
+        self.quiet >= LONG
+    }
+
     fn is_due(&mut self, next_sequence: u64, call: u32) -> bool {
         if std::mem::replace(&mut self.seen, next_sequence) != next_sequence {
             self.quiet = 0;
@@ -51,6 +57,7 @@ impl<F: FileSystem> Journal<F> {
         self.poison();
         let is_proven = self.append_nothing()?;
         self.unpoison();
+        self.buffer.shrink();
         if is_proven {
             self.keeper.idle_proof = IdleProof { seen: self.next_sequence(), quiet: 0, proven: self.next_sequence() };
         }

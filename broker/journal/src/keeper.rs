@@ -1,10 +1,13 @@
 //! Background work of the journal, done between writes: choosing the next chore, and taking its outcome.
 
 use crate::aside::Aside;
+use crate::batch_buffer::SMALL_BATCH_BYTES;
 use crate::chore::{Chore, Done, Outcome, Sealing, Task};
 use crate::filesystem::FileSystem;
 use crate::idle_proof::IdleProof;
+use crate::open_segment::NewFile;
 use crate::relocation::Relocation;
+use crate::reuse::Reuse;
 use crate::scrub::Scrub;
 use crate::segment::segment_name;
 use crate::space::SpaceWatch;
@@ -48,6 +51,7 @@ pub(crate) struct Keeper<F: FileSystem> {
     pub(crate) space: SpaceWatch,
     pub(crate) aside: Aside,
     pub(crate) relocation: Relocation,
+    pub(crate) reuse: Reuse<F>,
     pub(crate) scrub: Scrub,
     pub(crate) idle_proof: IdleProof,
     pub(crate) news: Upkeep,
@@ -80,6 +84,7 @@ impl<F: FileSystem> Keeper<F> {
             space,
             aside: Aside::default(),
             relocation: Relocation::default(),
+            reuse: Reuse::new(),
             scrub: Scrub::default(),
             idle_proof: IdleProof::default(),
             news: Upkeep::default(),
@@ -89,12 +94,13 @@ impl<F: FileSystem> Keeper<F> {
         }
     }
 
-    pub(crate) fn take_spare(&mut self) -> Option<(u32, F::File)> {
-        self.spare.take().map(Spare::take)
+    pub(crate) fn take_spare(&mut self) -> Option<NewFile<F>> {
+        self.spare.take().map(Spare::take).map(|(number, file)| NewFile { number, file, spare_name: None })
     }
 
+    /// Whether a file for the next segment is ready.
     pub(crate) fn has_spare(&self) -> bool {
-        self.spare.is_some()
+        self.spare.is_some() || !self.space.spare_files.is_empty()
     }
 
     pub(crate) fn new_number(&mut self) -> u32 {
@@ -103,7 +109,6 @@ impl<F: FileSystem> Keeper<F> {
     }
 
     pub(crate) fn removed(&mut self, number: u32) {
-        self.aside.let_segment_go(number, !self.space.is_low());
         self.footers.remove(&number);
         self.unsealed.retain(|unsealed| unsealed.sealed.number != number);
         self.refused.retain(|sealing| sealing.number != number);
@@ -130,7 +135,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn next_task(&mut self) -> Option<Task<F>> {
-        if let Some(task) = self.spare_task() {
+        if let Some(task) = self.reclaim_task().or_else(|| self.spare_task()) {
             return Some(task);
         }
         let keeper = &mut self.keeper;
@@ -154,15 +159,12 @@ impl<F: FileSystem> Journal<F> {
 
     fn spare_task(&mut self) -> Option<Task<F>> {
         let (filled, size_bytes) = (self.active_bytes(), self.segment_bytes());
+        let are_batches_small = filled <= self.active_batches() * SMALL_BATCH_BYTES;
         let keeper = &mut self.keeper;
-        if keeper.wants_spares
-            && keeper.spare.is_none()
-            && !keeper.spare_refused
-            && filled >= spare::made_at(size_bytes)
-        {
+        if keeper.wants_spares && !keeper.has_spare() && !keeper.spare_refused && filled >= spare::made_at(size_bytes) {
             return Some(Task::Spare { number: keeper.new_number(), size_bytes });
         }
-        keeper.spare.as_ref()?.next_piece(filled, size_bytes).map(Task::Prepare)
+        keeper.spare.as_ref()?.next_piece(filled, size_bytes).filter(|_| are_batches_small).map(Task::Prepare)
     }
 
     /// Whether [`Journal::next_chore`], [`Journal::upkeep`] and [`Journal::grant`] should be called soon even if
@@ -171,12 +173,15 @@ impl<F: FileSystem> Journal<F> {
         let keeper = &self.keeper;
         let moves = keeper.relocation.is_picking() || keeper.relocation.has_bodies() || self.is_wasteful();
         let footers = !keeper.unsealed.is_empty() || !keeper.retried.is_empty();
-        moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work()
+        moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work() || keeper.reuse.has_work()
     }
 
     /// Takes the outcome of a chore. Errors are final, like those of [`Journal::write_many`].
     pub fn chore_done(&mut self, done: Done<F>) -> Result<(), JournalError> {
         self.keeper.busy = false;
+        if done.0.lacked_space() {
+            self.give_up_spare_files();
+        }
         let outcome = self.take_outcome(done.0);
         if outcome.is_err() {
             self.poison();
@@ -208,6 +213,7 @@ impl<F: FileSystem> Journal<F> {
                 }
             }
             Outcome::Prepared { written: Err(error), .. } => return Err(error),
+            Outcome::Reclaimed(reclaimed) => self.reclaimed(reclaimed?),
             Outcome::Sealed { sealing, footer_bytes } => match footer_bytes? {
                 _ if !self.older().contains_key(&sealing.number) => {}
                 0 => self.keeper.refused.push(sealing),
@@ -257,6 +263,9 @@ impl<F: FileSystem> Journal<F> {
         if let Some(space) = self.keeper.space.look(&fs) {
             (self.keeper.spare_refused, self.keeper.own_refused) = (false, false);
             self.keeper.news.space = Some(space);
+        }
+        if !self.keeper.space.has_plenty() || self.keeper.idle_proof.is_long_idle() {
+            self.give_up_spare_files();
         }
         if self.keeper.space.has_room() {
             self.keeper.retried.append(&mut self.keeper.refused);

@@ -31,13 +31,16 @@
 //!   (`relocation`).
 //! - After a failed write or sync the journal refuses everything. It retries nothing (`writer`).
 //! - A segment is removed only when no later replay can need a record in it (`accounting`).
+//! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file (`reuse`).
 //! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`hold`).
 
 mod accounting;
 mod any_reader;
 mod aside;
+mod batch_buffer;
 mod blocks;
 mod checkpoint;
+mod checksum;
 mod chore;
 pub mod conformance;
 mod encoding;
@@ -59,6 +62,7 @@ mod record;
 mod recovery;
 mod relocation;
 mod replay;
+mod reuse;
 mod runs;
 mod scan;
 mod scrub;

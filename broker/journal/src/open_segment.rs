@@ -1,11 +1,11 @@
 //! The segment that batches are written to, and how a new one begins.
 
-use crate::filesystem::{FileSystem, StoredFile};
+use crate::chore::sync_dir;
+use crate::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::footer::FooterBuilder;
 use crate::keeper::Keeper;
 use crate::reader::{JournalReader, ReadableSegment};
-use crate::segment::{SealedSegment, SegmentHeader, align_up, file_epoch, segment_name};
-use crate::space::SpaceWatch;
+use crate::segment::{SealedSegment, SegmentHeader, Stamp, align_up, file_epoch, segment_name};
 use crate::types::{JournalConfig, JournalError};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,11 +17,22 @@ pub(crate) struct Active<F: FileSystem> {
     pub number: u32,
     pub first_sequence: u64,
     pub segment: Arc<ReadableSegment<F::File>>,
+    /// See [`FileSystem::open_direct`].
+    pub direct: Option<F::File>,
+    pub stamp: Stamp,
     /// The reserved size. A batch that would exceed it goes to the next segment.
     pub size_bytes: u64,
     /// Offset of the next batch.
     pub position: u64,
     pub footer: FooterBuilder,
+}
+
+/// The file for a new segment.
+pub(crate) struct NewFile<F: FileSystem> {
+    pub number: u32,
+    pub file: F::File,
+    /// Its present name, if it is the file of a dead segment. Otherwise it has its segment's name already, durably.
+    pub spare_name: Option<String>,
 }
 
 /// Creates a file with a durable name for a segment, with space for at least `needed_bytes`. On a full disk, the file
@@ -32,7 +43,7 @@ pub(crate) fn create_file<F: FileSystem>(
     config: &JournalConfig,
     keeper: &mut Keeper<F>,
     needed_bytes: u64,
-) -> Result<(u32, F::File), JournalError> {
+) -> Result<NewFile<F>, JournalError> {
     let number = keeper.new_number();
     let name = segment_name(number);
     let block = u64::from(config.block_bytes);
@@ -45,25 +56,26 @@ pub(crate) fn create_file<F: FileSystem>(
             made => break made?,
         }
     };
-    fs.sync_dir().map_err(|error| JournalError::io("sync", "the data directory", error))?;
-    Ok((number, file))
+    sync_dir(fs)?;
+    Ok(NewFile { number, file, spare_name: None })
 }
 
-/// Turns a file with a durable name into a segment by writing and syncing its header.
+/// Turns a file into a segment by writing and syncing its header. A reused file gets its name only then.
 ///
 /// No batch is written before the header is durable. An unreadable header with a batch after it is therefore damaged. A
 /// file with neither was only created ahead of time.
 pub(crate) fn begin_segment<F: FileSystem>(
-    (fs, space): (&F, &mut SpaceWatch),
+    (fs, keeper): (&F, &mut Keeper<F>),
     config: &JournalConfig,
     reader: &JournalReader<F>,
-    (number, file): (u32, F::File),
+    NewFile { number, file, spare_name }: NewFile<F>,
     first_sequence: u64,
     older: &BTreeMap<u32, SealedSegment>,
 ) -> Result<Active<F>, JournalError> {
     let name = segment_name(number);
     let epoch = file_epoch(config.nonce, number);
     let size_bytes = file.len().map_err(|error| JournalError::io("read", &name, error))?;
+    let stamp = if keeper.reuse.is_allowed { Stamp::of(number) } else { Stamp::NONE };
     let header = SegmentHeader {
         number,
         block_bytes: config.block_bytes,
@@ -71,14 +83,22 @@ pub(crate) fn begin_segment<F: FileSystem>(
         first_sequence,
         file_bytes: size_bytes,
         older: older.values().copied().collect(),
+        stamp,
+        is_reused: spare_name.is_some(),
     };
     let bytes = header.encode();
     let write = || file.write_at(0, &bytes).map_err(|error| JournalError::io("write", &name, error));
-    space.with_room(fs, write)?;
+    keeper.space.with_room(fs, write)?;
     file.sync_data().map_err(|error| JournalError::io("sync", &name, error))?;
+    if let Some(old) = &spare_name {
+        let rename = || fs.rename(old, &name).map_err(|error| JournalError::io("rename", old, error));
+        keeper.space.with_room(fs, rename)?;
+        sync_dir(fs)?;
+    }
+    let direct = if config.block_bytes as usize >= DIRECT_ALIGNMENT { fs.open_direct(&name) } else { None };
     let segment = Arc::new(ReadableSegment { file, epoch });
     reader.insert(number, Arc::clone(&segment));
     let mut footer = FooterBuilder::default();
     footer.content(&bytes);
-    Ok(Active { number, first_sequence, segment, size_bytes, position: bytes.len() as u64, footer })
+    Ok(Active { number, first_sequence, segment, direct, stamp, size_bytes, position: bytes.len() as u64, footer })
 }

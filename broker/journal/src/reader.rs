@@ -158,8 +158,8 @@ impl<F: FileSystem> JournalReader<F> {
         self.segments.write().unwrap_or_else(PoisonError::into_inner).insert(number, segment);
     }
 
-    pub(crate) fn remove(&self, number: u32) {
-        self.segments.write().unwrap_or_else(PoisonError::into_inner).remove(&number);
+    pub(crate) fn remove(&self, number: u32) -> Option<Arc<ReadableSegment<F::File>>> {
+        self.segments.write().unwrap_or_else(PoisonError::into_inner).remove(&number)
     }
 
     pub(crate) fn segment(&self, number: u32) -> Option<Arc<ReadableSegment<F::File>>> {

@@ -7,13 +7,16 @@
 //! ```
 //! All numbers are little-endian. A crc covers everything except itself, including the payload or the list. The crc of
 //! a record also covers the record's offset in the file, which is not stored. Each file has its own epoch, a random
-//! number. Offset and epoch show whether a record or batch header belongs where it was found.
+//! number. Offset and epoch show whether a record or batch header belongs where it was found. The crc of a batch header
+//! has the [`Stamp`] of its segment.
 //!
 //! The hard states of a batch are in its list as well as in records. They are stored twice because no peer can replace
 //! a lost vote.
 
+use crate::checksum::{Summed, crc_around};
 use crate::encoding::{Cursor, put_indexes, put_varint};
 use crate::runs::Runs;
+use crate::segment::Stamp;
 use crate::types::{Corruption, GroupKey, HardState, Incarnation};
 use bytes::Bytes;
 
@@ -68,8 +71,9 @@ impl Record {
         RECORD_HEADER_BYTES + self.payload.len()
     }
 
-    /// Appends the record to `out`. The checksum fits only this offset in a file of this epoch.
-    pub(crate) fn encode(&self, epoch: u64, offset: u32, out: &mut Vec<u8>) {
+    /// Appends the record's header to `out`. The checksum fits only this offset in a file of this epoch. Returns the
+    /// payload's part in it.
+    pub(crate) fn encode_header(&self, epoch: u64, offset: u32, out: &mut Vec<u8>) -> Summed {
         let start = out.len();
         out.extend_from_slice(&RECORD_MAGIC.to_le_bytes());
         out.extend_from_slice(&[self.kind as u8, RECORD_VERSION, 0, 0, 0, 0]);
@@ -78,9 +82,10 @@ impl Record {
         for number in [epoch, self.key.group, self.key.incarnation.nonce, self.index, self.term] {
             out.extend_from_slice(&number.to_le_bytes());
         }
-        out.extend_from_slice(&self.payload);
-        let crc = crc32c::crc32c_append(crc_around(&out[start..], 4), &offset.to_le_bytes());
+        let summed = Summed::new(crc_around(&out[start..], 4), &self.payload);
+        let crc = crc32c::crc32c_append(summed.after, &offset.to_le_bytes());
         out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
+        summed
     }
 }
 
@@ -134,11 +139,6 @@ impl RecordHeader {
     }
 }
 
-/// The crc32c of `bytes` without the four bytes at `hole`.
-pub(crate) fn crc_around(bytes: &[u8], hole: usize) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&bytes[..hole]), &bytes[hole + 4..])
-}
-
 /// Counts the records of one group in a batch, so that damage can be assigned to groups.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ListedGroup {
@@ -172,6 +172,20 @@ impl ListedGroup {
             Kind::Body => {}
             _ => self.control = true,
         }
+    }
+
+    /// Adds what `later` counts, and returns true, if it is about the same group.
+    pub(crate) fn absorb(&mut self, later: &Self) -> bool {
+        if later.key != self.key {
+            return false;
+        }
+        self.records += later.records;
+        if let Some((first, last)) = later.entries {
+            self.entries = Some((self.entries.map_or(first, |(own, _)| own.min(first)), last));
+        }
+        self.hard_state = later.hard_state.or(self.hard_state);
+        self.control |= later.control;
+        true
     }
 
     fn encode(&self, out: &mut Vec<u8>) {
@@ -232,8 +246,8 @@ impl BatchHeader {
         BATCH_HEADER_BYTES + groups * LISTED_GROUP_BYTES
     }
 
-    pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = Vec::with_capacity(Self::stored_bytes(self.groups.len()));
+    pub(crate) fn encode(&self, stamp: Stamp, out: &mut Vec<u8>) {
+        let start = out.len();
         out.extend_from_slice(&BATCH_MAGIC.to_le_bytes());
         out.extend_from_slice(&[0; 4]);
         for number in [self.epoch, self.sequence, self.durable] {
@@ -243,15 +257,15 @@ impl BatchHeader {
             out.extend_from_slice(&number.to_le_bytes());
         }
         for group in &self.groups {
-            group.encode(&mut out);
+            group.encode(out);
         }
-        let crc = crc_around(&out, 4);
-        out[4..8].copy_from_slice(&crc.to_le_bytes());
-        out
+        let crc = stamp.on(crc_around(&out[start..], 4));
+        out[start + 4..start + 8].copy_from_slice(&crc.to_le_bytes());
     }
 
-    /// Returns `None` if there is no valid header at this offset, or if it has another epoch than `epoch`.
-    pub(crate) fn decode(file: &[u8], offset: usize, epoch: Option<u64>) -> Option<Self> {
+    /// Returns `None` if there is no valid header at this offset of the segment `number`, or if it has another epoch
+    /// than `epoch`.
+    pub(crate) fn decode(file: &[u8], number: u32, offset: usize, epoch: Option<u64>) -> Option<Self> {
         let bytes = file.get(offset..)?;
         let mut cursor = Cursor(bytes);
         if cursor.u32()? != BATCH_MAGIC {
@@ -272,7 +286,8 @@ impl BatchHeader {
             return None;
         }
         let whole = bytes.get(..BATCH_HEADER_BYTES.checked_add(groups.checked_mul(LISTED_GROUP_BYTES)?)?)?;
-        if crc_around(whole, 4) != crc {
+        let unstamped = crc_around(whole, 4);
+        if crc != unstamped && crc != Stamp::of(number).on(unstamped) {
             return None;
         }
         let groups = (0..groups).map(|_| ListedGroup::decode(&mut cursor)).collect::<Option<_>>()?;

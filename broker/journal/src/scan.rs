@@ -6,6 +6,9 @@ use crate::types::{GroupKey, Location};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
+/// A torn write is looked for in this many bytes behind the last batch of a reused file.
+const TRACE_BYTES: usize = 1 << 20;
+
 pub(crate) struct ScanPlan {
     pub number: u32,
     pub epoch: u64,
@@ -49,8 +52,6 @@ pub(crate) struct ScanEnd {
     pub cut: u64,
     /// The last batch, even if it is lost; `first_sequence - 1` if there is none.
     pub last_sequence: u64,
-    /// There are bytes other than zeros behind `cut`, as after a torn write.
-    pub torn: bool,
 }
 
 /// Passes each batch and gap of the segment to `sink`.
@@ -58,10 +59,20 @@ pub(crate) fn scan(plan: &ScanPlan, file: &Bytes, sink: &mut dyn FnMut(Scanned))
     Scanner { plan, file }.run(sink)
 }
 
+/// Whether a torn write has left something behind the last batch, which ends at `cut`. This decides only what is
+/// reported. Behind the batches of a reused file, old bytes are normal, and only the segment's own epoch counts.
+pub(crate) fn is_torn(file: &[u8], cut: u64, epoch: u64, may_be_reused: bool) -> bool {
+    let rest = file.get(cut as usize..).unwrap_or_default();
+    match may_be_reused {
+        true => rest.windows(8).take(TRACE_BYTES).any(|bytes| bytes == epoch.to_le_bytes()),
+        false => rest.iter().any(|byte| *byte != 0),
+    }
+}
+
 /// Returns epoch and sequence of the first valid batch. Used if the segment's header is damaged.
-pub(crate) fn find_first_batch(file: &[u8], block_bytes: u32) -> Option<(u64, u64)> {
+pub(crate) fn find_first_batch(file: &[u8], number: u32, block_bytes: u32) -> Option<(u64, u64)> {
     blocks(file, 0, block_bytes)
-        .find_map(|offset| BatchHeader::decode(file, offset, None))
+        .find_map(|offset| BatchHeader::decode(file, number, offset, None))
         .map(|header| (header.epoch, header.sequence))
 }
 
@@ -83,9 +94,8 @@ impl Scanner<'_> {
             None => self.find_from(0, expected).map_or(self.file.len() as u64, |header| u64::from(header.offset)),
         };
         let mut cut = position;
-        let mut torn = false;
         while !self.past_last(expected) {
-            let header = BatchHeader::decode(self.file, position as usize, Some(plan.epoch))
+            let header = BatchHeader::decode(self.file, plan.number, position as usize, Some(plan.epoch))
                 .filter(|header| header.sequence == expected);
             let batch = header.as_ref().and_then(|header| self.read_batch(header));
             match (batch, header) {
@@ -105,13 +115,10 @@ impl Scanner<'_> {
                     position = u64::from(next.offset);
                     expected = next.sequence;
                 }
-                _ => {
-                    torn = self.file.get(position as usize..).is_some_and(|rest| rest.iter().any(|byte| *byte != 0));
-                    break;
-                }
+                _ => break,
             }
         }
-        ScanEnd { cut, last_sequence: expected - 1, torn }
+        ScanEnd { cut, last_sequence: expected - 1 }
     }
 
     fn past_last(&self, sequence: u64) -> bool {
@@ -136,7 +143,7 @@ impl Scanner<'_> {
     /// Returns the first valid batch header at or after `from` with at least this sequence.
     fn find_from(&self, from: u64, sequence: u64) -> Option<BatchHeader> {
         blocks(self.file, from, self.plan.block_bytes)
-            .filter_map(|offset| BatchHeader::decode(self.file, offset, Some(self.plan.epoch)))
+            .filter_map(|offset| BatchHeader::decode(self.file, self.plan.number, offset, Some(self.plan.epoch)))
             .find(|header| header.sequence >= sequence)
     }
 

@@ -157,6 +157,7 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn report_damage(&mut self, number: u32, what: String, records: Vec<BadRecord>) {
+        self.keeper.reuse.exclude_up_to(number);
         let file = segment_name(number);
         for bad in records {
             let BadRecord { kind, key, index, location } = bad;

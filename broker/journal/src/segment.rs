@@ -3,12 +3,16 @@
 //! The list says which older files must exist, and how far each is valid. A missing or truncated file is therefore
 //! noticed. A removed file that comes back after a power loss is not replayed.
 
+use crate::checksum::crc_around;
 use crate::encoding::Cursor;
-use crate::record::crc_around;
 use crate::types::JournalError;
 
 const MAGIC: [u8; 8] = *b"HFSEGMNT";
 const VERSION: u16 = 2;
+/// The version of segments with a [`Stamp`].
+const STAMPED_VERSION: u16 = 3;
+/// A flag in the header: see [`SegmentHeader::is_reused`].
+const REUSED: u16 = 1;
 const FIXED_BYTES: usize = 56;
 const LISTED_BYTES: usize = 40;
 
@@ -33,6 +37,25 @@ pub(crate) fn align_up(bytes: u64, block: u64) -> u64 {
     bytes.div_ceil(block) * block
 }
 
+/// Binds the batch headers of a segment to its number, by changing their checksums. They are not valid in a later
+/// segment that uses the same file.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Stamp(u32);
+
+impl Stamp {
+    /// For segments that builds without stamps must be able to read.
+    pub(crate) const NONE: Self = Self(0);
+
+    /// Different numbers have different stamps, since the factor is odd.
+    pub(crate) fn of(number: u32) -> Self {
+        Self(number.wrapping_mul(0x9e37_79b1))
+    }
+
+    pub(crate) fn on(self, crc: u32) -> u32 {
+        crc ^ self.0
+    }
+}
+
 /// An older segment, as a newer header lists it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct SealedSegment {
@@ -55,6 +78,9 @@ pub(crate) struct SegmentHeader {
     /// The reserved size. The open segment's file is never shorter, unless somebody else truncated it.
     pub file_bytes: u64,
     pub older: Vec<SealedSegment>,
+    pub stamp: Stamp,
+    /// The file was another segment before. Behind the last batch there are old bytes instead of zeros.
+    pub is_reused: bool,
 }
 
 impl SegmentHeader {
@@ -75,8 +101,9 @@ impl SegmentHeader {
         out.extend_from_slice(&MAGIC);
         out.extend_from_slice(&[0; 4]);
         out.extend_from_slice(&(bytes as u32).to_le_bytes());
-        out.extend_from_slice(&VERSION.to_le_bytes());
-        out.extend_from_slice(&[0; 2]);
+        let version = if self.stamp == Stamp::NONE { VERSION } else { STAMPED_VERSION };
+        out.extend_from_slice(&version.to_le_bytes());
+        out.extend_from_slice(&if self.is_reused { REUSED } else { 0 }.to_le_bytes());
         for number in [self.block_bytes, self.number, self.older.len() as u32] {
             out.extend_from_slice(&number.to_le_bytes());
         }
@@ -99,10 +126,11 @@ impl SegmentHeader {
     /// Returns `None` if the header is damaged, and an error if it has a later format.
     pub(crate) fn decode(file: &[u8], name: &str) -> Result<Option<Self>, JournalError> {
         let Some((version, header)) = Self::parse(file) else { return Ok(None) };
-        if version != VERSION {
-            return Err(JournalError::UnknownVersion { file: name.to_owned(), version, known: VERSION });
+        if version != VERSION && version != STAMPED_VERSION {
+            return Err(JournalError::UnknownVersion { file: name.to_owned(), version, known: STAMPED_VERSION });
         }
-        Ok(header)
+        // A disk that loses a write shows the header that the file had before it was used again.
+        Ok(header.filter(|header| header.stamp == Stamp::NONE || segment_number(name) == Some(header.number)))
     }
 
     /// Returns the version, and the header if this program knows the version. Returns `None` if the checksum is wrong.
@@ -115,11 +143,11 @@ impl SegmentHeader {
             return None;
         }
         let version = cursor.u16()?;
-        cursor.u16()?;
-        Some((version, Self::parse_body(&mut cursor)))
+        Some((version, Self::parse_body(&mut cursor, version)))
     }
 
-    fn parse_body(cursor: &mut Cursor<'_>) -> Option<Self> {
+    fn parse_body(cursor: &mut Cursor<'_>, version: u16) -> Option<Self> {
+        let is_reused = cursor.u16()? & REUSED != 0;
         let block_bytes = cursor.u32()?;
         let number = cursor.u32()?;
         let count = cursor.u32()?;
@@ -137,6 +165,8 @@ impl SegmentHeader {
                 proven: cursor.u64()?,
             });
         }
-        block_bytes.is_power_of_two().then_some(Self { number, block_bytes, epoch, first_sequence, file_bytes, older })
+        let stamp = if version == VERSION { Stamp::NONE } else { Stamp::of(number) };
+        let header = Self { number, block_bytes, epoch, first_sequence, file_bytes, older, stamp, is_reused };
+        block_bytes.is_power_of_two().then_some(header)
     }
 }

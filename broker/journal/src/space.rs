@@ -1,5 +1,6 @@
 //! The free space of the disk, and the reserve.
 
+use crate::chore;
 use crate::filesystem::{DiskSpace, FileSystem};
 use crate::types::{JournalConfig, JournalError, Space};
 use std::io;
@@ -30,6 +31,9 @@ pub(crate) struct SpaceWatch {
     low: bool,
     reported: Option<Space>,
     seen: DiskSpace,
+    /// Files of dead segments that wait to be used again ([`crate::reuse`]). They count as free space, since they are
+    /// removed as soon as space is needed.
+    pub(crate) spare_files: Vec<String>,
 }
 
 impl SpaceWatch {
@@ -65,6 +69,8 @@ impl SpaceWatch {
         // `low` ends only some way above the threshold, so that it does not flap.
         let enough = if self.low { self.low_bytes + self.low_bytes / 4 } else { self.low_bytes };
         self.low = free_bytes < enough || !self.has_reserve;
+        let spare_files = if self.has_plenty() { self.spare_files.len() as u64 } else { 0 };
+        let free_bytes = free_bytes + spare_files * self.segment_bytes;
         let space = Space {
             total_bytes: self.seen.total_bytes,
             free_bytes,
@@ -92,6 +98,11 @@ impl SpaceWatch {
         self.low
     }
 
+    /// Whether the disk is far enough from being full to keep [`Self::spare_files`].
+    pub(crate) fn has_plenty(&self) -> bool {
+        !self.low && self.seen.free_bytes >= self.low_bytes.saturating_mul(2).saturating_add(self.segment_bytes)
+    }
+
     /// Whether there is enough space to retry operations that failed for lack of space.
     pub(crate) fn has_room(&self) -> bool {
         self.seen.free_bytes >= self.low_bytes.max(1)
@@ -117,13 +128,20 @@ impl SpaceWatch {
         self.reserve_bytes
     }
 
-    /// Calls `write`. If the disk is full, removes the reserve and calls `write` again.
+    /// Calls `write`. If the disk is full, removes the spare files and then the reserve, and calls `write` again.
     pub(crate) fn with_room<F: FileSystem, T>(
         &mut self,
         fs: &F,
         write: impl Fn() -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
-        match write() {
+        let mut written = write();
+        if matches!(written, Err(JournalError::NoSpace { .. })) && !self.spare_files.is_empty() {
+            // The next start removes and reports a file that stays.
+            self.spare_files.drain(..).for_each(|name| drop(chore::remove(fs, &name)));
+            chore::sync_dir(fs)?;
+            written = write();
+        }
+        match written {
             Err(error @ JournalError::NoSpace { .. }) => {
                 if !self.spend_reserve(fs)? {
                     return Err(error);

@@ -1,7 +1,9 @@
 //! The next segment's file, created ahead of time and filled with zeros while the open segment fills.
 //!
 //! A sync is more than twice as fast if its blocks were written before, because the file system then changes no
-//! metadata of its own. Reserving the blocks is not enough.
+//! metadata of its own. Reserving the blocks is not enough. The zeros are left out while batches are large, since they
+//! would double what is written for a small gain. No file is created if that of a dead segment is at hand
+//! ([`crate::reuse`]).
 
 use crate::chore::sync_dir;
 use crate::filesystem::{FileSystem, StoredFile};

@@ -93,12 +93,15 @@ pub enum Op {
     /// Requests the checkpoint that a start would find for the group after this batch. [`Upkeep::read_back`] returns it
     /// later. Not stored.
     ReadBack { key: GroupKey },
+    /// Allows the journal to use the files of dead segments again, until it is closed. Segments then have a format that
+    /// builds before machine version 9 refuse. Not stored.
+    ReuseSegments,
     /// Replaces the member's identity. Ends [`Recovered::forgetful`].
     Identity(Bytes),
 }
 
 impl Op {
-    /// `None` for [`Op::Identity`] and [`Op::MovesTaken`].
+    /// `None` for operations that are not about one group.
     pub fn key(&self) -> Option<GroupKey> {
         match self {
             Op::Entry { key, .. }
@@ -112,7 +115,7 @@ impl Op {
             | Op::Repaired { key }
             | Op::ReadBack { key }
             | Op::Destroy { key } => Some(*key),
-            Op::Identity(_) | Op::MovesTaken { .. } => None,
+            Op::Identity(_) | Op::MovesTaken { .. } | Op::ReuseSegments => None,
         }
     }
 }
@@ -202,7 +205,7 @@ pub struct Damage {
 pub struct Space {
     /// Size of the file system.
     pub total_bytes: u64,
-    /// Available to this process, without the reserve.
+    /// Available to this process, without the reserve. Includes the files that wait to be used again.
     pub free_bytes: u64,
     /// [`JournalConfig::low_space_bytes`].
     pub limit_bytes: u64,

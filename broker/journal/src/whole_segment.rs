@@ -59,7 +59,8 @@ impl<T: StoredFile> WholeSegment<T> {
     /// offset of the next write.
     ///
     /// Each write is durable before the next one begins. If the block at `next` is readable and empty, no durable batch
-    /// can follow it. Any other contents from `next` on may be damaged batches, and no block is dropped.
+    /// can follow it. Any other contents from `next` on may be damaged batches, and no block is dropped. This
+    /// includes the old contents of a reused file.
     pub(crate) fn leave_out_unwritten(&mut self, next: u64) -> usize {
         let is_unwritten = || {
             let is_read = !self.unreadable.iter().any(|block| block.contains(&next));

@@ -1,6 +1,7 @@
 //! Writes batches, each with one write and one sync.
 
 use crate::accounting::Accounting;
+use crate::batch_buffer::BatchBuffer;
 use crate::checkpoint::{self, checkpoint_name};
 use crate::chore;
 use crate::filesystem::{FileSystem, StoredFile};
@@ -25,13 +26,13 @@ use crate::types::{
 use crate::unnamed::Unnamed;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
 use std::sync::Arc;
 
 /// The largest batch. The limit is needed because locations have 32-bit offsets, and a segment may exceed its size by
 /// one batch.
 const MAX_BATCH_BYTES: u64 = 1 << 30;
-/// A buffer that has grown larger than this is freed after the write.
-const KEPT_BUFFER_BYTES: usize = 8 << 20;
+
 /// The log of one member, open for writing. One thread owns it. [`JournalReader`]s can be used on any thread.
 pub struct Journal<F: FileSystem> {
     fs: F,
@@ -42,7 +43,9 @@ pub struct Journal<F: FileSystem> {
     older: BTreeMap<u32, SealedSegment>,
     next_sequence: u64,
     identity_changes: u64,
-    buffer: Vec<u8>,
+    pub(crate) buffer: BatchBuffer,
+    /// The list in the last batch header, kept for its allocation.
+    listed: Vec<ListedGroup>,
     poisoned: bool,
     pub(crate) keeper: Keeper<F>,
 }
@@ -100,7 +103,7 @@ impl<F: FileSystem> Journal<F> {
         keeper.aside.keep(resume.unnamed, resume.unread);
         let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
         let file = create_file(&fs, &config, &mut keeper, needed_bytes)?;
-        let active = begin_segment((&fs, &mut keeper.space), &config, &reader, file, next_sequence, &older)?;
+        let active = begin_segment((&fs, &mut keeper), &config, &reader, file, next_sequence, &older)?;
         Ok(Self {
             fs,
             config,
@@ -110,7 +113,8 @@ impl<F: FileSystem> Journal<F> {
             older,
             next_sequence,
             identity_changes: resume.identity_changes,
-            buffer: Vec::new(),
+            buffer: BatchBuffer::default(),
+            listed: Vec::new(),
             poisoned: false,
             keeper,
         })
@@ -137,8 +141,10 @@ impl<F: FileSystem> Journal<F> {
         let plan = self.plan(batches)?;
         self.note_aside(batches);
         for op in batches.iter().flat_map(|batch| &batch.ops) {
-            if let Op::MovesTaken { id } = op {
-                self.moves_taken(*id);
+            match op {
+                Op::MovesTaken { id } => self.moves_taken(*id),
+                Op::ReuseSegments => self.allow_reuse(),
+                _ => {}
             }
         }
         self.poisoned = true;
@@ -164,7 +170,8 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
-        let mut plan = Plan::default();
+        let records = Vec::with_capacity(batches.iter().map(|batch| batch.ops.len()).sum());
+        let mut plan = Plan { records, ..Plan::default() };
         let mut marks: BTreeMap<GroupKey, Mark> = BTreeMap::new();
         let mut bodies = KeptBodies::new(batches, &self.accounting);
         for op in batches.iter().flat_map(|batch| &batch.ops) {
@@ -266,14 +273,12 @@ impl<F: FileSystem> Journal<F> {
         // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
         // never end.
         self.keeper.relocation.earn(asked_bytes);
-        if self.buffer.capacity() > KEPT_BUFFER_BYTES {
-            self.buffer = Vec::new();
-        }
         for number in going {
-            self.reader.remove(number);
+            let segment = self.reader.remove(number);
             self.older.remove(&number);
             self.accounting.removed(number);
             self.keeper.removed(number);
+            self.segment_died(number, segment);
         }
         Ok(locations)
     }
@@ -308,45 +313,41 @@ impl<F: FileSystem> Journal<F> {
 
     /// Writes the buffer to the end of the open segment, and syncs.
     fn write_buffer(&mut self) -> Result<(), JournalError> {
-        let name = segment_name(self.active.number);
-        let Self { fs, keeper, active: Active { segment, position, .. }, buffer, .. } = self;
-        let file = &segment.file;
+        let Self { fs, keeper, active: Active { number, segment, direct, position, footer, .. }, buffer, .. } = self;
+        let failed = |operation, error| JournalError::io(operation, &segment_name(*number), error);
         // No part of this batch was synced, so the write can be repeated after space was freed.
-        let write = || file.write_at(*position, buffer).map_err(|error| JournalError::io("write", &name, error));
+        let write = || buffer.write(&segment.file, direct.as_ref(), *position).map_err(|error| failed("write", error));
         keeper.space.with_room(fs, write)?;
-        file.sync_data().map_err(|error| JournalError::io("sync", &name, error))?;
-        self.active.footer.content(&self.buffer);
-        self.active.position += self.buffer.len() as u64;
+        segment.file.sync_data().map_err(|error| failed("sync", error))?;
+        *position += buffer.written(footer);
         self.next_sequence += 1;
         Ok(())
     }
 
-    /// Encodes a batch into the buffer, padded to whole blocks.
+    /// Encodes a batch into the buffer.
     fn encode(&mut self, records: &[Record]) -> Vec<Location> {
-        let mut groups: BTreeMap<GroupKey, ListedGroup> = BTreeMap::new();
-        for record in records {
-            groups.entry(record.key).or_insert_with(|| ListedGroup::new(record.key)).add(record);
+        let mut groups = std::mem::take(&mut self.listed);
+        groups.clear();
+        for run in records.chunk_by(|one, next| one.key == next.key) {
+            let mut listed = ListedGroup::new(run[0].key);
+            run.iter().for_each(|record| listed.add(record));
+            groups.push(listed);
         }
-        let epoch = self.active.segment.epoch;
+        // The sort is stable, so the runs of a group stay in their order.
+        groups.sort_by_key(|listed| listed.key);
+        groups.dedup_by(|later, listed| listed.absorb(later));
         let header = BatchHeader {
-            epoch,
+            epoch: self.active.segment.epoch,
             sequence: self.next_sequence,
             durable: self.next_sequence - 1,
             records_bytes: records_bytes(records) as u32,
             records: records.len() as u32,
             offset: self.active.position as u32,
-            groups: groups.into_values().collect(),
+            groups,
         };
-        self.buffer.clear();
-        self.buffer.extend_from_slice(&header.encode());
-        let mut locations = Vec::with_capacity(records.len());
-        for record in records {
-            let offset = (self.active.position + self.buffer.len() as u64) as u32;
-            locations.push(Location { segment: self.active.number, offset, len: record.payload.len() as u32 });
-            record.encode(epoch, offset, &mut self.buffer);
-        }
-        let whole = align_up(self.buffer.len() as u64, u64::from(self.config.block_bytes));
-        self.buffer.resize(whole as usize, 0);
+        let segment = (self.active.number, self.active.stamp);
+        let locations = self.buffer.encode(&header, records, segment, self.config.block_bytes);
+        self.listed = header.groups;
         locations
     }
 
@@ -363,9 +364,10 @@ impl<F: FileSystem> Journal<F> {
             last_sequence,
             proven: last_sequence,
         };
-        let file = match self.keeper.take_spare() {
+        let file = match self.keeper.take_spare().or_else(|| self.take_spare_file()) {
             Some(spare) => spare,
             None => {
+                self.give_up_spare_files();
                 self.remove_gone();
                 let header_bytes = SegmentHeader::bytes_for(self.older.len() + 1, self.config.block_bytes);
                 create_file(&self.fs, &self.config, &mut self.keeper, header_bytes + batch_bytes)?
@@ -375,15 +377,18 @@ impl<F: FileSystem> Journal<F> {
         if !is_fresh {
             self.older.insert(sealed.number, sealed);
         }
-        let (number, room) = (file.0, (&self.fs, &mut self.keeper.space));
+        let (number, spare_name, room) = (file.number, file.spare_name.clone(), (&self.fs, &mut self.keeper));
         let begun = begin_segment(room, &self.config, &self.reader, file, self.next_sequence, &self.older);
         if begun.is_err() {
             self.older.remove(&sealed.number);
             // Remove the new file, because its header may have reached the disk despite the error. A start would then
             // take it for the newest segment, and ignore later writes to the present one. If the removal fails, there
             // must be no later writes: return `Io`, since the journal can continue after `NoSpace`.
-            let file = segment_name(number);
-            self.fs.remove(&file).map_err(|source| JournalError::Io { operation: "remove", file, source })?;
+            for file in spare_name.into_iter().chain([segment_name(number)]) {
+                if let Some(source) = self.fs.remove(&file).err().filter(|error| error.kind() != ErrorKind::NotFound) {
+                    return Err(JournalError::Io { operation: "remove", file, source });
+                }
+            }
             self.sync_dir()?;
         }
         let next = begun?;
@@ -435,6 +440,11 @@ impl<F: FileSystem> Journal<F> {
 
     pub(crate) fn active_bytes(&self) -> u64 {
         self.active.position
+    }
+
+    /// The number of batches in the open segment.
+    pub(crate) fn active_batches(&self) -> u64 {
+        self.next_sequence - self.active.first_sequence
     }
 
     /// Reserved bytes that are left in the open segment.
@@ -500,13 +510,17 @@ fn record_of(op: &Op) -> Option<Record> {
         | Op::Compact { .. }
         | Op::Identity(_)
         | Op::ReadBack { .. }
+        | Op::ReuseSegments
         | Op::MovesTaken { .. } => return None,
     })
 }
 
 /// Whether the operation has a record of its own in the batch.
 fn has_record(op: &Op) -> bool {
-    !matches!(op, Op::CheckpointAside { .. } | Op::Identity(_) | Op::MovesTaken { .. } | Op::ReadBack { .. })
+    !matches!(
+        op,
+        Op::CheckpointAside { .. } | Op::Identity(_) | Op::MovesTaken { .. } | Op::ReadBack { .. } | Op::ReuseSegments
+    )
 }
 
 /// Matches locations to the operations that they came from. The batch has one record for each operation with
@@ -518,6 +532,9 @@ fn report(batches: &[Batch], locations: &[Location]) -> Vec<Written> {
         let mut written = Written { batch: batch.id, ..Written::default() };
         for op in batch.ops.iter().filter(|op| has_record(op)) {
             let Some(location) = locations.next().copied() else { break };
+            if written.records.is_empty() && matches!(op, Op::Entry { .. } | Op::Body { .. }) {
+                written.records.reserve(batch.ops.len());
+            }
             match op {
                 Op::Entry { key, index, term, .. } => {
                     written.records.push(WrittenRecord { key: *key, index: *index, term: *term, body: false, location })

@@ -73,6 +73,10 @@ struct State {
     is_cold: bool,
     cold_reads: u64,
     holds: BTreeSet<String>,
+    /// A planted bug: a file with several names counts as private.
+    hides_links: bool,
+    /// The number of files that have become a segment for the second time.
+    reused: u64,
 }
 
 /// One member's directory, or the directory of one of its holds. Clones are the same directory.
@@ -130,6 +134,17 @@ impl SimDisk {
     /// Plants a bug: the caller repeats a failed sync.
     pub fn retry_syncs(&self) {
         self.lock().retries_syncs = true;
+    }
+
+    /// Plants a bug: the journal does not see that a hold links to a file.
+    pub fn hide_links(&self) {
+        self.lock().hides_links = true;
+    }
+
+    /// How often the file of a dead segment was used again.
+    #[must_use]
+    pub fn reused_segments(&self) -> u64 {
+        self.lock().reused
     }
 
     /// Makes the next `count` reads fail (EIO).
@@ -332,6 +347,10 @@ impl FileSystem for SimDisk {
         Ok(SimFile { disk: self.clone(), inode })
     }
 
+    fn open_direct(&self, name: &str) -> Option<SimFile> {
+        self.open(name).ok()
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         let state = self.lock();
         let here = state.names.keys().filter(|name| directory_of(name) == self.directory);
@@ -352,6 +371,7 @@ impl FileSystem for SimDisk {
         let mut state = self.lock();
         state.spend()?;
         state.find(from)?;
+        state.reused += u64::from(from.starts_with("spare"));
         state.change(NameChange::Rename { from: from.to_owned(), to: to.to_owned() });
         Ok(())
     }
@@ -432,6 +452,11 @@ impl StoredFile for SimFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.disk.lock().inode(self.inode)?.bytes.len() as u64)
+    }
+
+    fn is_private(&self) -> bool {
+        let state = self.disk.lock();
+        state.hides_links || state.names.values().filter(|inode| **inode == self.inode).count() == 1
     }
 
     fn set_len(&self, size_bytes: u64) -> io::Result<()> {

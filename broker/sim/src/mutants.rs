@@ -57,6 +57,8 @@ pub enum Mutation {
     BacklogWithoutLimit,
     /// The write of a page replaces another page of the same number.
     PageOverwritten,
+    /// The file of a dead segment is used again although the hold of a backup links to it.
+    HeldSegmentReused,
     /// A replica that has voted votes again in the same term (Raft §5.2).
     #[cfg(feature = "mutants")]
     VoteReused,
@@ -251,6 +253,7 @@ impl Mutation {
         Self::ArchivedBeforePage,
         Self::BacklogWithoutLimit,
         Self::PageOverwritten,
+        Self::HeldSegmentReused,
         #[cfg(feature = "mutants")]
         Self::VoteReused,
         #[cfg(feature = "mutants")]
@@ -374,6 +377,7 @@ impl Mutation {
     #[must_use]
     pub fn drawn(self) -> Option<Drawn> {
         match self {
+            Self::HeldSegmentReused => Some(Drawn::Backups),
             #[cfg(feature = "mutants")]
             Self::LateReportAccepted | Self::VoteReused => Some(Drawn::Replicas),
             #[cfg(feature = "mutants")]
@@ -541,6 +545,9 @@ pub fn plant(mutation: Option<Mutation>) {
 pub fn at_disk(mutation: Option<Mutation>, disk: &SimDisk) {
     if mutation == Some(Mutation::FailedSyncRetried) {
         disk.retry_syncs();
+    }
+    if mutation == Some(Mutation::HeldSegmentReused) {
+        disk.hide_links();
     }
 }
 

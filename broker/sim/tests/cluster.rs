@@ -126,4 +126,8 @@ fn an_old_unacked_message_does_not_pin_the_log_of_any_member() {
             assert!(used <= most, "{}: {used} bytes on the disk for {bytes} live ones, at most {most}", process.name);
         }
     }
+    for process in &world.processes {
+        let reused = process.disk.reused_segments();
+        assert!(reused > u64::from(SEGMENTS) / 2, "{} has used {reused} files again", process.name);
+    }
 }

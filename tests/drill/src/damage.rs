@@ -125,7 +125,8 @@ fn find_batches(bytes: &[u8]) -> Vec<Range<usize>> {
     let mut found = Vec::new();
     let mut at = 0;
     while let Some(header) = bytes.get(at..at + BATCH_HEADER_BYTES) {
-        if !header.starts_with(BATCH_MAGIC) {
+        // A file that is used again still has batches with the epoch of an older segment.
+        if !header.starts_with(BATCH_MAGIC) || header[8..16] != bytes[32..40] {
             at += BLOCK;
             continue;
         }

@@ -35,6 +35,8 @@ pub(crate) struct Cx {
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
+    /// The journal was told that it may use the files of dead segments again.
+    pub(crate) reuses_segments: bool,
 }
 
 impl Cx {
@@ -51,6 +53,7 @@ impl Cx {
             rates: Rates::default(),
             started: now,
             still_ms: Meter::default(),
+            reuses_segments: false,
         }
     }
 

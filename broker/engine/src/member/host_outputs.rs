@@ -1,7 +1,9 @@
 //! Passes the outputs of the replicas to the parts that handle them.
 
+use holdfast_journal::{Batch, Op};
 use holdfast_queue::AnyEffect;
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::{Machine, MachineVersion};
 use holdfast_replica::HostOutput;
 
 use crate::cluster::workers::{Made, Shape, lane};
@@ -29,12 +31,22 @@ impl Member {
         }
     }
 
+    /// Hands a batch to the journal. The first one at machine version 9 allows the format of reused segments.
+    fn write(&mut self, mut batch: Batch) {
+        let has_version = || self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::LINKS);
+        if !self.cx.reuses_segments && has_version() {
+            self.cx.reuses_segments = true;
+            batch.ops.push(Op::ReuseSegments);
+        }
+        self.cx.write(batch);
+    }
+
     fn host_output(&mut self, output: HostOutput<AnyEffect>) {
         match output {
             HostOutput::Send { to, envelope } => {
                 self.cluster.send_envelope(to, envelope.encode(), Shape::Message(lane(&envelope)), &mut self.cx);
             }
-            HostOutput::Write(batch) => self.cx.write(batch),
+            HostOutput::Write(batch) => self.write(batch),
             HostOutput::Encode(encoding) => self.cx.outputs.push_back(Output::Encode(encoding)),
             HostOutput::Applied { group, index, leading, effects, .. } => self.applied(group, index, leading, effects),
             HostOutput::LeaderChanged { group, term, me_leading, .. } => self.leader_changed(group, term, me_leading),

@@ -6,7 +6,7 @@ use crate::filesystem::{FileSystem, StoredFile};
 use crate::footer::{Footer, FooterBuilder};
 use crate::reader::ReadableSegment;
 use crate::record::{Kind, indexes_of};
-use crate::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, scan};
+use crate::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn, scan};
 use crate::segment::{SealedSegment, SegmentHeader, segment_name};
 use crate::types::JournalError;
 use crate::whole_segment::WholeSegment;
@@ -21,6 +21,8 @@ pub(super) struct Newest {
     pub(super) first_sequence: u64,
     pub(super) scanned: Vec<Scanned>,
     end: ScanEnd,
+    /// A torn write has left something behind the last batch.
+    is_torn: bool,
     pub(super) file_bytes: u64,
     /// End of the last unreadable block that may have had contents.
     unreadable_end: u64,
@@ -60,7 +62,7 @@ impl<F: FileSystem> Recovery<F> {
             let header = SegmentHeader::decode(&whole.bytes, &name)?;
             let first = match &header {
                 Some(header) => Some((header.epoch, header.first_sequence)),
-                None => find_first_batch(&whole.bytes, self.config.block_bytes),
+                None => find_first_batch(&whole.bytes, number, self.config.block_bytes),
             };
             let Some((epoch, first_sequence)) = first else {
                 self.take_unfinished(name, whole);
@@ -90,6 +92,7 @@ impl<F: FileSystem> Recovery<F> {
                 Footer::load(&file, end.cut as u32).is_some_and(|found| (found.number, found.epoch) == (number, epoch));
             self.segments.insert(number, Arc::new(ReadableSegment { file, epoch }));
             let made_bytes = header.as_ref().map_or(0, |header| header.file_bytes);
+            let is_torn = is_torn(&bytes, end.cut, epoch, header.as_ref().is_none_or(|header| header.is_reused));
             let older = header.map(|header| header.older);
             let file_bytes = bytes.len() as u64;
             return Ok(Some(Newest {
@@ -98,6 +101,7 @@ impl<F: FileSystem> Recovery<F> {
                 first_sequence,
                 scanned,
                 end,
+                is_torn,
                 file_bytes,
                 unreadable_end,
                 made_bytes,
@@ -153,7 +157,7 @@ impl<F: FileSystem> Recovery<F> {
         // torn write.
         let is_read = newest.unreadable_end <= newest.end.cut;
         let Newest { number, epoch, first_sequence, scanned, end, file_bytes, footer, was_sealed, .. } = newest;
-        if end.torn && lost.is_none() {
+        if newest.is_torn && lost.is_none() {
             let what = format!("the last write was torn; the log is truncated at byte {} of {file_bytes}", end.cut);
             self.find(&name, &what);
         }

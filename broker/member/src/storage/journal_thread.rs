@@ -381,6 +381,7 @@ fn size_bytes(batch: &Batch) -> u64 {
         | Op::Repaired { .. }
         | Op::Destroy { .. }
         | Op::ReadBack { .. }
+        | Op::ReuseSegments
         | Op::MovesTaken { .. } => 0,
     };
     batch.ops.iter().map(|each| op(each) as u64 + 64).sum()

@@ -3,14 +3,17 @@
 
 use std::fs::File;
 use std::io;
-use std::sync::Arc;
-use std::time::Instant;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use holdfast_journal::{DiskSpace, FileSystem, HoldingFileSystem, RealFileSystem, StoredFile};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 use crate::storage::read_retries::ReadRetries;
+
+/// The journal asks for the free space after each write. An answer is used this long, unless files are made or removed.
+const SPACE_IS_KNOWN: Duration = Duration::from_millis(50);
 
 /// Counters of disk operations. Clones share them.
 #[derive(Clone)]
@@ -39,6 +42,8 @@ pub struct MeasuredFiles {
     files: RealFileSystem,
     meter: Arc<DiskMeter>,
     retries: Arc<ReadRetries>,
+    /// The free space, and when it was measured.
+    space: Arc<Mutex<Option<(DiskSpace, Instant)>>>,
 }
 
 pub struct MeasuredFile {
@@ -50,12 +55,22 @@ pub struct MeasuredFile {
 impl MeasuredFiles {
     /// Counts in `meter`, and repeats failed reads until [`MeasuredFiles::started`].
     pub fn new(files: RealFileSystem, meter: DiskMeter) -> Self {
-        Self { files, meter: Arc::new(meter), retries: Arc::default() }
+        Self { files, meter: Arc::new(meter), retries: Arc::default(), space: Arc::default() }
     }
 
     /// Call this once the member has started. From then on, failed reads are not repeated.
     pub fn started(&self) {
         self.retries.end();
+    }
+
+    fn known_space(&self) -> MutexGuard<'_, Option<(DiskSpace, Instant)>> {
+        self.space.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Passes on the result of a call that has changed the free space.
+    fn space_changed<T>(&self, result: T) -> T {
+        *self.known_space() = None;
+        result
     }
 
     fn measured(&self, file: File) -> MeasuredFile {
@@ -74,11 +89,11 @@ impl FileSystem for MeasuredFiles {
     type File = MeasuredFile;
 
     fn create(&self, name: &str, size_bytes: u64) -> io::Result<MeasuredFile> {
-        self.files.create(name, size_bytes).map(|file| self.measured(file))
+        self.space_changed(self.files.create(name, size_bytes)).map(|file| self.measured(file))
     }
 
     fn reserve(&self, name: &str, size_bytes: u64) -> io::Result<()> {
-        self.files.reserve(name, size_bytes)
+        self.space_changed(self.files.reserve(name, size_bytes))
     }
 
     fn is_reserved(&self, name: &str, size_bytes: u64) -> bool {
@@ -89,12 +104,16 @@ impl FileSystem for MeasuredFiles {
         self.files.open(name).map(|file| self.measured(file))
     }
 
+    fn open_direct(&self, name: &str) -> Option<MeasuredFile> {
+        self.files.open_direct(name).map(|file| self.measured(file))
+    }
+
     fn list(&self) -> io::Result<Vec<String>> {
         self.files.list()
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {
-        self.files.remove(name)
+        self.space_changed(self.files.remove(name))
     }
 
     fn rename(&self, from: &str, to: &str) -> io::Result<()> {
@@ -106,7 +125,11 @@ impl FileSystem for MeasuredFiles {
     }
 
     fn space(&self) -> io::Result<DiskSpace> {
-        self.files.space()
+        let mut known = self.known_space();
+        if let Some((space, _)) = known.filter(|(_, at)| at.elapsed() < SPACE_IS_KNOWN) {
+            return Ok(space);
+        }
+        Ok(known.insert((self.files.space()?, Instant::now())).0)
     }
 }
 
@@ -138,6 +161,11 @@ impl StoredFile for MeasuredFile {
         StoredFile::write_at(&self.file, offset, data)
     }
 
+    fn write_parts_at(&self, offset: u64, parts: &[&[u8]]) -> io::Result<()> {
+        self.meter.written_bytes.inc_by(parts.iter().map(|part| part.len() as u64).sum());
+        self.file.write_parts_at(offset, parts)
+    }
+
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         self.retries.read(|| StoredFile::read_at(&self.file, offset, buffer))
     }
@@ -152,6 +180,10 @@ impl StoredFile for MeasuredFile {
 
     fn len(&self) -> io::Result<u64> {
         StoredFile::len(&self.file)
+    }
+
+    fn is_private(&self) -> bool {
+        self.file.is_private()
     }
 
     fn set_len(&self, size_bytes: u64) -> io::Result<()> {

@@ -340,6 +340,7 @@ impl Group {
             | Op::Destroy { .. }
             | Op::Identity(_)
             | Op::ReadBack { .. }
+            | Op::ReuseSegments
             | Op::MovesTaken { .. } => unreachable!(),
         }
     }

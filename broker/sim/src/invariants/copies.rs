@@ -61,6 +61,7 @@ impl OnDisks {
                 | Op::Destroy { .. }
                 | Op::Identity(_)
                 | Op::ReadBack { .. }
+                | Op::ReuseSegments
                 | Op::MovesTaken { .. } => {}
             }
         }

@@ -3,10 +3,12 @@
 use holdfast_engine::Input;
 use holdfast_engine::backup::files::{self, HoldNote};
 use holdfast_engine::backup::{HoldNews, HoldOrder, Place};
+use holdfast_journal::conformance::forgetting_holds;
 use holdfast_journal::{FileSystem, HeldFile, HoldingFileSystem};
 
 use super::{Event, World};
 use crate::disk::SimDisk;
+use crate::mutants::Mutation;
 
 /// Held files that are about to be read.
 #[derive(Debug)]
@@ -52,7 +54,9 @@ impl World {
                     barrier: format!("{barrier:016x}"),
                     expires_at_ms,
                 };
-                let held = running.journal.hold(&hold).map_err(|error| error.to_string());
+                let make = || running.journal.hold(&hold).map_err(|error| error.to_string());
+                let is_planted = self.mutation == Some(Mutation::HeldSegmentReused);
+                let held = if is_planted { forgetting_holds(&running.journal, make) } else { make() };
                 let noted = held.and_then(|(directory, files)| {
                     files::set_note(&directory, &note).map_err(|error| error.to_string())?;
                     Ok((directory, files))

@@ -64,9 +64,8 @@ fn a_full_simulated_disk_uses_the_reserve_and_loses_nothing() {
 /// that is not on the disk. Everything that a start reports must survive a power loss all the same.
 #[test]
 fn reported_writes_survive_random_crashes() {
-    for seed in 0..100 {
-        run(seed);
-    }
+    let reused: u64 = (0..100).map(run).sum();
+    assert!(reused > 20, "only {reused} files were used again");
 }
 
 /// Regression: the last batch replaced an old segment, but its sync failed. The next start saw the batch in the page
@@ -295,7 +294,8 @@ fn segments_sealed_after_a_start_keep_their_contents() {
     }
 }
 
-fn run(seed: u64) {
+/// Returns how many files of dead segments were used again.
+fn run(seed: u64) -> u64 {
     let mut rng = Rng::new(seed);
     let disk = SimDisk::default();
     let mut possible = vec![Model::default()];
@@ -320,6 +320,9 @@ fn run(seed: u64) {
         possible = vec![settled.clone()];
         let mut workload = Workload::new(rng.split(life));
         let mut chore = None;
+        if (seed + life) % 4 > 0 {
+            journal.write(&Batch { id: BatchId(0), ops: vec![Op::ReuseSegments] }).expect("write");
+        }
         for _ in 0..rng.range(0, 60) {
             let count = rng.range(1, 4);
             let mut after = settled.clone();
@@ -356,6 +359,7 @@ fn run(seed: u64) {
         // checkpoint.
         possible = possible.iter().flat_map(Model::with_asides).collect();
     }
+    disk.reused_segments()
 }
 
 /// Begins background work now and then, and completes it in a later call or never. This changes no records, but makes

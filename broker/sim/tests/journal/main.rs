@@ -8,5 +8,6 @@ mod damage;
 mod full_disk;
 mod model;
 mod relocation;
+mod reuse;
 mod sealed;
 mod unreadable;

@@ -83,6 +83,7 @@ impl Model {
             | Op::Destroy { .. }
             | Op::Identity(_)
             | Op::MovesTaken { .. }
+            | Op::ReuseSegments
             | Op::ReadBack { .. } => {}
         }
         if matches!(op, Op::Checkpoint { .. } | Op::Reset { .. }) {

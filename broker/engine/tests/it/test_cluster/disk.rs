@@ -156,7 +156,7 @@ impl Contents {
             }
             Op::Identity(bytes) => self.identity = Some(bytes),
             Op::Repaired { key } => self.group(key).corruption = None,
-            Op::MovesTaken { .. } | Op::ReadBack { .. } => {}
+            Op::MovesTaken { .. } | Op::ReadBack { .. } | Op::ReuseSegments => {}
         }
     }
 }
