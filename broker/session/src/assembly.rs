@@ -1,4 +1,4 @@
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use holdfast_wire::{BASIC_CLASS, ContentHeader, Frame, FrameKind, Method, MethodId, Properties, ReplyCode, ShortStr};
 
 use crate::{AmqpError, Config};
@@ -26,6 +26,9 @@ pub(crate) struct Content {
 const OVERHEAD_BYTES: usize = 256;
 /// A larger body is no part of a receive buffer, or most of it.
 const COPIED_BODY_BYTES: usize = 128 << 10;
+/// The buffer for an incomplete body is at most about this many times as large as the part that has arrived. The system
+/// provides its memory only when it is filled.
+const GROWTH: usize = 8;
 
 impl Content {
     /// Approximate size in memory.
@@ -85,7 +88,7 @@ enum State {
     Body {
         content: Content,
         left_bytes: u64,
-        pieces: BytesMut,
+        pieces: Vec<u8>,
     },
 }
 
@@ -150,7 +153,7 @@ impl Assembly {
         // The first two bytes are the flags, which every message has.
         self.held_bytes = content.properties.as_bytes().len().saturating_sub(2);
         self.is_detached = false;
-        self.state = State::Body { content, left_bytes: header.body_bytes, pieces: BytesMut::new() };
+        self.state = State::Body { content, left_bytes: header.body_bytes, pieces: Vec::new() };
         Ok(None)
     }
 
@@ -158,7 +161,7 @@ impl Assembly {
         &mut self,
         mut content: Content,
         left_bytes: u64,
-        mut pieces: BytesMut,
+        mut pieces: Vec<u8>,
         piece: Bytes,
     ) -> Result<Option<Input>, AmqpError> {
         let Some(left_bytes) = left_bytes.checked_sub(piece.len() as u64) else {
@@ -170,17 +173,31 @@ impl Assembly {
             content.body = if pieces.is_empty() {
                 piece
             } else {
-                pieces.put_slice(&piece);
-                pieces.freeze()
+                append(&mut pieces, &piece, 0);
+                pieces.into()
             };
             self.held_bytes = 0;
             return Ok(Some(Input::Publish(content)));
         }
-        pieces.put_slice(&piece);
+        append(&mut pieces, &piece, left_bytes);
         self.held_bytes += piece.len();
         self.state = State::Body { content, left_bytes, pieces };
         Ok(None)
     }
+}
+
+/// Appends a piece of a body, of which `left_bytes` are still to come. The buffer grows in few steps, which end at the
+/// body's size. Only a small part of a large body is thus copied again.
+fn append(body: &mut Vec<u8>, piece: &[u8], left_bytes: u64) {
+    let needed = body.len() + piece.len();
+    if needed > body.capacity() {
+        let mut capacity = needed.saturating_add(usize::try_from(left_bytes).unwrap_or(usize::MAX));
+        while capacity / GROWTH >= needed {
+            capacity /= GROWTH;
+        }
+        body.reserve_exact(capacity - body.len());
+    }
+    body.extend_from_slice(piece);
 }
 
 fn non_header() -> AmqpError {

@@ -163,6 +163,11 @@ impl Connection {
         }
     }
 
+    /// Gives back the memory that a burst has left unused. Call it now and then.
+    pub fn shrink(&mut self) {
+        self.shared.out.shrink();
+    }
+
     /// Nothing more will be read or sent. The caller then drains `poll_transmit` and closes the socket.
     pub fn is_closed(&self) -> bool {
         self.phase == Phase::Closed
@@ -520,11 +525,12 @@ impl Connection {
     }
 
     pub(crate) fn flush_confirms(&mut self) {
-        for number in std::mem::take(&mut self.shared.out.confirming) {
-            if let Some(channel) = self.channels.get_mut(&number) {
+        for at in 0..self.shared.out.confirming.len() {
+            if let Some(channel) = self.channels.get_mut(&self.shared.out.confirming[at]) {
                 channel.flush_confirms(&mut self.shared);
             }
         }
+        self.shared.out.confirming.clear();
     }
 }
 

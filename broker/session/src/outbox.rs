@@ -11,6 +11,12 @@ use crate::{ChannelId, Config, Request, Settle};
 /// Body frames with at least this many payload bytes are sent without copying. Smaller payloads are copied behind their
 /// frame headers.
 const COPY_LIMIT_BYTES: usize = 16 << 10;
+/// The size of the buffers for the client's bytes while many wait.
+const BUFFER_BYTES: usize = 128 << 10;
+/// The room for requests and for buffers that an idle connection keeps.
+const KEPT_ITEMS: usize = 8;
+/// Room for a usual method with its names.
+const METHOD_BYTES: usize = 128;
 
 #[derive(Debug)]
 pub(crate) struct Shared {
@@ -71,6 +77,8 @@ pub(crate) struct Outbox {
     ready: VecDeque<Bytes>,
     tail: BytesMut,
     ready_bytes: usize,
+    /// The size of the buffers that were allocated since nothing was queued. The next one is larger the more there are.
+    copied_bytes: usize,
     /// Bytes of deliveries queued since the connection began.
     delivered_bytes: u64,
     /// Settlements of no-ack deliveries whose bytes are still queued here.
@@ -120,11 +128,23 @@ impl Outbox {
         self.requests.pop_front()
     }
 
+    /// Begins a new buffer if the present one lacks room, since growing it would copy its bytes again.
+    fn make_room(&mut self, bytes: usize) {
+        if self.tail.capacity() - self.tail.len() < bytes {
+            self.seal();
+            self.tail = BytesMut::with_capacity(bytes.max(BUFFER_BYTES.min(3 * self.copied_bytes)));
+            self.copied_bytes += self.tail.capacity();
+        }
+    }
+
     pub fn method(&mut self, channel: u16, method: &Method) {
+        self.make_room(METHOD_BYTES / 2);
         method.encode(channel, &mut self.tail);
     }
 
     pub fn content(&mut self, channel: u16, method: &Method, properties: &[u8], body: &Bytes) {
+        let copied = if body.len() < COPY_LIMIT_BYTES { body.len() } else { 0 };
+        self.make_room(METHOD_BYTES + ContentHeader::frame_bytes(properties.len()) + copied);
         method.encode(channel, &mut self.tail);
         ContentHeader::encode(channel, body.len() as u64, properties, &mut self.tail);
         for piece in body_frames(body, self.frame_max) {
@@ -165,12 +185,16 @@ impl Outbox {
 
     /// Returns the next bytes for the client. Settles the no-ack deliveries once all bytes are handed out.
     pub fn transmit(&mut self) -> Option<Bytes> {
-        if self.ready.is_empty() {
-            self.seal();
-        }
-        let bytes = self.ready.pop_front()?;
-        self.ready_bytes -= bytes.len();
+        let bytes = match self.ready.pop_front() {
+            Some(bytes) => {
+                self.ready_bytes -= bytes.len();
+                bytes
+            }
+            None if self.tail.is_empty() => return None,
+            None => std::mem::take(&mut self.tail).freeze(),
+        };
         if self.queued_bytes() == 0 {
+            self.copied_bytes = 0;
             self.requests.extend(self.handed.drain(..).map(Request::Settle));
         }
         Some(bytes)
@@ -181,6 +205,11 @@ impl Outbox {
             self.ready_bytes += self.tail.len();
             self.ready.push_back(self.tail.split().freeze());
         }
+    }
+
+    pub fn shrink(&mut self) {
+        self.requests.shrink_to(KEPT_ITEMS);
+        self.ready.shrink_to(KEPT_ITEMS);
     }
 
     /// Drops the pending settlements. The connection has ended, and the engine returns all deliveries to their queues.

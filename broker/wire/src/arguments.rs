@@ -24,6 +24,7 @@ impl ArgumentReader {
         self.takes_any_text = true;
     }
 
+    #[inline]
     fn need(&mut self, count: usize) -> Result<(), WireError> {
         self.bits_used = 8;
         if self.rest.len() < count { Err(WireError::Truncated) } else { Ok(()) }
@@ -40,24 +41,28 @@ impl ArgumentReader {
         Ok(bit)
     }
 
+    #[inline]
     pub fn octet(&mut self) -> Result<u8, WireError> {
         self.need(1)?;
         Ok(self.rest.get_u8())
     }
 
     /// Big-endian.
+    #[inline]
     pub fn short(&mut self) -> Result<u16, WireError> {
         self.need(2)?;
         Ok(self.rest.get_u16())
     }
 
     /// Big-endian.
+    #[inline]
     pub fn long(&mut self) -> Result<u32, WireError> {
         self.need(4)?;
         Ok(self.rest.get_u32())
     }
 
     /// Big-endian.
+    #[inline]
     pub fn long_long(&mut self) -> Result<u64, WireError> {
         self.need(8)?;
         Ok(self.rest.get_u64())
@@ -121,6 +126,7 @@ impl<'a> ArgumentWriter<'a> {
         ArgumentWriter { out, bits_used: 8 }
     }
 
+    #[inline]
     fn aligned(&mut self) -> &mut BytesMut {
         self.bits_used = 8;
         self.out
@@ -138,21 +144,25 @@ impl<'a> ArgumentWriter<'a> {
         self.bits_used += 1;
     }
 
+    #[inline]
     pub fn octet(&mut self, value: u8) {
         self.aligned().put_u8(value);
     }
 
     /// Big-endian.
+    #[inline]
     pub fn short(&mut self, value: u16) {
         self.aligned().put_u16(value);
     }
 
     /// Big-endian.
+    #[inline]
     pub fn long(&mut self, value: u32) {
         self.aligned().put_u32(value);
     }
 
     /// Big-endian.
+    #[inline]
     pub fn long_long(&mut self, value: u64) {
         self.aligned().put_u64(value);
     }

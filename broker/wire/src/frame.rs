@@ -14,6 +14,8 @@ pub const FRAME_OVERHEAD_BYTES: usize = 8;
 pub const PROTOCOL_HEADER: [u8; 8] = *b"AMQP\x00\x00\x09\x01";
 
 const HEADER_BYTES: usize = 7;
+/// The most memory that is allocated for the part of a frame that has not arrived yet.
+const RESERVED_BYTES: usize = 256 << 10;
 
 /// The frame types of §4.2.3.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -108,11 +110,12 @@ impl FrameDecoder {
             return Ok(None);
         }
         let total = frame_length(&self.partial, frame_max)?;
+        self.partial.reserve(total.min(RESERVED_BYTES).saturating_sub(self.partial.len()));
         self.gather(total);
         if self.partial.len() < total {
             return Ok(None);
         }
-        parse(self.partial.split().freeze()).map(Some)
+        parse(std::mem::take(&mut self.partial).freeze()).map(Some)
     }
 
     fn advance(&mut self) {
@@ -133,6 +136,10 @@ impl FrameDecoder {
             let count = (total - self.partial.len()).min(self.current.len());
             self.partial.put_slice(&self.current[..count]);
             self.current.advance(count);
+            if self.current.is_empty() {
+                // Even an empty slice keeps its buffer in memory.
+                self.current = Bytes::new();
+            }
         }
     }
 }

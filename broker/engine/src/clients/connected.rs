@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use crate::clients::sessions::{Channel, Client};
 use crate::seam::ConnId;
 
-/// After so many ticks, the inner sessions that have nothing to do begin to rest.
+/// After so many ticks, the inner sessions that have nothing to do begin to rest, and all sessions give unused
+/// memory back.
 const TICKS_TO_REST: u32 = 20;
 
 #[derive(Default)]
@@ -40,12 +41,18 @@ impl Connected {
     }
 
     pub(super) fn get_mut(&mut self, conn: &ConnId) -> Option<&mut Client> {
-        if conn.is_inner()
-            && let Some(client) = self.resting.remove(conn)
-        {
-            self.awake.insert(*conn, client);
+        if conn.is_inner() {
+            self.wake(conn);
         }
         self.awake.get_mut(conn)
+    }
+
+    /// Not inlined, because a session is large: room for it on the stack would make each look-up slower.
+    #[inline(never)]
+    fn wake(&mut self, conn: &ConnId) {
+        if let Some(client) = self.resting.remove(conn) {
+            self.awake.insert(*conn, client);
+        }
     }
 
     pub(super) fn insert(&mut self, conn: ConnId, client: Client) {
@@ -94,6 +101,7 @@ impl Connected {
     pub(super) fn tick(&mut self) {
         self.ticks = (self.ticks + 1) % TICKS_TO_REST;
         if self.ticks == 0 {
+            self.awake.values_mut().for_each(|client| client.session.shrink());
             self.resting.extend(self.awake.extract_if(ConnId::inner(0).., |_, client| client.can_rest()));
         }
     }
