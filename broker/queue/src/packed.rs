@@ -31,6 +31,7 @@ pub trait Record: Copy + Default + fmt::Debug {
 }
 
 /// Appends an integer in the fewest possible bytes (LEB128).
+#[inline]
 pub fn put_varint(mut value: u64, out: &mut Vec<u8>) {
     while value >= 0x80 {
         out.push(value as u8 | 0x80);
@@ -117,6 +118,7 @@ impl<R: Record> Block<R> {
         }
     }
 
+    #[inline(never)]
     fn open(&mut self) {
         if let Content::Packed { .. } = self.content {
             let mut records = VecDeque::with_capacity(BLOCK);
@@ -153,6 +155,15 @@ impl<R: Record> Iterator for Records<'_, R> {
                 Some(*before)
             }
         }
+    }
+}
+
+/// As a binary search, but faster for the first and the last record, which are wanted most often.
+fn place_of<R: Record>(records: &VecDeque<R>, key: &R::Key) -> Result<usize, usize> {
+    match (records.front(), records.back()) {
+        (Some(first), _) if first.key() == *key => Ok(0),
+        (_, Some(last)) if last.key() == *key => Ok(records.len() - 1),
+        _ => records.binary_search_by_key(key, R::key),
     }
 }
 
@@ -256,7 +267,7 @@ impl<R: Record> PackedMap<R> {
     pub fn get_mut(&mut self, key: &R::Key) -> Option<&mut R> {
         let block = self.block_of(key)?;
         let records = self.open(block)?;
-        let at = records.binary_search_by_key(key, R::key).ok()?;
+        let at = place_of(records, key).ok()?;
         records.get_mut(at)
     }
 
@@ -293,7 +304,10 @@ impl<R: Record> PackedMap<R> {
             return records.push_back(record);
         }
         let lower = record.key();
-        self.blocks.push_back(Block { lower, content: Content::Open(VecDeque::from([record])) });
+        // A block behind a full one is likely to be filled too.
+        let mut records = VecDeque::with_capacity(if self.blocks.is_empty() { 1 } else { BLOCK });
+        records.push_back(record);
+        self.blocks.push_back(Block { lower, content: Content::Open(records) });
         self.note_open(lower);
     }
 
@@ -353,9 +367,20 @@ impl<R: Record> PackedMap<R> {
     pub fn remove(&mut self, key: &R::Key) -> Option<R> {
         let block = self.block_of(key)?;
         let records = self.open(block)?;
-        let at = records.binary_search_by_key(key, R::key).ok()?;
+        let at = place_of(records, key).ok()?;
         let record = records.remove(at);
         self.removed_from(block, record)
+    }
+
+    /// Removes the first record whose key is in `first..=last`.
+    pub fn remove_first_in(&mut self, first: R::Key, last: R::Key) -> Option<R> {
+        // Records mostly leave from the front.
+        let front = self.blocks.front_mut().and_then(Block::opened);
+        if let Some(record) = front.and_then(|records| records.pop_front_if(|it| (first..=last).contains(&it.key()))) {
+            return self.removed_from(0, Some(record));
+        }
+        let key = self.from(first).next().map(|record| record.key()).filter(|key| *key <= last)?;
+        self.remove(&key)
     }
 
     /// Calls `goes` for each record with one of `keys`, and removes the record if `goes` returns true. Much faster than
@@ -447,6 +472,7 @@ impl<R: Record> PackedMap<R> {
         self.blocks.partition_point(|block| block.lower <= *key).checked_sub(1)
     }
 
+    #[inline]
     fn open(&mut self, at: usize) -> Option<&mut VecDeque<R>> {
         let block = self.blocks.get_mut(at)?;
         if let Content::Packed { .. } = block.content {

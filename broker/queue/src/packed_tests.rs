@@ -96,7 +96,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, cases: 64, ..ProptestConfig::default() })]
 
     #[test]
-    fn a_packed_map_matches_a_btreemap(steps in prop::collection::vec((0..8u8, 0..4000u64, any::<u32>()), 0..6000)) {
+    fn a_packed_map_matches_a_btreemap(steps in prop::collection::vec((0..9u8, 0..4000u64, any::<u32>()), 0..6000)) {
         let mut ours = PackedMap::default();
         let mut plain = BTreeMap::new();
         let mut next = 2000;
@@ -106,6 +106,12 @@ proptest! {
                     next += 1 + key % 3;
                     ours.insert(Pair { key: next, value });
                     plain.insert(next, value);
+                }
+                8 => {
+                    let first = if value % 2 == 0 { 0 } else { key };
+                    let found = plain.range(first..=key + 50).next().map(|(key, _)| *key);
+                    let removed = found.and_then(|key| plain.remove_entry(&key));
+                    prop_assert_eq!(ours.remove_first_in(first, key + 50).map(|pair| (pair.key, pair.value)), removed);
                 }
                 3 => {
                     ours.insert(Pair { key, value });

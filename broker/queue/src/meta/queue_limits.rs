@@ -138,9 +138,10 @@ impl MetaMachine {
     /// Whether a publish to this queue may be refused because the queue is full.
     pub fn refuses_publishes(&self, id: QueueId) -> bool {
         let Some(info) = self.queue(id) else { return false };
-        // A short cut for most queues, which have neither arguments nor policies. This method is called for each
+        // A short cut for most queues, which do not say what happens when they are full. This method is called for each
         // publish.
-        if info.arguments.is_empty() && self.policy_of(id).is_none() {
+        let by_policy = self.policy_of(id).and_then(|policy| policy.definition.get("overflow"));
+        if info.arguments.get("x-overflow").is_none() && by_policy.is_none() {
             return false;
         }
         self.settings_of(id).is_some_and(|(_, limits)| limits.refuses_publishes())

@@ -49,10 +49,10 @@ impl LiveIndexes {
         }
     }
 
-    /// Removes a message of an entry. True if it was the entry's last one.
-    pub(super) fn remove(&mut self, index: u64) -> bool {
+    /// Removes `count` messages of an entry. True if they were the entry's last ones.
+    pub(super) fn remove(&mut self, index: u64, count: u32) -> bool {
         let Some(entry) = self.entries.get_mut(&index) else { return false };
-        entry.count -= 1;
+        entry.count = entry.count.saturating_sub(count);
         let last = entry.count == 0;
         if last {
             self.entries.remove(&index);

@@ -504,9 +504,9 @@ impl QueueMachine {
             sorted.sort_unstable();
             return self.dead.extend(self.live.remove_each(&sorted));
         }
-        for index in indexes {
-            if self.live.remove(*index) {
-                self.dead.push(*index);
+        for same in indexes.chunk_by(u64::eq) {
+            if self.live.remove(same[0], same.len() as u32) {
+                self.dead.push(same[0]);
             }
         }
     }

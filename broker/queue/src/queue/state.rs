@@ -190,12 +190,10 @@ impl Queue {
 
     fn take_unacked(&mut self, id: &ConsumerId, span: &Span) -> Option<Held> {
         let consumer = self.consumers.get_mut(id)?;
-        let number = if span.first >= span.last {
-            span.first
-        } else {
-            consumer.unacked.from(span.first).next().map(|one| one.number).filter(|number| *number <= span.last)?
+        let message = match span.first >= span.last {
+            true => consumer.unacked.remove(&span.first)?.message,
+            false => consumer.unacked.remove_first_in(span.first, span.last)?.message,
         };
-        let message = consumer.unacked.remove(&number)?.message;
         self.unacked -= 1;
         self.unacked_bytes -= u64::from(message.size);
         self.unacked_body_bytes -= message.body_bytes();
