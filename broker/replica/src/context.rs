@@ -150,19 +150,18 @@ impl Cache {
         self.budget = bytes;
     }
 
-    /// Returns the next payload to evict, or `None` if the cache is within its budget.
-    pub fn next_to_evict(&mut self) -> Option<(GroupId, u64)> {
-        if self.bytes <= self.budget {
-            return None;
-        }
-        let (group, index, bytes) = self.queue.pop_front()?;
+    /// Returns the next payload to evict: the oldest one, if the cache is over its budget or the payload `is_gone`
+    /// already.
+    pub fn next_to_evict(&mut self, is_gone: impl Fn(GroupId, u64) -> bool) -> Option<(GroupId, u64)> {
+        let is_over = self.bytes > self.budget;
+        let (group, index, bytes) = self.queue.pop_front_if(|(group, index, _)| is_over || is_gone(*group, *index))?;
         self.bytes -= bytes;
         Some((group, index))
     }
 
     /// Returns all payloads for eviction if none was added for `idle`.
     pub fn take_idle(&mut self, now: Instant, idle: Duration) -> VecDeque<(GroupId, u64, usize)> {
-        if self.queue.is_empty() || now.since(self.last_added) < idle {
+        if now.since(self.last_added) < idle {
             return VecDeque::new();
         }
         self.bytes = 0;

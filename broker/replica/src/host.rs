@@ -490,7 +490,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     }
 
     fn trim_cache(&mut self) {
-        while let Some((id, index)) = self.cx.cache.next_to_evict() {
+        let is_gone = |replica: Option<&Replica<M, R>>, index| matches!(replica, Some(Replica::Running(group)) if !group.log().is_cached(index));
+        while let Some((id, index)) = self.cx.cache.next_to_evict(|id, index| is_gone(self.replicas.get(&id), index)) {
             self.evict(id, index);
         }
     }
@@ -618,13 +619,19 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.replicas.iter().filter(|(_, replica)| running(replica)).map(|(id, _)| *id).collect()
     }
 
+    /// Returns false if [`Host::poll`] has nothing to do.
+    pub fn wants_poll(&self) -> bool {
+        let Context { outbox, dirty, writes, .. } = &self.cx;
+        !outbox.is_empty() || !dirty.is_empty() || writes.has_batch() || !self.wake_wanted.borrow().is_empty()
+    }
+
     /// Returns the next output, or `None` if there is nothing to do. Other methods only note which groups have work.
     /// This method does the work for all of them together.
     pub fn poll(&mut self) -> Option<HostOutput<M::Effect>> {
         if let Some(output) = self.cx.outbox.pop_front() {
             return Some(output);
         }
-        for (id, now) in self.wake_wanted.take() {
+        while let Some((id, now)) = self.wake_wanted.get_mut().pop_first() {
             self.set_time(now);
             self.guarded(id, |group, cx| group.wake(cx));
         }

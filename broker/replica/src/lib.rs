@@ -80,6 +80,7 @@ mod leadership;
 mod log;
 mod membership;
 mod memberships;
+mod needless;
 mod notes;
 mod outdated;
 mod pace;

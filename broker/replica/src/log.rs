@@ -258,6 +258,20 @@ impl<R: EntryReader> GroupLog<R> {
         }
     }
 
+    /// Drops the durable payloads up to `index` from memory.
+    pub fn evict_to(&mut self, index: u64) {
+        let durable = self.writing.front().map_or(self.last(), |(first, _)| first - 1);
+        let kept = (self.last() - index.min(durable)) as usize;
+        self.payloads.drain(..self.payloads.len().saturating_sub(kept));
+        if self.payloads.capacity() > 16 && self.payloads.len() < self.payloads.capacity() / 4 {
+            self.payloads.shrink_to(self.payloads.len() * 2);
+        }
+    }
+
+    pub fn is_cached(&self, index: u64) -> bool {
+        self.payload_position(index).is_some_and(|at| self.payloads[at].is_some())
+    }
+
     fn payload_position(&self, index: u64) -> Option<usize> {
         let behind = usize::try_from(self.last().checked_sub(index)?).ok()?;
         self.payloads.len().checked_sub(behind.checked_add(1)?)

@@ -42,6 +42,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         }
         self.raw.skip_bcast_commit(!self.machine.is_read_on_followers());
         self.note_dead(cx);
+        self.evict_needless(cx);
         self.maybe_checkpoint(cx);
         self.release_withheld(cx);
     }
@@ -201,7 +202,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn apply_all(&mut self, committed: Vec<Entry>, cx: &mut Context<M::Effect>) {
         let Some(last) = committed.last().map(|entry| entry.index) else { return };
-        for entry in committed.iter().filter(|entry| entry.index > self.applied).collect::<Vec<_>>() {
+        let applied = self.applied;
+        for entry in committed.iter().filter(|entry| entry.index > applied) {
             debug_assert_eq!(entry.index, self.applied + 1);
             self.applying = true;
             match entry.get_entry_type() {

@@ -181,6 +181,10 @@ impl Writes {
         }
     }
 
+    pub fn has_batch(&self) -> bool {
+        self.outstanding.contains_key(&self.pending.id)
+    }
+
     /// Returns the pending batch for the journal, if there is anything to write.
     pub fn take_batch(&mut self, now: Instant) -> Option<Batch> {
         let outstanding = self.outstanding.get_mut(&self.pending.id)?;
