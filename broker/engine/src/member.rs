@@ -39,6 +39,8 @@ const TICK: Duration = Duration::from_millis(50);
 const PAUSED: Duration = Duration::from_millis(300);
 /// Shorter delays of a tick are usual while clients have much to do.
 const LATE: Duration = Duration::from_millis(20);
+/// After a burst, the member keeps room for this many outputs and messages to itself.
+const KEPT_ITEMS: usize = 512;
 /// How long a stopping member tries to hand its leaderships over.
 const DRAIN_FOR: Duration = Duration::from_secs(5);
 /// How long clients have to answer the close of their connections.
@@ -305,6 +307,8 @@ impl Member {
             self.safekeeping.archive.tick(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.tick_shutdown();
+            self.cluster.to_self.shrink_to(KEPT_ITEMS);
+            self.cx.outputs.shrink_to(KEPT_ITEMS);
         }
         self.flush(now);
     }

@@ -23,6 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, Upkeep, Written};
+use holdfast_queue::codec::Pieces;
 use holdfast_replica::{Encoded, Encoding};
 
 use crate::api::{AdminError, AdminReply, AdminRequest};
@@ -141,7 +142,7 @@ pub enum Output {
     Undial { address: String },
     /// Send one whole frame. It is at most [`FRAME_ROOM_BYTES`] longer than the largest body that clients may publish.
     /// Drop it silently if the link is gone.
-    LinkSend { link: LinkId, bytes: Bytes },
+    LinkSend { link: LinkId, frame: Pieces },
     /// Close a link. The reason is for the log.
     LinkClose { link: LinkId, reason: String },
 

@@ -3,8 +3,9 @@
 //! The encoding is our own, so that network bytes never reach raft-rs' protobuf parser (CVE-2025-53605). Every length
 //! is checked against the remaining bytes. Arbitrary bytes give an error, never a panic.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use holdfast_journal::GroupKey;
+use holdfast_queue::codec::Pieces;
 use holdfast_queue::ids::{GroupId, Incarnation};
 use holdfast_queue::time::Instant;
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
@@ -15,6 +16,8 @@ use crate::start_repair::{FoundEntry, put_indexes, read_indexes};
 
 /// The version that this build writes. Other versions are refused.
 pub const ENVELOPE_VERSION: u8 = 2;
+/// Payloads of entries from this size on are sent without a copy.
+const SHARED_BYTES: usize = 8 << 10;
 
 /// One message about one group. A follower returns the `sent_at` of its leader's envelopes in `echo`. The leader then
 /// knows, on its own clock, which of its envelopes the follower has received.
@@ -190,13 +193,20 @@ impl Envelope {
     }
 
     pub fn encode(&self) -> Bytes {
-        let mut out = BytesMut::with_capacity(64 + self.body_bytes());
-        self.encode_to(&mut out);
-        out.freeze()
+        self.encode_after(&[]).into_bytes()
     }
 
-    /// Appends the encoded envelope. It has about 64 bytes more than [`Envelope::body_bytes`] returns.
-    pub fn encode_to(&self, out: &mut BytesMut) {
+    /// Encodes the envelope behind `prefix`. Large payloads of entries are shared with the log, and not copied.
+    pub fn encode_after(&self, prefix: &[u8]) -> Pieces {
+        let entries = if let Body::Raft(message) = &self.body { message.entries.as_slice() } else { &[] };
+        let large = entries.iter().map(|entry| entry.data.len()).filter(|len| *len >= SHARED_BYTES);
+        let (mut out, mut shared) = (Vec::with_capacity(128 + self.body_bytes() - large.sum::<usize>()), Vec::new());
+        out.put_slice(prefix);
+        self.encode_to(&mut out, &mut shared);
+        Pieces::spliced(out.into(), shared)
+    }
+
+    fn encode_to(&self, out: &mut Vec<u8>, shared: &mut Vec<(usize, Bytes)>) {
         out.put_u8(ENVELOPE_VERSION);
         out.put_u64_le(self.cluster);
         put_varint(out, self.key.group);
@@ -208,7 +218,7 @@ impl Envelope {
         put_varint(out, self.sent_at.0);
         put_varint(out, self.echo.0);
         put_varint(out, self.floor);
-        self.body.encode(out);
+        self.body.encode(out, shared);
     }
 
     /// Decodes one whole envelope. Payloads are slices of `bytes`.
@@ -246,11 +256,11 @@ impl Envelope {
 }
 
 impl Body {
-    fn encode(&self, out: &mut BytesMut) {
+    fn encode(&self, out: &mut Vec<u8>, shared: &mut Vec<(usize, Bytes)>) {
         match self {
             Body::Raft(message) => {
                 out.put_u8(KIND_RAFT);
-                encode_message(out, message);
+                encode_message(out, shared, message);
             }
             Body::Quiesce { last, commit } => {
                 out.put_u8(KIND_QUIESCE);
@@ -377,7 +387,7 @@ pub(crate) fn travels(kind: MessageType) -> bool {
     MESSAGE_KINDS.contains(&kind)
 }
 
-fn encode_message(out: &mut BytesMut, message: &Message) {
+fn encode_message(out: &mut Vec<u8>, shared: &mut Vec<(usize, Bytes)>, message: &Message) {
     let kind = MESSAGE_KINDS.iter().position(|kind| *kind == message.get_msg_type());
     out.put_u8(kind.map_or(u8::MAX, |kind| kind as u8));
     // The envelope's term is not enough, since a pre-vote has a later term than its sender.
@@ -396,7 +406,13 @@ fn encode_message(out: &mut BytesMut, message: &Message) {
         debug_assert_eq!(entry.index, previous + 1);
         previous = entry.index;
         put_varint(out, entry.term);
-        put_bytes(out, entry_payload(entry));
+        let payload = entry_payload(entry);
+        if payload.len() < SHARED_BYTES {
+            put_bytes(out, payload);
+        } else {
+            put_varint(out, payload.len() as u64);
+            shared.push((out.len(), payload.clone()));
+        }
     }
 }
 
@@ -543,6 +559,16 @@ mod tests {
             assert_eq!(Envelope::group_of(&envelope.encode()), Ok(envelope.group()));
             assert_eq!(Envelope::decode(envelope.encode()), Ok(envelope));
         }
+    }
+
+    #[test]
+    fn a_large_payload_is_not_copied() {
+        let (mut message, large) = (append(), Bytes::from(vec![1; SHARED_BYTES]));
+        message.entries[1] = entry(12, 9, large.clone());
+        let envelope = sample(Body::Raft(Box::new(message)));
+        let pieces = envelope.encode_after(b"x");
+        assert!(pieces.iter().any(|piece| piece.as_ptr() == large.as_ptr()));
+        assert_eq!(Envelope::decode(pieces.into_bytes().slice(1..)), Ok(envelope));
     }
 
     #[test]

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use holdfast_journal::{EntryReader, GroupKey, Location, MovedBody, Op, RecoveredEntry, RecoveredGroup, WrittenRecord};
 use holdfast_queue::Machine;
 use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
@@ -579,7 +579,7 @@ impl Answer {
     }
 }
 
-pub(crate) fn put_indexes(out: &mut BytesMut, indexes: &[u64]) {
+pub(crate) fn put_indexes(out: &mut Vec<u8>, indexes: &[u64]) {
     put_varint(out, indexes.len() as u64);
     indexes.iter().for_each(|index| put_varint(out, *index));
 }
@@ -591,7 +591,7 @@ pub(crate) fn read_indexes(reader: &mut Reader) -> Result<Vec<u64>, Malformed> {
 }
 
 impl FoundEntry {
-    pub fn encode(&self, out: &mut BytesMut) {
+    pub fn encode(&self, out: &mut Vec<u8>) {
         put_varint(out, self.index);
         // 0 stands for an unknown term, since no entry has term 0.
         put_varint(out, self.term.unwrap_or(0));

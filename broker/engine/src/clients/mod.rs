@@ -57,9 +57,10 @@ pub(crate) mod traffic;
 mod transactions;
 pub(crate) mod use_limits;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_queue::ids::GroupId;
+use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::time::Instant;
 
 use crate::seam::{ConnId, Output, PasswordToken};
@@ -87,6 +88,8 @@ pub(crate) struct Clients {
     next_password: u64,
     /// The target queues of the present publish. They are kept here to reuse the memory.
     routed: Vec<Target>,
+    /// Likewise for the result of the router. It is empty between publishes.
+    found: Cell<Vec<QueueId>>,
     /// The commands that this member, as a gateway, sends to groups.
     sequences: Sequences,
     dirty_sequences: BTreeSet<GroupId>,

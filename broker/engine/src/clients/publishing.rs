@@ -1,6 +1,8 @@
 //! The publish path: checks the permission, finds the routes, sends one command for each queue, and confirms the
 //! publish once all of them are durable.
 
+use std::borrow::Cow;
+
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::Permission;
@@ -101,9 +103,11 @@ impl Clients {
         let is_moved = client.moves_messages() || (client.forwarder.is_some() && exchange.is_empty());
         let copies = headers.as_ref().filter(|_| !is_moved).map(Copies::of).transpose()?.unwrap_or_default();
         check_reply_names(publish, &copies)?;
-        let mut keys: Vec<&[u8]> = Vec::with_capacity(1 + copies.keys.len());
-        keys.push(publish.routing_key.as_bytes());
-        keys.extend(copies.keys.iter().map(|key| key.as_ref()));
+        let key = [&publish.routing_key.as_bytes()[..]];
+        let keys = match copies.keys.is_empty() {
+            true => Cow::Borrowed(&key[..]),
+            false => key.into_iter().chain(copies.keys.iter().map(|key| key.as_ref())).collect(),
+        };
         let table = || headers.as_ref().map(arguments_of).unwrap_or_default();
         let property = |name: &str| property_of(&publish.properties, name);
         // Each copy of a forwarded message must go to the same queue of a random exchange.
@@ -117,7 +121,7 @@ impl Clients {
             draw: same_draw.unwrap_or(conn.0 << 40 ^ u64::from(publish.channel.number) << 32 ^ publish.seq),
             by_broker: false,
         };
-        let mut found = Vec::new();
+        let mut found = self.found.take();
         meta.router().route(&publication, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.
@@ -126,11 +130,12 @@ impl Clients {
             true => headers.as_ref().filter(|_| is_delayed()).map(|headers| headers.without("CC")),
             false => copies.rest.clone().filter(|_| !is_delayed()),
         };
-        targets.extend(found.into_iter().filter_map(|queue| {
+        targets.extend(found.drain(..).filter_map(|queue| {
             let copies = u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX);
             let may_refuse = meta.refuses_publishes(queue) || from.is_some_and(|from| from.is_repeated);
             Some(Target { queue, group: group_of(meta, queue)?, copies, may_refuse })
         }));
+        self.found.set(found);
         let properties = self.with_reply_address(conn, publish, cluster)?;
         let properties = properties.unwrap_or_else(|| publish.properties.clone());
         Ok(match rest {

@@ -113,9 +113,8 @@ impl Clients {
 
     /// Sends the commands that wait in the sequences. Returns true if there were any.
     pub(crate) fn send_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let dirty = std::mem::take(&mut self.dirty_sequences);
-        let mut any = !dirty.is_empty();
-        for group in dirty {
+        let mut any = !self.dirty_sequences.is_empty();
+        while let Some(group) = self.dirty_sequences.pop_first() {
             self.send_sequence(group, false, cluster, cx);
         }
         while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
@@ -144,7 +143,8 @@ impl Clients {
             if leader == me {
                 cluster.to_self.push_back(ToSelf::Commands(group, batch));
             } else {
-                cluster.send(leader, PeerMessage::Commands { group, batch: batch.to_bytes() }, cx);
+                let batch = batch.to_bytes_within(batch.about_bytes());
+                cluster.send(leader, PeerMessage::Commands { group, batch }, cx);
             }
         }
     }
@@ -211,12 +211,13 @@ impl Clients {
     /// Calls [`Clients::check_barriers`] for each connection that had a publish or a settlement end in this round.
     /// Returns true if there was such a connection.
     pub(crate) fn check_all_barriers(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let conns = std::mem::take(&mut self.barriers);
-        let any = !conns.is_empty();
-        for conn in conns {
+        if self.barriers.is_empty() {
+            return false;
+        }
+        for conn in std::mem::take(&mut self.barriers) {
             self.check_barriers(conn, cluster, cx);
         }
-        any
+        true
     }
 
     /// The bytes of commands that groups have not accepted yet.

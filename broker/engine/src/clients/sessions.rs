@@ -262,12 +262,13 @@ impl Clients {
 
     /// Handles the requests of all touched sessions, and sends their bytes. Returns true if there were any.
     pub(crate) fn pump_clients(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let touched = std::mem::take(&mut self.touched);
-        let any = !touched.is_empty();
-        for conn in touched {
+        if self.touched.is_empty() {
+            return false;
+        }
+        for conn in std::mem::take(&mut self.touched) {
             self.pump(conn, cluster, cx);
         }
-        any
+        true
     }
 
     pub(super) fn pump(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {

@@ -427,6 +427,9 @@ impl Hosts {
 
     /// Lets the crew handle everything that is queued.
     pub(crate) fn work(&mut self, crew: &mut dyn Crew) -> Vec<Made> {
+        if !self.workers.iter().any(|worker| worker.has_work()) {
+            return Vec::new();
+        }
         let count = self.workers.len();
         self.workers = crew.work(std::mem::take(&mut self.workers));
         assert_eq!(self.workers.len(), count, "a crew gives every worker back");

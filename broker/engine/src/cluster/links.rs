@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use holdfast_queue::Machine;
+use holdfast_queue::codec::Pieces;
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::Standing;
 use holdfast_replica::EnvelopeError;
@@ -18,8 +19,8 @@ use crate::seam::{LinkId, LinkOrigin, Output, Severity};
 impl Cx {
     /// Sends a message at once, even before the other side has said hello.
     pub(crate) fn send_on(&mut self, link: LinkId, message: &PeerMessage) {
-        let bytes = holdfast_queue::codec::Codec::to_bytes(message);
-        self.outputs.push_back(Output::LinkSend { link, bytes });
+        let frame = holdfast_queue::codec::Codec::to_bytes(message).into();
+        self.outputs.push_back(Output::LinkSend { link, frame });
     }
 
     pub(crate) fn bad_envelope(&mut self, from: MemberId, error: &EnvelopeError) {
@@ -57,13 +58,13 @@ impl Cluster {
     }
 
     /// Sends a Raft envelope. A large one is already encoded as a frame, which saves a copy.
-    pub(crate) fn send_envelope(&mut self, to: MemberId, bytes: Bytes, shape: Shape, cx: &mut Cx) {
+    pub(crate) fn send_envelope(&mut self, to: MemberId, bytes: Pieces, shape: Shape, cx: &mut Cx) {
         match shape {
             Shape::Frame if self.peers.is_direct(to) => self.peers.send_frame(to, bytes, &mut cx.outputs),
             // The envelope must go through a third member, as a message. Leave out the first byte, which only marks a
             // frame.
-            Shape::Frame => self.send(to, PeerMessage::Envelope(bytes.slice(1..)), cx),
-            Shape::Message(lane) => self.send_in(lane, to, &PeerMessage::Envelope(bytes), cx),
+            Shape::Frame => self.send(to, PeerMessage::Envelope(bytes.into_bytes().slice(1..)), cx),
+            Shape::Message(lane) => self.send_in(lane, to, &PeerMessage::Envelope(bytes.into_bytes()), cx),
         }
     }
 

@@ -126,6 +126,9 @@ impl Cluster {
         }
         let (now, me, applied) = (cx.now, self.me(), self.meta_applied);
         self.granter.report_applied(me, applied);
+        if self.owed_meta_effects.is_empty() {
+            return false;
+        }
         // Only members with a registered boot can still have a lease of an earlier leader.
         let runs = |(id, info): (MemberId, &MemberInfo)| info.boot.is_some().then_some(id);
         let members: Vec<MemberId> =

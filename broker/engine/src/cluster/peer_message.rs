@@ -373,10 +373,10 @@ impl Codec for PeerMessage {
                 agreed_ms.encode(out);
             }),
             Self::Invite(invite) => tagged(out, 4, |out| invite.encode(out)),
-            Self::Envelope(bytes) => tagged(out, 5, |out| out.bytes(bytes)),
+            Self::Envelope(bytes) => tagged(out, 5, |out| bytes.encode(out)),
             Self::Commands { group, batch } => tagged(out, 6, |out| {
                 group.encode(out);
-                out.bytes(batch);
+                batch.encode(out);
             }),
             Self::Attach { group, boot } => tagged(out, 7, |out| {
                 group.encode(out);
@@ -390,7 +390,7 @@ impl Codec for PeerMessage {
             Self::Relay { from, to, messages } => tagged(out, RELAY, |out| {
                 from.encode(out);
                 to.encode(out);
-                out.bytes(messages);
+                messages.encode(out);
             }),
             Self::NotLeading { group, leader } => tagged(out, 10, |out| {
                 group.encode(out);

@@ -2,9 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
 use holdfast_queue::MachineVersion;
-use holdfast_queue::codec::{Codec, Writer};
+use holdfast_queue::codec::{Codec, PieceWriter, Pieces};
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
@@ -31,6 +30,8 @@ pub(crate) const STALLED: Duration = Duration::from_millis(500);
 /// At most this many bytes are allocated in advance for the next frame. If a message larger than this makes the frame
 /// reach [`FRAME_BYTES`], the message gets a frame of its own.
 const KEPT_BYTES: usize = 64 << 10;
+/// At least this many bytes are allocated for the next frame: enough for a few envelopes without entries.
+const SMALL_FRAME_BYTES: usize = 192;
 /// A frame that has reached this size is sent at once, without waiting for [`Peers::flush`].
 const FRAME_BYTES: usize = 1 << 20;
 
@@ -82,8 +83,8 @@ pub(crate) struct Peer {
     /// The members that the peer hears on its links.
     hears: Vec<MemberId>,
     pub(crate) alarms: Alarms,
-    outbox: Writer,
-    outbox_beside: Writer,
+    outbox: PieceWriter,
+    outbox_beside: PieceWriter,
 }
 
 impl Peer {
@@ -106,8 +107,8 @@ impl Peer {
             suspected: false,
             hears: Vec::new(),
             alarms: Alarms::default(),
-            outbox: Writer::default(),
-            outbox_beside: Writer::default(),
+            outbox: PieceWriter::default(),
+            outbox_beside: PieceWriter::default(),
         }
     }
 }
@@ -193,7 +194,7 @@ impl Peers {
         let peer = self.peers.get_mut(&member)?;
         if peer.link == Some(id) {
             peer.link = other;
-            (peer.outbox, peer.outbox_beside) = (Writer::default(), Writer::default());
+            (peer.outbox, peer.outbox_beside) = Default::default();
         }
         if other.is_none() {
             peer.link_lost = Some(now);
@@ -400,28 +401,30 @@ impl Peers {
             return;
         }
         if lane == Lane::Beside {
-            return message.encode(&mut peer.outbox_beside);
+            return peer.outbox_beside.push(message);
         }
         let before = peer.outbox.len();
-        message.encode(&mut peer.outbox);
+        peer.outbox.push(message);
         if peer.outbox.len() < FRAME_BYTES {
             return;
         }
-        let Some(Output::LinkSend { link, mut bytes }) = peer.take_frame() else { return };
+        let Some(Output::LinkSend { link, mut frame }) = peer.take_frame() else { return };
         // If the new message is large, send the earlier ones in a frame of their own. One frame with all of them could
         // exceed the largest size that members accept.
-        if before > 0 && bytes.len() - before > KEPT_BYTES {
-            outputs.extend([Output::LinkSend { link, bytes: bytes.split_to(before) }]);
+        if before > 0 && frame.len() - before > KEPT_BYTES {
+            let earlier;
+            (earlier, frame) = frame.split_at(before);
+            outputs.extend([Output::LinkSend { link, frame: earlier }]);
         }
-        outputs.extend([Output::LinkSend { link, bytes }]);
+        outputs.extend([Output::LinkSend { link, frame }]);
     }
 
     /// Sends a complete frame after everything that is already queued.
-    pub(crate) fn send_frame(&mut self, to: MemberId, bytes: Bytes, outputs: &mut impl Extend<Output>) {
+    pub(crate) fn send_frame(&mut self, to: MemberId, frame: Pieces, outputs: &mut impl Extend<Output>) {
         let Some(peer) = self.peers.get_mut(&to) else { return };
         let Some(link) = peer.link else { return };
         outputs.extend(peer.take_frame());
-        outputs.extend([Output::LinkSend { link, bytes }]);
+        outputs.extend([Output::LinkSend { link, frame }]);
     }
 
     pub(crate) fn flush(&mut self, outputs: &mut impl Extend<Output>) {
@@ -442,22 +445,22 @@ impl Peer {
     }
 
     fn take_frame(&mut self) -> Option<Output> {
-        let bytes = take_bytes(&mut self.outbox)?;
-        Some(Output::LinkSend { link: self.link?, bytes })
+        let frame = take_pieces(&mut self.outbox)?;
+        Some(Output::LinkSend { link: self.link?, frame })
     }
 
     fn take_frame_beside(&mut self) -> Option<Output> {
-        let bytes = take_bytes(&mut self.outbox_beside)?;
-        Some(Output::LinkSend { link: self.beside.or(self.link)?, bytes })
+        let frame = take_pieces(&mut self.outbox_beside)?;
+        Some(Output::LinkSend { link: self.beside.or(self.link)?, frame })
     }
 }
 
-fn take_bytes(outbox: &mut Writer) -> Option<Bytes> {
+fn take_pieces(outbox: &mut PieceWriter) -> Option<Pieces> {
     if outbox.is_empty() {
         return None;
     }
-    let next = Writer::with_capacity(outbox.len().min(KEPT_BYTES));
-    Some(std::mem::replace(outbox, next).into_bytes())
+    let next = PieceWriter::with_capacity(outbox.copied().clamp(SMALL_FRAME_BYTES, KEPT_BYTES));
+    Some(std::mem::replace(outbox, next).finish())
 }
 
 #[cfg(test)]
@@ -574,7 +577,7 @@ mod tests {
             peers.send(MemberId(2), Lane::InOrder, &PeerMessage::Envelope(vec![0; len].into()), &mut outputs);
         }
         peers.flush(&mut outputs);
-        let len = |output: &Output| if let Output::LinkSend { bytes, .. } = output { bytes.len() } else { 0 };
+        let len = |output: &Output| if let Output::LinkSend { frame, .. } = output { frame.len() } else { 0 };
         let lens: Vec<usize> = outputs.iter().map(len).collect();
         assert_eq!(lens.len(), 2, "{lens:?}");
         assert!(lens.iter().all(|len| *len < FRAME_BYTES + 100), "{lens:?}");

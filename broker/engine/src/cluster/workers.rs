@@ -6,8 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 use holdfast_journal::{AnyReader, Written};
+use holdfast_queue::codec::Pieces;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{AnyEffect, AnyMachine};
@@ -61,7 +62,7 @@ pub(crate) enum Made {
     /// An encoded envelope for another member.
     Envelope {
         to: MemberId,
-        bytes: Bytes,
+        bytes: Pieces,
         shape: Shape,
     },
     Malformed {
@@ -105,6 +106,10 @@ impl Worker {
         self.arrivals.len() + self.arrived_bytes / BYTES_FOR_LOAD + self.host.groups_to_poll() + awake
     }
 
+    pub(crate) fn has_work(&self) -> bool {
+        !self.arrivals.is_empty() || !self.malformed.is_empty() || self.host.wants_poll()
+    }
+
     pub fn work(&mut self) {
         self.take_in();
         self.made.append(&mut self.malformed);
@@ -115,7 +120,7 @@ impl Worker {
 
     pub(crate) fn take_in(&mut self) {
         self.arrived_bytes = 0;
-        for (now, arrival) in std::mem::take(&mut self.arrivals) {
+        for (now, arrival) in self.arrivals.drain(..) {
             let host = &mut self.host;
             match arrival {
                 Arrival::Envelope { from, bytes } => match Envelope::decode(bytes) {
@@ -170,12 +175,8 @@ fn made_of(output: HostOutput<AnyEffect>) -> Made {
         HostOutput::Send { to, envelope } => {
             let shape =
                 if envelope.body_bytes() >= LARGE_BYTES { Shape::Frame } else { Shape::Message(lane(&envelope)) };
-            let mut bytes = BytesMut::with_capacity(128 + envelope.body_bytes());
-            if shape == Shape::Frame {
-                bytes.put_u8(ENVELOPE_FRAME);
-            }
-            envelope.encode_to(&mut bytes);
-            Made::Envelope { to, bytes: bytes.freeze(), shape }
+            let prefix: &[u8] = if shape == Shape::Frame { &[ENVELOPE_FRAME] } else { &[] };
+            Made::Envelope { to, bytes: envelope.encode_after(prefix), shape }
         }
         output => Made::Output(output),
     }

@@ -6,7 +6,6 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::codec::Batch;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::{Outcome, QueueCommand};
 use holdfast_queue::time::{Duration, Instant};
@@ -40,7 +39,6 @@ impl WaitingAcks {
     }
 }
 
-pub(super) fn has_only_acks(batch: &Batch<QueueCommand>) -> bool {
-    let is_ack = |command| matches!(command, &QueueCommand::Settle { outcome: Outcome::Ack, .. });
-    !batch.commands.is_empty() && batch.commands.iter().all(is_ack)
+pub(super) fn is_ack(command: &QueueCommand) -> bool {
+    matches!(command, QueueCommand::Settle { outcome: Outcome::Ack, .. })
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, DecodeError, EntryBuilder, Origin};
+use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, Origin};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId};
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
@@ -17,7 +17,8 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
-use crate::leaders::acks::{WaitingAcks, has_only_acks};
+use crate::leaders::acks::WaitingAcks;
+use crate::leaders::collected::Collected;
 use crate::seam::Severity;
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -31,11 +32,7 @@ pub(crate) struct Leading {
     /// Whether the group's queues were compared with fresh metadata. Only then are commands of gateways accepted.
     adopted: bool,
     /// The commands of this round. `None` if there are none, to save memory in thousands of groups.
-    entry: Option<EntryBuilder>,
-    /// Whether `entry` has nothing but acknowledgements.
-    only_acks: bool,
-    /// The size of the last entry, which is reserved for the next one.
-    size_hint: usize,
+    entry: Option<Collected>,
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
@@ -70,24 +67,8 @@ struct Unswept {
 }
 
 impl Leading {
-    fn entry(&mut self) -> &mut EntryBuilder {
-        let size = self.size_hint;
-        self.entry.get_or_insert_with(|| EntryBuilder::with_capacity(size))
-    }
-
-    fn push(&mut self, batch: &Batch<QueueCommand>) {
-        self.only_acks = self.has_nothing_but_acks() && has_only_acks(batch);
-        self.entry().push(batch);
-    }
-
-    fn push_encoded(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
-        let only_acks = self.has_nothing_but_acks();
-        self.only_acks = has_only_acks(&self.entry().push_encoded(batch)?) && only_acks;
-        Ok(())
-    }
-
-    fn has_nothing_but_acks(&self) -> bool {
-        self.only_acks || self.entry.is_none()
+    fn entry(&mut self) -> &mut Collected {
+        self.entry.get_or_insert_default()
     }
 }
 
@@ -131,21 +112,21 @@ impl Leaders {
     pub(crate) fn take_own_commands(
         &mut self,
         group: GroupId,
-        batch: &Batch<QueueCommand>,
+        batch: Batch<QueueCommand>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         if cluster.transient_group() == group {
-            return self.transient_batch(batch);
+            return self.transient_batch(&batch);
         }
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
             self.collect(group, batch, cluster, cx);
         }
     }
 
-    fn collect(&mut self, group: GroupId, batch: &Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
+    fn collect(&mut self, group: GroupId, batch: Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
-            leading.push(batch);
+            leading.entry().push(batch);
             self.leaderships.dirty.push(group);
             self.bound_entry(group, cluster, cx);
         }
@@ -161,7 +142,7 @@ impl Leaders {
     /// Accepts a batch of this member's own requests to the metadata.
     pub(crate) fn take_own_meta_commands(&mut self, batch: &Batch<MetaCommand>) {
         if let Some(leading) = self.leaderships.led.get_mut(&GroupId::META) {
-            leading.entry().push(batch);
+            leading.entry().push_for_metadata(batch.into());
             self.leaderships.dirty.push(GroupId::META);
         }
     }
@@ -175,12 +156,12 @@ impl Leaders {
         cx: &mut Cx,
     ) {
         if !commands.is_empty() {
-            self.collect(group, &Batch { origin: None, commands }, cluster, cx);
+            self.collect(group, Batch { origin: None, commands }, cluster, cx);
         }
     }
 
     fn bound_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let full = |entry: &EntryBuilder| entry.len() >= MAX_BATCH_BYTES;
+        let full = |entry: &Collected| entry.len() >= MAX_BATCH_BYTES;
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.entry.as_ref().is_some_and(full)) {
             self.propose_entry(group, cluster, cx);
         }
@@ -206,7 +187,11 @@ impl Leaders {
 
     /// Tells whether the group's next entry can wait for another one; see [`crate::leaders::acks`].
     fn can_wait(&self, group: GroupId, cluster: &Cluster) -> bool {
-        self.leaderships.led.get(&group).is_some_and(|leading| leading.only_acks)
+        self.leaderships
+            .led
+            .get(&group)
+            .and_then(|leading| leading.entry.as_ref())
+            .is_some_and(Collected::has_only_acks)
             && self.queue_machine(group, cluster).is_some_and(|machine| machine.queues().all(|(_, it)| it.ready == 0))
     }
 
@@ -221,13 +206,12 @@ impl Leaders {
         }
         let stamp = self.stamp(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
-        leading.only_acks = false;
         if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
-            leading.size_hint = entry.len().min(2 * MAX_BATCH_BYTES);
-            let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (EntryBuilder::new(), last));
+            let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (Collected::default(), last));
             for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
-                leading.refused_bytes += entry.len();
-                leading.refused.push_back(entry.finish(stamp.to_bits()));
+                let payload = entry.finish(stamp.to_bits());
+                leading.refused_bytes += payload.len();
+                leading.refused.push_back(payload);
             }
         }
         self.propose_refused(group, cluster, cx);
@@ -415,9 +399,9 @@ impl Leaders {
             return;
         };
         let pushed = if group == GroupId::META {
-            leading.entry().push_encoded::<MetaCommand>(batch).map(drop)
+            CheckedBatch::of::<MetaCommand>(batch, |_| ()).map(|batch| leading.entry().push_for_metadata(batch))
         } else {
-            leading.push_encoded(batch)
+            leading.entry().push_encoded(batch)
         };
         if let Err(error) = pushed {
             return cx.malformed(group, from, &error);

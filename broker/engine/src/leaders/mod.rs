@@ -3,7 +3,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `groups` | the groups led here; turns batches of commands into entries |
+//! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
 //! | `acks` | acknowledgements that wait for the next entry |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
 //! | `gateways` | tells gateways who leads, and what they have missed |
@@ -20,6 +20,7 @@
 
 mod acks;
 pub(crate) mod arrivals;
+mod collected;
 pub(crate) mod contents;
 pub(crate) mod copies;
 pub(crate) mod dead_letters;

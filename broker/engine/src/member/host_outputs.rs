@@ -44,7 +44,12 @@ impl Member {
     fn host_output(&mut self, output: HostOutput<AnyEffect>) {
         match output {
             HostOutput::Send { to, envelope } => {
-                self.cluster.send_envelope(to, envelope.encode(), Shape::Message(lane(&envelope)), &mut self.cx);
+                self.cluster.send_envelope(
+                    to,
+                    envelope.encode_after(&[]),
+                    Shape::Message(lane(&envelope)),
+                    &mut self.cx,
+                );
             }
             HostOutput::Write(batch) => self.write(batch),
             HostOutput::Encode(encoding) => self.cx.outputs.push_back(Output::Encode(encoding)),

@@ -204,7 +204,7 @@ impl Member {
             match said {
                 ToSelf::Message(message) => self.peer_message(self.cluster.me(), message),
                 ToSelf::Commands(group, batch) => {
-                    self.leaders.take_own_commands(group, &batch, &mut self.cluster, &mut self.cx)
+                    self.leaders.take_own_commands(group, batch, &mut self.cluster, &mut self.cx)
                 }
                 ToSelf::Questions(batch) => self.leaders.take_own_meta_commands(&batch),
                 ToSelf::Effect { group, index, effect, copies } => self.take_own_effect(group, index, effect, copies),

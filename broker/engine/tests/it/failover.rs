@@ -122,8 +122,7 @@ fn a_leader_resumed_within_a_round_delivers_no_settled_message() {
     late.consume(&mut cluster, "q", "late", false);
     let mut publisher = cluster.client(here);
     publisher.confirm_select(&mut cluster);
-    let applied = cluster.member(leader).host().expect("it has one").applied(QUEUE);
-    cluster.stops_in_round = Some((leader, applied));
+    cluster.stops_in_round = Some(leader);
     publisher.publish(&mut cluster, "q", "once");
     publisher.wait_confirmed(&mut cluster, 1);
     assert!(!cluster.is_alive(leader) && publisher.get(&mut cluster, "q").is_none(), "it is with the other client");
@@ -151,8 +150,7 @@ fn an_unheard_member_delivers_no_settled_message_when_resumed() {
     cluster.run(Duration::from_secs(1));
     cluster.stopped.extend(others.iter().map(|other| (unheard, *other)));
     cluster.run(Duration::from_millis(2_300));
-    let applied = cluster.member(unheard).host().expect("it has one").applied(QUEUE);
-    cluster.stops_in_round = Some((unheard, applied));
+    cluster.stops_in_round = Some(unheard);
     publisher.publish(&mut cluster, "q", "once");
     publisher.wait_confirmed(&mut cluster, 1);
     assert!(!cluster.is_alive(unheard) && publisher.get(&mut cluster, "q").is_none(), "it is with the other client");
@@ -176,8 +174,7 @@ fn a_single_member_still_delivers_after_a_long_suspension() {
     publisher.declare(&mut cluster, "q");
     let mut consumer = cluster.client(0);
     consumer.consume(&mut cluster, "q", "c", true);
-    let applied = cluster.member(0).host().expect("it has one").applied(QUEUE);
-    cluster.stops_in_round = Some((0, applied));
+    cluster.stops_in_round = Some(0);
     publisher.publish(&mut cluster, "q", "once");
     cluster.run(Duration::from_secs(60));
     assert!(!cluster.is_alive(0));

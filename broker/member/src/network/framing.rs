@@ -7,6 +7,7 @@
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use holdfast_queue::codec::Pieces;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Bytes before each payload.
@@ -37,17 +38,17 @@ pub enum FrameError {
 }
 
 /// The header to send before `payload`, which the caller has checked to be at most [`MAX_PAYLOAD_BYTES`] long.
-pub fn header(payload: &[u8]) -> Bytes {
+pub fn header(payload: &Pieces) -> Bytes {
     debug_assert!(payload.len() <= MAX_PAYLOAD_BYTES);
     let length = payload.len() as u32;
     let mut out = BytesMut::with_capacity(HEADER_BYTES);
     out.put_u32(length);
-    out.put_u32(checksum(length, payload));
+    out.put_u32(checksum(length, payload.iter()));
     out.freeze()
 }
 
-fn checksum(length: u32, payload: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&length.to_be_bytes()), payload)
+fn checksum<'a>(length: u32, payload: impl IntoIterator<Item = &'a Bytes>) -> u32 {
+    payload.into_iter().fold(crc32c::crc32c(&length.to_be_bytes()), |sum, piece| crc32c::crc32c_append(sum, piece))
 }
 
 /// Splits a stream into payloads without copying them.
@@ -95,7 +96,7 @@ impl FrameReader {
         }
         self.buffer.advance(HEADER_BYTES);
         let payload = self.buffer.split_to(size).freeze();
-        match checksum(length, &payload) {
+        match checksum(length, [&payload]) {
             computed if computed == stated => Ok(Some(payload)),
             computed => Err(FrameError::Checksum { stated, computed }),
         }
@@ -109,7 +110,9 @@ mod tests {
     fn framed(payloads: &[&[u8]]) -> Vec<u8> {
         let mut out = Vec::new();
         for payload in payloads {
-            out.extend_from_slice(&header(payload));
+            let pieces =
+                Pieces::spliced(Bytes::new(), payload.chunks(1000).map(|it| (0, it.to_vec().into())).collect());
+            out.extend_from_slice(&header(&pieces));
             out.extend_from_slice(payload);
         }
         out

@@ -23,8 +23,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bytes::Bytes;
 use holdfast_engine::{Input, LinkId, LinkOrigin, is_sent_again};
+use holdfast_queue::codec::Pieces;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, BufReader};
@@ -100,7 +100,7 @@ impl LinkHandle {
     /// Large messages never cut a link: they would be sent again on the next link, and cut that too. While many bytes
     /// wait, large log entries are dropped, because the entries for a follower that returns could fill the memory. Raft
     /// sends them again later.
-    pub fn send(&mut self, payloads: Vec<Bytes>) -> bool {
+    pub fn send(&mut self, payloads: Vec<impl Into<Pieces>>) -> bool {
         let mut queued = self.out.queued();
         let last = Duration::from_millis(self.progress.load(Ordering::Relaxed));
         let stuck = self.clock.elapsed().saturating_sub(last) > STUCK;
@@ -112,13 +112,13 @@ impl LinkHandle {
             self.progress.store(self.clock.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
         let mut pieces = Vec::with_capacity(2 * payloads.len());
-        for payload in payloads {
+        for payload in payloads.into_iter().map(Into::<Pieces>::into) {
             let is_large = payload.len() >= LARGE_BYTES;
             if payload.len() > MAX_PAYLOAD_BYTES {
                 tracing::error!(bytes = payload.len(), "dropped a frame for another member, which is too large");
                 continue;
             }
-            if is_large && queued > self.most_queued && is_sent_again(&payload) {
+            if is_large && queued > self.most_queued && is_sent_again(payload.first()) {
                 continue;
             }
             let header = framing::header(&payload);
@@ -128,7 +128,8 @@ impl LinkHandle {
             if is_large {
                 self.large.push_back((self.sent, len));
             }
-            pieces.extend([header, payload]);
+            pieces.push(header);
+            pieces.extend(payload);
         }
         self.out.write_at_once(pieces);
         true
@@ -417,6 +418,7 @@ mod tests {
     use crate::security::authority::Authority;
     use crate::security::tls::Certificates;
     use crate::threads::inbox::Lanes;
+    use bytes::Bytes;
 
     struct Side {
         peers: Peers,

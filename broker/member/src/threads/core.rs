@@ -15,6 +15,7 @@ use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews};
 use holdfast_journal::Batch;
+use holdfast_queue::codec::Pieces;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -115,7 +116,7 @@ struct Client {
 
 struct Link {
     handle: LinkHandle,
-    pending: Vec<Bytes>,
+    pending: Vec<Pieces>,
 }
 
 impl Core {
@@ -285,12 +286,12 @@ impl Core {
                     client.handle.paused.send_replace(paused);
                 }
             }
-            Output::LinkSend { link, bytes } => {
+            Output::LinkSend { link, frame } => {
                 if let Some(entry) = self.links.get_mut(&link) {
                     if entry.pending.is_empty() {
                         self.touched_links.push(link);
                     }
-                    entry.pending.push(bytes);
+                    entry.pending.push(frame);
                 }
             }
             Output::LinkClose { link, reason } => {

@@ -1,10 +1,14 @@
 //! The reader and writer of the binary format, and the trait of types that can be encoded.
 
+use super::Pieces;
 use crate::version::MachineVersion;
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::Bytes;
 
 /// Maximum nesting of arrays and tables.
 const MAX_DEPTH: u8 = 32;
+/// A [`super::PieceWriter`] shares byte strings from this size on. A smaller one would keep its log entry in memory, which
+/// may be far larger.
+const SHARED_BYTES: usize = 32 << 10;
 
 /// Why bytes could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -81,33 +85,58 @@ pub trait Codec: Sized {
 
 #[derive(Default)]
 pub struct Writer {
-    buffer: BytesMut,
+    buffer: Vec<u8>,
+    /// Present in a [`super::PieceWriter`].
+    shared: Option<Shared>,
+}
+
+/// The byte strings that were not copied, each with its position in the buffer.
+#[derive(Default)]
+struct Shared {
+    strings: Vec<(usize, Bytes)>,
+    bytes: usize,
 }
 
 impl Writer {
     pub fn with_capacity(capacity: usize) -> Writer {
-        Writer { buffer: BytesMut::with_capacity(capacity) }
+        Writer { buffer: Vec::with_capacity(capacity), shared: None }
     }
 
+    pub(super) fn sharing(capacity: usize) -> Writer {
+        Writer { shared: Some(Shared::default()), ..Writer::with_capacity(capacity) }
+    }
+
+    pub(super) fn shared_bytes(&self) -> usize {
+        self.shared.as_ref().map_or(0, |shared| shared.bytes)
+    }
+
+    pub(super) fn into_pieces(self) -> Pieces {
+        Pieces::spliced(self.buffer.into(), self.shared.unwrap_or_default().strings)
+    }
+
+    #[inline]
     pub fn len(&self) -> usize {
         self.buffer.len()
     }
 
+    #[inline]
     pub fn is_empty(&self) -> bool {
         self.buffer.is_empty()
     }
 
+    #[inline]
     pub fn u8(&mut self, value: u8) {
-        self.buffer.put_u8(value);
+        self.buffer.push(value);
     }
 
     /// Appends an integer in the fewest possible bytes (LEB128).
+    #[inline]
     pub fn varint(&mut self, mut value: u64) {
         while value >= 0x80 {
-            self.buffer.put_u8(value as u8 | 0x80);
+            self.buffer.push(value as u8 | 0x80);
             value >>= 7;
         }
-        self.buffer.put_u8(value as u8);
+        self.buffer.push(value as u8);
     }
 
     /// Appends a signed integer in the fewest possible bytes (zigzag and LEB128).
@@ -116,27 +145,45 @@ impl Writer {
     }
 
     /// Appends four bytes, little-endian.
+    #[inline]
     pub fn fixed32(&mut self, value: u32) {
-        self.buffer.put_u32_le(value);
+        self.raw(&value.to_le_bytes());
     }
 
     /// Appends eight bytes, little-endian.
+    #[inline]
     pub fn fixed64(&mut self, value: u64) {
-        self.buffer.put_u64_le(value);
+        self.raw(&value.to_le_bytes());
     }
 
     /// Appends the length as a varint, and the bytes.
+    #[inline]
     pub fn bytes(&mut self, value: &[u8]) {
         self.varint(value.len() as u64);
-        self.buffer.put_slice(value);
+        self.buffer.extend_from_slice(value);
+    }
+
+    /// As [`Writer::bytes`], but a [`super::PieceWriter`] does not copy a large value.
+    #[inline]
+    pub(super) fn share(&mut self, value: &Bytes) {
+        self.varint(value.len() as u64);
+        match &mut self.shared {
+            Some(shared) if value.len() >= SHARED_BYTES => {
+                shared.strings.push((self.buffer.len(), value.clone()));
+                shared.bytes += value.len();
+            }
+            _ => self.raw(value),
+        }
     }
 
     /// Appends the bytes without a length.
+    #[inline]
     pub fn raw(&mut self, value: &[u8]) {
-        self.buffer.put_slice(value);
+        self.buffer.extend_from_slice(value);
     }
 
     /// Overwrites the four bytes at `at`.
+    #[inline]
     pub(crate) fn patch32(&mut self, at: usize, value: u32) {
         self.buffer[at..at + 4].copy_from_slice(&value.to_le_bytes());
     }
@@ -151,7 +198,7 @@ impl Writer {
     }
 
     pub fn into_bytes(self) -> Bytes {
-        self.buffer.freeze()
+        self.buffer.into()
     }
 }
 
@@ -172,14 +219,17 @@ impl Reader {
         Reader { bytes, at, depth: 0 }
     }
 
+    #[inline]
     pub fn position(&self) -> usize {
         self.at
     }
 
+    #[inline]
     pub fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
 
+    #[inline]
     fn take(&mut self, len: usize) -> Result<&[u8], DecodeError> {
         if len > self.remaining() {
             return Err(DecodeError::Truncated);
@@ -197,6 +247,7 @@ impl Reader {
 
     /// # Errors
     /// No bytes are left.
+    #[inline]
     pub fn u8(&mut self) -> Result<u8, DecodeError> {
         let [byte] = self.array()?;
         Ok(byte)
@@ -206,7 +257,18 @@ impl Reader {
     ///
     /// # Errors
     /// The bytes end too early, or the number has more than 64 bits.
+    #[inline]
     pub fn varint(&mut self) -> Result<u64, DecodeError> {
+        match self.bytes.get(self.at) {
+            Some(byte @ ..0x80) => {
+                self.at += 1;
+                Ok(u64::from(*byte))
+            }
+            _ => self.long_varint(),
+        }
+    }
+
+    fn long_varint(&mut self) -> Result<u64, DecodeError> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let byte = self.u8()?;
@@ -235,6 +297,7 @@ impl Reader {
     ///
     /// # Errors
     /// Fewer bytes are left.
+    #[inline]
     pub fn fixed32(&mut self) -> Result<u32, DecodeError> {
         self.array().map(u32::from_le_bytes)
     }
@@ -243,6 +306,7 @@ impl Reader {
     ///
     /// # Errors
     /// Fewer bytes are left.
+    #[inline]
     pub fn fixed64(&mut self) -> Result<u64, DecodeError> {
         self.array().map(u64::from_le_bytes)
     }
@@ -251,6 +315,7 @@ impl Reader {
     ///
     /// # Errors
     /// Fewer bytes are left.
+    #[inline]
     pub fn bytes(&mut self) -> Result<Bytes, DecodeError> {
         let len = self.length()?;
         let start = self.at;
@@ -262,6 +327,7 @@ impl Reader {
     ///
     /// # Errors
     /// The length exceeds the number of remaining bytes.
+    #[inline]
     pub fn length(&mut self) -> Result<usize, DecodeError> {
         let len = usize::try_from(self.varint()?).map_err(|_| DecodeError::Truncated)?;
         if len > self.remaining() { Err(DecodeError::Truncated) } else { Ok(len) }

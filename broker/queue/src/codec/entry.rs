@@ -103,7 +103,12 @@ impl<C: Codec> Batch<C> {
 
     /// Encodes the batch to send it to the group's leader.
     pub fn to_bytes(&self) -> Bytes {
-        let mut out = Writer::default();
+        self.to_bytes_within(0)
+    }
+
+    /// As [`Batch::to_bytes`], with memory for so many bytes allocated in advance.
+    pub fn to_bytes_within(&self, bytes: usize) -> Bytes {
+        let mut out = Writer::with_capacity(bytes);
         self.encode(&mut out);
         out.into_bytes()
     }
@@ -118,27 +123,96 @@ impl<C: Codec> Batch<C> {
     }
 }
 
+impl Batch<QueueCommand> {
+    /// A little more than the size of the encoded batch, unless it has a rare command with long names.
+    pub fn about_bytes(&self) -> usize {
+        let of = |message: &Message| {
+            message.exchange.len() + message.routing_key.len() + message.properties.len() + message.body.len()
+        };
+        let size = |command: &QueueCommand| match command {
+            QueueCommand::Publish { message, .. } | QueueCommand::Offer { message, .. } => 32 + of(message),
+            QueueCommand::Forward { message, .. }
+            | QueueCommand::Restore { message, .. }
+            | QueueCommand::OfferDeadLetter { message, .. }
+            | QueueCommand::TakeDeadLetter { message, .. } => 160 + of(message),
+            QueueCommand::Settle { spans, .. } => 64 + 16 * spans.len(),
+            _ => 64,
+        };
+        40 + self.commands.iter().map(size).sum::<usize>()
+    }
+}
+
+/// An encoded batch that is known to be well formed. One malformed batch would prevent a whole entry from being applied.
+pub struct CheckedBatch(Bytes);
+
+impl CheckedBatch {
+    /// Shows each command to `look`.
+    ///
+    /// # Errors
+    /// The bytes are not exactly one batch of commands `C`.
+    pub fn of<C: Codec>(bytes: &Bytes, mut look: impl FnMut(&C)) -> Result<CheckedBatch, DecodeError> {
+        let mut input = Reader::new(bytes.clone());
+        let head = decode_head(&mut input)?;
+        head.decode_commands(&mut input, |one| look(&one.command))?;
+        input.finish().map(|()| CheckedBatch(bytes.clone()))
+    }
+}
+
+impl<C: Codec> From<&Batch<C>> for CheckedBatch {
+    fn from(batch: &Batch<C>) -> CheckedBatch {
+        CheckedBatch(batch.to_bytes())
+    }
+}
+
+impl AsRef<[u8]> for CheckedBatch {
+    fn as_ref(&self) -> &[u8] {
+        &self.0
+    }
+}
+
 fn saturate(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
-fn decode_batch<C: Codec>(input: &mut Reader) -> Result<Batch<Positioned<C>>, DecodeError> {
+/// The beginning of an encoded batch.
+struct Head {
+    origin: Option<Origin>,
+    count: usize,
+    /// The size of the commands.
+    bytes: usize,
+}
+
+fn decode_head(input: &mut Reader) -> Result<Head, DecodeError> {
     let origin = decode_origin(input)?;
     let count = input.fixed32()? as usize;
     let bytes = input.fixed32()? as usize;
     if bytes > input.remaining() || count > bytes {
         return Err(DecodeError::Truncated);
     }
-    let end = input.position() + bytes;
-    let mut commands = Vec::with_capacity(count.min(bytes / 5));
-    for _ in 0..count {
-        let sub = u32::try_from(input.position()).map_err(|_| DecodeError::Invalid("an entry is larger than 4 GiB"))?;
-        commands.push(Positioned { sub, command: decode_sized(input)? });
+    Ok(Head { origin, count, bytes })
+}
+
+impl Head {
+    fn decode_commands<C: Codec>(
+        &self,
+        input: &mut Reader,
+        mut take: impl FnMut(Positioned<C>),
+    ) -> Result<(), DecodeError> {
+        let end = input.position() + self.bytes;
+        for _ in 0..self.count {
+            let sub =
+                u32::try_from(input.position()).map_err(|_| DecodeError::Invalid("an entry is larger than 4 GiB"))?;
+            take(Positioned { sub, command: decode_sized(input)? });
+        }
+        if input.position() == end { Ok(()) } else { Err(DecodeError::Invalid("a batch has a wrong length")) }
     }
-    if input.position() != end {
-        return Err(DecodeError::Invalid("a batch has a wrong length"));
-    }
-    Ok(Batch { origin, commands })
+}
+
+fn decode_batch<C: Codec>(input: &mut Reader) -> Result<Batch<Positioned<C>>, DecodeError> {
+    let head = decode_head(input)?;
+    let mut commands = Vec::with_capacity(head.count.min(head.bytes / 5));
+    head.decode_commands(input, |command| commands.push(command))?;
+    Ok(Batch { origin: head.origin, commands })
 }
 
 fn decode_origin(input: &mut Reader) -> Result<Option<Origin>, DecodeError> {
@@ -196,8 +270,9 @@ impl EntryBuilder {
         EntryBuilder::with_capacity(0)
     }
 
+    /// With memory for batches of so many bytes.
     pub fn with_capacity(bytes: usize) -> EntryBuilder {
-        let mut out = Writer::with_capacity(bytes);
+        let mut out = Writer::with_capacity(ENTRY_HEADER + bytes);
         out.u8(ENTRY_VERSION);
         out.fixed64(0);
         EntryBuilder { out }
@@ -208,15 +283,16 @@ impl EntryBuilder {
         batch.encode(&mut self.out);
     }
 
-    /// Adds a batch encoded by another member ([`Batch::to_bytes`]). It is checked first, since one malformed batch
-    /// would prevent the whole entry from being applied. Returns the decoded batch.
+    pub fn push_checked(&mut self, batch: &CheckedBatch) {
+        self.out.raw(&batch.0);
+    }
+
+    /// Checks and adds a batch encoded by another member ([`Batch::to_bytes`]).
     ///
     /// # Errors
     /// The bytes are not exactly one batch of commands `C`. The entry is unchanged.
-    pub fn push_encoded<C: Codec>(&mut self, batch: &Bytes) -> Result<Batch<C>, DecodeError> {
-        let decoded = Batch::from_bytes(batch)?;
-        self.out.raw(batch);
-        Ok(decoded)
+    pub fn push_encoded<C: Codec>(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
+        CheckedBatch::of::<C>(batch, |_| ()).map(|batch| self.push_checked(&batch))
     }
 
     pub fn is_empty(&self) -> bool {

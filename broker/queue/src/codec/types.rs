@@ -112,7 +112,7 @@ impl Codec for bool {
 
 impl Codec for Bytes {
     fn encode(&self, out: &mut Writer) {
-        out.bytes(self);
+        out.share(self);
     }
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {

@@ -1,7 +1,6 @@
 //! A small cluster in memory, with an instant disk and network, its own clock, and AMQP clients that send real frames.
 //! Tests cause single faults here. For random faults, use the simulator.
 
-#![allow(clippy::disallowed_methods, reason = "it notes how long rounds take")]
 #![allow(dead_code, unused_imports)]
 
 mod archive;
@@ -76,9 +75,9 @@ pub struct Cluster {
     waiting: Vec<((usize, usize), Input)>,
     /// The members' lines, which can have a limited speed.
     pub lines: Lines,
-    /// `(member, index)`: the member is suspended in the round in which it applies more than `index` in the first
-    /// queue's group. The outputs of that round wait until the member is resumed.
-    pub stops_in_round: Option<(usize, u64)>,
+    /// This member is suspended in the round in which it delivers its first message. The outputs of that round wait
+    /// until the member is resumed.
+    pub stops_in_round: Option<usize>,
     /// Suspended members, and the inputs that wait for them.
     still: BTreeMap<usize, (Running, Vec<Input>)>,
     /// Links of running members to a machine that has lost power: each member, and its id of the link. These members
@@ -109,8 +108,6 @@ pub struct Cluster {
     pub remote_orders: Vec<(usize, RemoteOrder)>,
     /// The members whose connections to other regions are still to break.
     killed: Vec<usize>,
-    /// The real time that was spent in each of the first three members.
-    pub spent: [std::time::Duration; 3],
 }
 
 fn address(member: usize) -> String {
@@ -178,7 +175,6 @@ impl Cluster {
             unread: BTreeMap::new(),
             remote_orders: Vec::new(),
             killed: Vec::new(),
-            spent: Default::default(),
         };
         for at in 0..count {
             let disk = MemoryDisk::default();
@@ -308,12 +304,6 @@ impl Cluster {
         (self.now.0 / 1000).saturating_add_signed(self.clocks.get(at).copied().unwrap_or_default())
     }
 
-    fn spend(&mut self, at: usize, time: std::time::Duration) {
-        if let Some(spent) = self.spent.get_mut(at) {
-            *spent += time;
-        }
-    }
-
     /// Handles all inputs and outputs until nothing is left to do at this time.
     pub fn settle(&mut self) {
         loop {
@@ -322,9 +312,7 @@ impl Cluster {
                 busy = true;
                 let (now, wall_ms) = (self.now, self.wall_ms(at));
                 if let Some(running) = self.members[at].as_mut() {
-                    let begun = std::time::Instant::now();
                     running.member.handle(now, wall_ms, input);
-                    self.spend(at, begun.elapsed());
                 } else if let Some((_, waiting)) = self.still.get_mut(&at) {
                     waiting.push(input);
                 }
@@ -332,9 +320,7 @@ impl Cluster {
             for at in 0..self.members.len() {
                 let now = self.now;
                 let Some(running) = self.members[at].as_mut() else { continue };
-                let begun = std::time::Instant::now();
                 running.member.flush(now);
-                self.spend(at, begun.elapsed());
                 if self.is_to_stop(at) {
                     self.stops_in_round = None;
                     self.stand_still(at);
@@ -349,8 +335,7 @@ impl Cluster {
     }
 
     fn is_to_stop(&self, at: usize) -> bool {
-        let Some((_, applied)) = self.stops_in_round.filter(|(stops, _)| *stops == at) else { return false };
-        self.members[at].as_ref().and_then(|it| it.member.host()).is_some_and(|host| host.applied(GroupId(1)) > applied)
+        self.stops_in_round == Some(at) && self.member(at).metrics().delivered > 0
     }
 
     /// Carries out a member's outputs. Returns true if there were any.
@@ -390,7 +375,8 @@ impl Cluster {
                     self.inputs.push_back((end.0, Input::LinkDown { link: end.1, reason: "undialled".into() }));
                 }
             }
-            Output::LinkSend { link, bytes } => {
+            Output::LinkSend { link, frame } => {
+                let bytes = frame.into_bytes();
                 let (len, limit) = (bytes.len(), self.largest_body + FRAME_ROOM_BYTES);
                 assert!(len <= limit, "m{at} sends a frame of {len} bytes: the node would drop it");
                 if let Some((to, link)) = self.links.get(&(at, link))
