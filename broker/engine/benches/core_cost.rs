@@ -1,59 +1,82 @@
 //! Measures the CPU time that each member's core thread spends on a message that is published with confirms,
-//! replicated, delivered and acknowledged. Disk and network are instant. Run with `cargo bench -p holdfast-engine`.
+//! replicated, delivered and acknowledged. Disk and network are instant.
+//!
+//! `cargo bench -p holdfast-engine` runs all shapes, and `… -- SHAPE [MESSAGES]` runs one. In a profile, the rounds of
+//! the queue's leader are below `leader`, and those of the others below `follower`. With `--untimed`, no clock is read,
+//! so that Valgrind can count the instructions: `--tool=callgrind --toggle-collect=core_cost::leader`.
 
-#[path = "../tests/it/test_cluster/mod.rs"]
-mod test_cluster;
+#![allow(clippy::disallowed_methods, reason = "it measures real time")]
 
-use holdfast_wire::Method;
-use test_cluster::{Cluster, consume, short};
+#[path = "../tests/cost/load.rs"]
+mod load;
+#[path = "../tests/cost/trio.rs"]
+mod trio;
 
-const MESSAGES: u64 = 200_000;
-const IN_FLIGHT: u64 = 1_000;
-const BATCH: u64 = 100;
+use load::{Load, Shape};
+use rustix::time::{ClockId, clock_gettime};
+
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+const SHAPES: [(&str, Shape, u64); 8] = [
+    ("batched", Shape::BATCHED, 200_000),
+    (
+        "tiny",
+        Shape { body_bytes: 12, batch: 300, unconfirmed: 3000, prefetch: 5000, ack_every: 1000, gateway: 0 },
+        300_000,
+    ),
+    ("large", Shape::LARGE, 5_000),
+    ("single", Shape::SINGLE, 10_000),
+    ("huge", Shape { body_bytes: 15 << 20, ..Shape::SINGLE }, 10),
+    ("batched-apart", Shape { gateway: 1, ..Shape::BATCHED }, 200_000),
+    ("large-apart", Shape { gateway: 1, ..Shape::LARGE }, 5_000),
+    ("single-apart", Shape { gateway: 1, ..Shape::SINGLE }, 10_000),
+];
 
 fn main() {
-    for consumer_at in [0, 1] {
-        measure(consumer_at);
+    let arguments: Vec<String> = std::env::args().skip(1).filter(|argument| !argument.starts_with("--")).collect();
+    let timed = if std::env::args().any(|argument| argument == "--untimed") { untimed } else { timed };
+    println!("µs for a message on the leader and on two followers; with `apart`, the first follower is the gateway");
+    for (name, shape, messages) in SHAPES {
+        if arguments.first().is_some_and(|wanted| wanted != name) {
+            continue;
+        }
+        let messages = arguments.get(1).map_or(messages, |count| count.parse().expect("a number of messages"));
+        let mut load = Load::new(shape);
+        load.run(messages / 2, &mut |_, round| round());
+        let mut spent_ns = [0; 3];
+        load.run(messages, &mut |at, round| {
+            spent_ns[at] += if at == 0 { leader(timed, round) } else { follower(timed, round) }
+        });
+        let [leader, first, second] = spent_ns.map(|ns| ns as f64 / 1000.0 / messages as f64);
+        println!("{name:14} {leader:9.2} {first:9.2} {second:9.2}");
     }
 }
 
-fn measure(consumer_at: usize) {
-    let mut cluster = Cluster::ready(3);
-    let mut publisher = cluster.client(0);
-    publisher.declare(&mut cluster, "q");
-    publisher.confirm_select(&mut cluster);
-    let mut consumer = cluster.client(consumer_at);
-    consumer.qos(&mut cluster, 2_000);
-    assert!(matches!(consumer.call(&mut cluster, 1, consume("q", "c", false)), Method::BasicConsumeOk { .. }));
-    let body = "x".repeat(1024);
-    cluster.spent = [std::time::Duration::ZERO; 3];
-    let (mut published, mut confirmed, mut received, mut acked) = (0, 0, 0, 0);
-    while received < MESSAGES {
-        while published < MESSAGES && published - confirmed < IN_FLIGHT {
-            let mut batch = Vec::new();
-            for _ in 0..BATCH {
-                batch.push(test_cluster::publish_frames("", "q", false, &body));
-            }
-            publisher.send_bytes(&mut cluster, batch.concat().into());
-            published += BATCH;
-        }
-        cluster.run(holdfast_queue::time::Duration::from_millis(10));
-        for method in publisher.methods(&mut cluster) {
-            if let Method::BasicAck { delivery_tag, .. } = method {
-                confirmed = confirmed.max(delivery_tag);
-            }
-        }
-        for method in consumer.methods(&mut cluster) {
-            if let Method::BasicDeliver { delivery_tag, .. } = method {
-                received = received.max(delivery_tag);
-            }
-        }
-        if received >= acked + 500 {
-            acked = received;
-            consumer.ack(&mut cluster, acked, true);
-        }
-    }
-    let each = cluster.spent.map(|spent| spent.as_secs_f64() * 1e6 / MESSAGES as f64);
-    println!("publisher on m0 (leader), consumer on m{consumer_at}: µs of core time for each message: {each:.2?}");
-    let _ = short("");
+#[inline(never)]
+fn leader(timed: Timed, round: &mut dyn FnMut()) -> i64 {
+    std::hint::black_box(("leader", timed(round))).1
+}
+
+#[inline(never)]
+fn follower(timed: Timed, round: &mut dyn FnMut()) -> i64 {
+    std::hint::black_box(("follower", timed(round))).1
+}
+
+type Timed = fn(&mut dyn FnMut()) -> i64;
+
+fn untimed(round: &mut dyn FnMut()) -> i64 {
+    round();
+    0
+}
+
+/// The CPU time of a round in nanoseconds, without that of reading the clock.
+fn timed(round: &mut dyn FnMut()) -> i64 {
+    let now_ns = || {
+        let time = clock_gettime(ClockId::ThreadCPUTime);
+        time.tv_sec * 1_000_000_000 + time.tv_nsec
+    };
+    let (before, began) = (now_ns(), now_ns());
+    round();
+    now_ns() - began - (began - before)
 }
