@@ -481,7 +481,7 @@ fn with_ipv6(listener: Option<TcpListener>, runtime: &Runtime) -> impl Iterator<
     listener.into_iter().chain(other)
 }
 
-fn start_core(core: Core, lanes: Lanes) -> Result<oneshot::Receiver<std::io::Result<Ended>>, Failure>
+fn start_core(core: Core, lanes: Lanes) -> Result<oneshot::Receiver<Ended>, Failure>
 where
     Core: Send,
 {
@@ -526,7 +526,7 @@ fn listen_for_stop(runtime: &Runtime) -> Result<Stop, Failure> {
 async fn until_ended(
     stop: CancellationToken,
     inbox: Inbox,
-    mut ended: oneshot::Receiver<std::io::Result<Ended>>,
+    mut ended: oneshot::Receiver<Ended>,
     patience: Duration,
 ) -> Result<Ended, Failure> {
     let early = tokio::select! {
@@ -538,17 +538,12 @@ async fn until_ended(
         None => {
             tracing::info!("told to stop");
             let _ = inbox.control.send(Arrival::Input(Input::Shutdown), 0).await;
-            let late = || {
-                Ok(Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {patience:?}") }))
-            };
+            let late =
+                || Ok(Ended { clean: true, left_behind: false, reason: format!("not drained within {patience:?}") });
             tokio::time::timeout(patience, ended).await.unwrap_or_else(|_| late())
         }
     };
-    match ended {
-        Ok(Ok(ended)) => Ok(ended),
-        Ok(Err(error)) => Err(internal("the core thread failed", &error)),
-        Err(_) => Err(internal("the core thread panicked", &"see the message before this one")),
-    }
+    ended.map_err(|_| internal("the core thread panicked", &"see the message before this one"))
 }
 
 /// Ends the process immediately after the journal has failed, since nothing that happens afterwards could be durable.

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 
 /// The size of a read starts at the minimum and grows for busy connections.
 const READ_MIN_BYTES: usize = 4 << 10;
-pub const READ_MAX_BYTES: usize = 128 << 10;
+pub const READ_MAX_BYTES: usize = 512 << 10;
 
 pub struct Reader {
     size: usize,

@@ -31,6 +31,10 @@ const GRANT_BYTES: u64 = 800 << 10;
 /// All sealed segments are read for the first time after this at the latest, even if the interval is longer.
 const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 
+/// After small writes, the journal's upkeep is done at most this often. It costs about as much as such a write.
+const UPKEEP_EVERY: Duration = Duration::from_millis(10);
+const SMALL_BYTES: u64 = 64 << 10;
+
 /// A write that takes this long is logged. It is half the time that a failover may take.
 const SLOW: Duration = Duration::from_millis(500);
 
@@ -210,11 +214,12 @@ struct Writer<F: HoldingFileSystem> {
 impl<F: HoldingFileSystem> Writer<F> {
     fn work(&mut self, work: &Receiver<Work>) -> Result<(), JournalError> {
         let mut together = Vec::new();
+        let (mut kept_up_at, mut is_put_off) = (Instant::now(), false);
         loop {
             let (mut bytes, mut ends, mut pauses, mut waiting_since) = (0, false, false, None);
             let mut order = None;
             let patience = if self.journal.has_work() { GRANT_EVERY } else { IDLE };
-            let mut next = match work.recv_timeout(patience) {
+            let mut next = match work.recv_timeout(if is_put_off { UPKEEP_EVERY } else { patience }) {
                 Ok(first) => Some(first),
                 Err(RecvTimeoutError::Timeout) => None,
                 Err(RecvTimeoutError::Disconnected) => return Ok(()),
@@ -251,6 +256,12 @@ impl<F: HoldingFileSystem> Writer<F> {
                 }
             }
             let began = Instant::now();
+            let is_small = (1..SMALL_BYTES).contains(&bytes) && self.busy == 0 && !pauses;
+            is_put_off = is_small && began - kept_up_at < UPKEEP_EVERY;
+            if is_put_off {
+                continue;
+            }
+            kept_up_at = began;
             if !self.keep_up()? {
                 return Ok(());
             }

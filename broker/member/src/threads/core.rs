@@ -29,7 +29,7 @@ use crate::network::remote::Remotes;
 use crate::security::passwords::{Door, Passwords};
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::encoder::Encoder;
-use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND};
+use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND, waker_of_this_thread};
 use crate::threads::readers::Readers;
 
 /// A long admin request begins when the one before has its answer, or has waited for other members for this long. Their
@@ -141,8 +141,8 @@ impl Core {
     }
 
     /// Runs until the member ends.
-    pub fn run(mut self, mut lanes: Lanes) -> std::io::Result<Ended> {
-        let waiter = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    pub fn run(mut self, mut lanes: Lanes) -> Ended {
+        let waker = waker_of_this_thread();
         let mut arrivals = Vec::with_capacity(ROUND);
         loop {
             // The first round has no arrivals. It carries out what the member wants at its start.
@@ -150,15 +150,10 @@ impl Core {
             let ended = self.round(&mut arrivals);
             self.services.metrics.round_seconds.observe(began.elapsed().as_secs_f64());
             if let Some(ended) = ended {
-                return Ok(ended);
+                return ended;
             }
             let (open, patience) = self.next_round();
-            // Only bytes that the core has written itself have arrived so far.
-            if arrivals.is_empty() && !patience.is_zero() {
-                waiter.block_on(lanes.take(open, patience, &mut arrivals));
-            } else {
-                lanes.take_waiting(open, &mut arrivals);
-            }
+            lanes.take(open, patience, &waker, &mut arrivals);
         }
     }
 

@@ -8,6 +8,8 @@
 //! arrival from each, so that the member sends its heartbeats in between, however many requests wait.
 
 use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Ask, Effort, SocketDetails};
@@ -128,44 +130,45 @@ pub(crate) struct Open {
 }
 
 impl Lanes {
-    /// Waits for an arrival, at most for `patience`, and then takes the arrivals of one round.
-    pub async fn take(&mut self, open: Open, patience: Duration, arrivals: &mut Vec<Queued>) {
-        let (mut check, mut long) = (None, None);
-        tokio::select! {
-            biased;
-            held = self.control.recv() => arrivals.extend(held),
-            held = self.peers.recv(), if open.peers => arrivals.extend(held),
-            held = self.clients.recv(), if open.clients => arrivals.extend(held),
-            held = self.checks.recv() => check = held,
-            held = self.long.recv(), if open.long => long = held,
-            () = tokio::time::sleep(patience) => {}
-        }
-        self.take_with(open, (check, long), arrivals);
-    }
-
-    /// Takes the arrivals of one round without waiting.
-    pub fn take_waiting(&mut self, open: Open, arrivals: &mut Vec<Queued>) {
-        self.take_with(open, (None, None), arrivals);
-    }
-
-    /// `check` and `long` were taken from their lanes already.
-    fn take_with(&mut self, open: Open, (check, long): (Option<Queued>, Option<Queued>), arrivals: &mut Vec<Queued>) {
-        arrivals.extend(waiting(&mut self.control).take(ROUND));
-        if open.peers {
-            arrivals.extend(waiting(&mut self.peers).take(ROUND));
-        }
-        if open.clients {
-            arrivals.extend(waiting(&mut self.clients).take(ROUND));
-        }
-        arrivals.extend(check.into_iter().chain(waiting(&mut self.checks)).find(Queued::is_awaited));
-        if open.long {
-            arrivals.extend(long.into_iter().chain(waiting(&mut self.long)).find(Queued::is_awaited));
+    /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. `waker` wakes this thread.
+    pub fn take(&mut self, open: Open, patience: Duration, waker: &Waker, arrivals: &mut Vec<Queued>) {
+        let until = Instant::now() + patience;
+        loop {
+            arrivals.extend(waiting(&mut self.control, waker).take(ROUND));
+            if open.peers {
+                arrivals.extend(waiting(&mut self.peers, waker).take(ROUND));
+            }
+            if open.clients {
+                arrivals.extend(waiting(&mut self.clients, waker).take(ROUND));
+            }
+            arrivals.extend(waiting(&mut self.checks, waker).find(Queued::is_awaited));
+            if open.long {
+                arrivals.extend(waiting(&mut self.long, waker).find(Queued::is_awaited));
+            }
+            match arrivals.is_empty().then(|| until.checked_duration_since(Instant::now())) {
+                Some(Some(left)) => std::thread::park_timeout(left),
+                _ => return,
+            }
         }
     }
 }
 
-fn waiting(lane: &mut mpsc::Receiver<Queued>) -> impl Iterator<Item = Queued> {
-    std::iter::from_fn(|| lane.try_recv().ok())
+/// The arrivals that are in the lane. If it runs empty, the next one wakes `waker`.
+fn waiting(lane: &mut mpsc::Receiver<Queued>, waker: &Waker) -> impl Iterator<Item = Queued> {
+    std::iter::from_fn(|| match lane.poll_recv(&mut Context::from_waker(waker)) {
+        Poll::Ready(held) => held,
+        Poll::Pending => None,
+    })
+}
+
+pub(crate) fn waker_of_this_thread() -> Waker {
+    struct Unpark(Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    Arc::new(Unpark(std::thread::current())).into()
 }
 
 impl Inbox {
@@ -252,7 +255,7 @@ mod tests {
         let mut round = async |long: bool| {
             inbox.peers.send(closed(), 0).await.unwrap();
             let mut arrivals = Vec::new();
-            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, &mut arrivals).await;
+            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, Waker::noop(), &mut arrivals);
             let count = |effort| {
                 let is_it =
                     |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.effort() == effort);
