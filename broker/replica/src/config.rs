@@ -95,7 +95,7 @@ impl Default for HostConfig {
             max_uncommitted_bytes: 64 << 20,
             max_apply_bytes: 4 << 20,
             checkpoint_entries: 20_000,
-            checkpoint_bytes: 64 << 20,
+            checkpoint_bytes: 16 << 20,
             encode_aside_records: 100_000,
             give_up_at_once: 1_000_000,
             max_log_bytes: 512 << 20,
