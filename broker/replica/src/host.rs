@@ -318,6 +318,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         })
     }
 
+    /// Whether the group has entries that are not durable here yet.
+    pub fn is_writing(&self, group: GroupId) -> bool {
+        matches!(self.replicas.get(&group), Some(Replica::Running(it)) if it.raw.raft.raft_log.persisted < it.last())
+    }
+
     /// How long the oldest unfinished batch has been at the journal; zero if there is none.
     pub fn oldest_write_age(&self, now: Instant) -> Duration {
         self.cx.writes.oldest_age(now)

@@ -136,6 +136,10 @@ impl Hosts {
         self.host(group).machine(group)
     }
 
+    pub fn is_writing(&self, group: GroupId) -> bool {
+        self.host(group).is_writing(group)
+    }
+
     /// See [`Host::check_invariants`].
     ///
     /// # Errors

@@ -3,9 +3,7 @@
 
 use bytes::Bytes;
 use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, EntryBuilder};
-use holdfast_queue::queue::QueueCommand;
-
-use crate::leaders::acks::is_ack;
+use holdfast_queue::queue::{Outcome, QueueCommand};
 
 enum Part {
     Plain(Batch<QueueCommand>),
@@ -16,27 +14,43 @@ enum Part {
 pub(super) struct Collected {
     parts: Vec<Part>,
     bytes: usize,
-    has_more_than_acks: bool,
+    kinds: Kinds,
+}
+
+/// The kinds of commands in an entry.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Kinds {
+    pub(super) acks: bool,
+    pub(super) publishes: bool,
+    pub(super) others: bool,
+}
+
+impl Kinds {
+    fn add(&mut self, command: &QueueCommand) {
+        match command {
+            QueueCommand::Settle { outcome: Outcome::Ack, .. } => self.acks = true,
+            QueueCommand::Publish { .. } => self.publishes = true,
+            _ => self.others = true,
+        }
+    }
 }
 
 impl Collected {
     pub(super) fn push(&mut self, batch: Batch<QueueCommand>) {
-        self.has_more_than_acks |= !batch.commands.iter().all(is_ack);
+        batch.commands.iter().for_each(|command| self.kinds.add(command));
         self.bytes += batch.about_bytes();
         self.parts.push(Part::Plain(batch));
     }
 
     /// Adds a batch of another member, unless it is malformed.
     pub(super) fn push_encoded(&mut self, batch: &Bytes) -> Result<(), DecodeError> {
-        let mut only_acks = true;
-        let batch = CheckedBatch::of(batch, |command| only_acks &= is_ack(command))?;
-        self.has_more_than_acks |= !only_acks;
+        let batch = CheckedBatch::of(batch, |command| self.kinds.add(command))?;
         self.push_checked(batch);
         Ok(())
     }
 
     pub(super) fn push_for_metadata(&mut self, batch: CheckedBatch) {
-        self.has_more_than_acks = true;
+        self.kinds.others = true;
         self.push_checked(batch);
     }
 
@@ -45,8 +59,8 @@ impl Collected {
         self.parts.push(Part::Encoded(batch));
     }
 
-    pub(super) fn has_only_acks(&self) -> bool {
-        !self.has_more_than_acks
+    pub(super) fn kinds(&self) -> Kinds {
+        self.kinds
     }
 
     pub(super) fn is_empty(&self) -> bool {

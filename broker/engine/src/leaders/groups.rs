@@ -17,8 +17,8 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
-use crate::leaders::acks::WaitingAcks;
-use crate::leaders::collected::Collected;
+use crate::leaders::collected::{Collected, Kinds};
+use crate::leaders::waits::{Situation, Wait};
 use crate::seam::Severity;
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -33,6 +33,9 @@ pub(crate) struct Leading {
     adopted: bool,
     /// The commands of this round. `None` if there are none, to save memory in thousands of groups.
     entry: Option<Collected>,
+    /// What the last proposed entry had, and when the group last applied one.
+    last: Kinds,
+    applied_at: Instant,
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
@@ -44,7 +47,6 @@ pub(crate) struct Leading {
 pub(crate) struct Leaderships {
     pub(crate) led: BTreeMap<GroupId, Leading>,
     dirty: Vec<GroupId>,
-    acks: WaitingAcks,
     /// Groups with payloads that the replica host could not accept yet, and perhaps some groups without.
     refused: BTreeSet<GroupId>,
     /// The bytes of all these payloads at the last tick.
@@ -167,37 +169,31 @@ impl Leaders {
         }
     }
 
-    /// Proposes the commands of this round. Returns true if there were any.
+    /// Proposes the commands of this round, except those that can wait. Returns true if there were any.
     pub(crate) fn propose_entries(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let mut dirty = std::mem::take(&mut self.leaderships.dirty);
-        if dirty.iter().all(|group| self.can_wait(*group, cluster)) {
-            dirty.drain(..).for_each(|group| self.leaderships.acks.add(group, cx.now));
-        }
-        if !dirty.is_empty() || self.next_deadline().is_some_and(|until| until <= cx.now) {
-            dirty.extend(self.leaderships.acks.take());
-        }
-        dirty.sort_unstable();
-        dirty.dedup();
-        let any = !dirty.is_empty();
-        for group in dirty {
-            self.propose_entry(group, cluster, cx);
-        }
-        any
+        let (dirty, mut waits) = (std::mem::take(&mut self.leaderships.dirty), std::mem::take(&mut self.waits));
+        let due = waits
+            .due(dirty, cx.now, |group| self.situation(group, cluster).map_or(Wait::Nothing, |it| it.wait(cx.now)));
+        self.waits = waits;
+        due.iter().for_each(|group| self.propose_entry(*group, cluster, cx));
+        !due.is_empty()
     }
 
-    /// Tells whether the group's next entry can wait for another one; see [`crate::leaders::acks`].
-    fn can_wait(&self, group: GroupId, cluster: &Cluster) -> bool {
-        self.leaderships
-            .led
-            .get(&group)
-            .and_then(|leading| leading.entry.as_ref())
-            .is_some_and(Collected::has_only_acks)
-            && self.queue_machine(group, cluster).is_some_and(|machine| machine.queues().all(|(_, it)| it.ready == 0))
+    /// `None` if the group is not a queue's, or has no new commands.
+    fn situation(&self, group: GroupId, cluster: &Cluster) -> Option<Situation> {
+        let (leading, host) = (self.leaderships.led.get(&group)?, cluster.host.as_ref()?);
+        Some(Situation {
+            next: leading.entry.as_ref()?.kinds(),
+            last: leading.last,
+            is_writing: host.is_writing(group),
+            has_ready: self.queue_machine(group, cluster)?.queues().any(|(_, queue)| queue.ready > 0),
+            expected_until: leading.applied_at + host.usual_write_time(),
+        })
     }
 
-    /// When the acknowledgements that wait must be proposed.
+    /// When the entries that wait must be proposed.
     pub(crate) fn next_deadline(&self) -> Option<Instant> {
-        self.leaderships.acks.until()
+        self.waits.until()
     }
 
     fn propose_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
@@ -207,6 +203,7 @@ impl Leaders {
         let stamp = self.stamp(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
+            leading.last = entry.kinds();
             let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (Collected::default(), last));
             for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
                 let payload = entry.finish(stamp.to_bits());
@@ -424,11 +421,10 @@ impl Leaders {
         if !cluster.led.contains_key(&group) {
             return;
         }
-        self.end_late_runs(group, &effects, cluster, cx);
-        if self.leaderships.acks.contains(group) {
-            // The entry may have made messages ready.
-            self.leaderships.dirty.push(group);
+        if let Some(leading) = self.leaderships.led.get_mut(&group) {
+            leading.applied_at = cx.now;
         }
+        self.end_late_runs(group, &effects, cluster, cx);
         if !leading {
             return;
         }

@@ -4,7 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
-//! | `acks` | acknowledgements that wait for the next entry |
+//! | `waits` | entries that wait for more commands |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
@@ -18,7 +18,6 @@
 //! | `pushed` | limits how many bytes of messages a round sends |
 //! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
 
-mod acks;
 pub(crate) mod arrivals;
 mod collected;
 pub(crate) mod contents;
@@ -37,6 +36,7 @@ pub(crate) mod reads;
 mod stamps;
 pub(crate) mod transient;
 mod transient_exchanges;
+mod waits;
 
 use std::collections::BTreeSet;
 
@@ -53,10 +53,12 @@ use pushed::Pushed;
 use reads::Reads;
 use stamps::Drifts;
 use transient::TransientHost;
+use waits::Waits;
 
 #[derive(Default)]
 pub(crate) struct Leaders {
     leaderships: Leaderships,
+    waits: Waits,
     copies: Copies,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,
