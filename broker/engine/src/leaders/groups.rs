@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-use holdfast_queue::codec::{Batch, DecodeError, EntryBuilder, Origin};
+use holdfast_queue::codec::{Batch, CheckedBatch, DecodeError, Origin};
 use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId};
 use holdfast_queue::meta::{MetaCommand, StreamRules};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
@@ -17,6 +17,8 @@ use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
+use crate::leaders::collected::{Collected, Kinds};
+use crate::leaders::waits::{Situation, Wait};
 use crate::seam::Severity;
 
 /// The most payload bytes of a group that may wait until the replica host, which runs this member's Raft groups,
@@ -30,9 +32,10 @@ pub(crate) struct Leading {
     /// Whether the group's queues were compared with fresh metadata. Only then are commands of gateways accepted.
     adopted: bool,
     /// The commands of this round. `None` if there are none, to save memory in thousands of groups.
-    entry: Option<EntryBuilder>,
-    /// The size of the last entry, which is reserved for the next one.
-    size_hint: usize,
+    entry: Option<Collected>,
+    /// What the last proposed entry had, and when the group last applied one.
+    last: Kinds,
+    applied_at: Instant,
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
@@ -68,9 +71,8 @@ struct Unswept {
 }
 
 impl Leading {
-    fn entry(&mut self) -> &mut EntryBuilder {
-        let size = self.size_hint;
-        self.entry.get_or_insert_with(|| EntryBuilder::with_capacity(size))
+    fn entry(&mut self) -> &mut Collected {
+        self.entry.get_or_insert_default()
     }
 }
 
@@ -114,19 +116,19 @@ impl Leaders {
     pub(crate) fn take_own_commands(
         &mut self,
         group: GroupId,
-        batch: &Batch<QueueCommand>,
+        batch: Batch<QueueCommand>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         if cluster.transient_group() == group {
-            return self.transient_batch(batch);
+            return self.transient_batch(&batch);
         }
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
             self.collect(group, batch, cluster, cx);
         }
     }
 
-    fn collect(&mut self, group: GroupId, batch: &Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
+    fn collect(&mut self, group: GroupId, batch: Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.entry().push(batch);
             self.leaderships.dirty.push(group);
@@ -144,7 +146,7 @@ impl Leaders {
     /// Accepts a batch of this member's own requests to the metadata.
     pub(crate) fn take_own_meta_commands(&mut self, batch: &Batch<MetaCommand>) {
         if let Some(leading) = self.leaderships.led.get_mut(&GroupId::META) {
-            leading.entry().push(batch);
+            leading.entry().push_for_metadata(batch.into());
             self.leaderships.dirty.push(GroupId::META);
         }
     }
@@ -158,7 +160,7 @@ impl Leaders {
         cx: &mut Cx,
     ) {
         if !commands.is_empty() {
-            self.collect(group, &Batch { origin: None, commands }, cluster, cx);
+            self.collect(group, Batch { origin: None, commands }, cluster, cx);
         }
     }
 
@@ -174,22 +176,37 @@ impl Leaders {
     }
 
     fn bound_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let full = |entry: &EntryBuilder| entry.len() >= MAX_BATCH_BYTES;
+        let full = |entry: &Collected| entry.len() >= MAX_BATCH_BYTES;
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.entry.as_ref().is_some_and(full)) {
             self.propose_entry(group, cluster, cx);
         }
     }
 
-    /// Proposes the commands of this round. Returns true if there were any.
+    /// Proposes the commands of this round, except those that can wait. Returns true if there were any.
     pub(crate) fn propose_entries(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let mut dirty = std::mem::take(&mut self.leaderships.dirty);
-        dirty.sort_unstable();
-        dirty.dedup();
-        let any = !dirty.is_empty();
-        for group in dirty {
-            self.propose_entry(group, cluster, cx);
-        }
-        any
+        let (dirty, mut waits) = (std::mem::take(&mut self.leaderships.dirty), std::mem::take(&mut self.waits));
+        let due = waits
+            .due(dirty, cx.now, |group| self.situation(group, cluster).map_or(Wait::Nothing, |it| it.wait(cx.now)));
+        self.waits = waits;
+        due.iter().for_each(|group| self.propose_entry(*group, cluster, cx));
+        !due.is_empty()
+    }
+
+    /// `None` if the group is not a queue's, or has no new commands.
+    fn situation(&self, group: GroupId, cluster: &Cluster) -> Option<Situation> {
+        let (leading, host) = (self.leaderships.led.get(&group)?, cluster.host.as_ref()?);
+        Some(Situation {
+            next: leading.entry.as_ref()?.kinds(),
+            last: leading.last,
+            is_writing: host.is_writing(group),
+            has_ready: self.queue_machine(group, cluster)?.queues().any(|(_, queue)| queue.ready > 0),
+            expected_until: leading.applied_at + host.usual_write_time(),
+        })
+    }
+
+    /// When the entries that wait must be proposed.
+    pub(crate) fn next_deadline(&self) -> Option<Instant> {
+        self.waits.until()
     }
 
     fn propose_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
@@ -199,11 +216,12 @@ impl Leaders {
         let stamp = self.stamp(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
-            leading.size_hint = entry.len().min(2 * MAX_BATCH_BYTES);
-            let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (EntryBuilder::new(), last));
+            leading.last = entry.kinds();
+            let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (Collected::default(), last));
             for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
-                leading.refused_bytes += entry.len();
-                leading.refused.push_back(entry.finish(stamp.to_bits()));
+                let payload = entry.finish(stamp.to_bits());
+                leading.refused_bytes += payload.len();
+                leading.refused.push_back(payload);
             }
         }
         self.propose_refused(group, cluster, cx);
@@ -393,9 +411,9 @@ impl Leaders {
             return;
         };
         let pushed = if group == GroupId::META {
-            leading.entry().push_encoded::<MetaCommand>(batch)
+            CheckedBatch::of::<MetaCommand>(batch, |_| ()).map(|batch| leading.entry().push_for_metadata(batch))
         } else {
-            leading.entry().push_encoded::<QueueCommand>(batch)
+            leading.entry().push_encoded(batch)
         };
         if let Err(error) = pushed {
             return cx.malformed(group, from, &error);
@@ -417,6 +435,9 @@ impl Leaders {
     ) {
         if !cluster.led.contains_key(&group) {
             return;
+        }
+        if let Some(leading) = self.leaderships.led.get_mut(&group) {
+            leading.applied_at = cx.now;
         }
         self.end_late_runs(group, &effects, cluster, cx);
         if !leading {

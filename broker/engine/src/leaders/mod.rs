@@ -3,7 +3,8 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `groups` | the groups led here; turns batches of commands into entries |
+//! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
+//! | `waits` | entries that wait for more commands |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
@@ -20,6 +21,7 @@
 //! | `transient`, `transient_exchanges` | queues without Raft; exchanges that end when all members are down |
 
 pub(crate) mod arrivals;
+mod collected;
 pub(crate) mod contents;
 pub(crate) mod copies;
 pub(crate) mod dead_letters;
@@ -38,6 +40,7 @@ mod stream_ends;
 mod streams;
 pub(crate) mod transient;
 mod transient_exchanges;
+mod waits;
 
 use std::collections::BTreeSet;
 
@@ -55,10 +58,12 @@ use reads::Reads;
 use stamps::Drifts;
 use streams::Packing;
 use transient::TransientHost;
+use waits::Waits;
 
 #[derive(Default)]
 pub(crate) struct Leaders {
     leaderships: Leaderships,
+    waits: Waits,
     copies: Copies,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,

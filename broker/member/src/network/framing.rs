@@ -7,13 +7,14 @@
 use std::io;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use holdfast_queue::codec::Pieces;
 use tokio::io::{AsyncRead, AsyncReadExt};
 
 /// Bytes before each payload.
 pub const HEADER_BYTES: usize = 8;
 
 /// The largest payload. A message body of 128 MiB is sent as one entry, and everything else is much smaller. A false
-/// length takes no memory, since memory is allocated only as bytes arrive.
+/// length takes no memory, since the system gives pages only as bytes arrive.
 pub const MAX_PAYLOAD_BYTES: usize = 144 << 20;
 const _: () = assert!(MAX_PAYLOAD_BYTES >= (128 << 20) + holdfast_engine::FRAME_ROOM_BYTES);
 
@@ -37,17 +38,17 @@ pub enum FrameError {
 }
 
 /// The header to send before `payload`, which the caller has checked to be at most [`MAX_PAYLOAD_BYTES`] long.
-pub fn header(payload: &[u8]) -> Bytes {
+pub fn header(payload: &Pieces) -> Bytes {
     debug_assert!(payload.len() <= MAX_PAYLOAD_BYTES);
     let length = payload.len() as u32;
     let mut out = BytesMut::with_capacity(HEADER_BYTES);
     out.put_u32(length);
-    out.put_u32(checksum(length, payload));
+    out.put_u32(checksum(length, payload.iter()));
     out.freeze()
 }
 
-fn checksum(length: u32, payload: &[u8]) -> u32 {
-    crc32c::crc32c_append(crc32c::crc32c(&length.to_be_bytes()), payload)
+fn checksum<'a>(length: u32, payload: impl IntoIterator<Item = &'a Bytes>) -> u32 {
+    payload.into_iter().fold(crc32c::crc32c(&length.to_be_bytes()), |sum, piece| crc32c::crc32c_append(sum, piece))
 }
 
 /// Splits a stream into payloads without copying them.
@@ -63,8 +64,13 @@ impl FrameReader {
             if let Some(payload) = self.take()? {
                 return Ok(Some(payload));
             }
-            if self.buffer.capacity() - self.buffer.len() < LEAST_ROOM_BYTES {
-                self.buffer.reserve(READ_BYTES);
+            // A frame gets all its room at once, so that it is not copied again and again while it arrives.
+            let room = self.buffer.capacity() - self.buffer.len();
+            let missing = self.head().map(|(length, _)| HEADER_BYTES + length as usize - self.buffer.len());
+            if room < missing.unwrap_or(LEAST_ROOM_BYTES) {
+                let mut larger = BytesMut::with_capacity(self.buffer.len() + missing.unwrap_or(0).max(READ_BYTES));
+                larger.extend_from_slice(&self.buffer);
+                self.buffer = larger;
             }
             if stream.read_buf(&mut self.buffer).await? == 0 {
                 return if self.buffer.is_empty() { Ok(None) } else { Err(FrameError::CutShort) };
@@ -72,10 +78,15 @@ impl FrameReader {
         }
     }
 
+    /// The length and the checksum of the next frame, if they have arrived.
+    fn head(&self) -> Option<(u32, u32)> {
+        let mut head = self.buffer.get(..HEADER_BYTES)?;
+        Some((head.get_u32(), head.get_u32()))
+    }
+
     /// The next payload, if it has arrived completely.
     pub fn take(&mut self) -> Result<Option<Bytes>, FrameError> {
-        let Some(mut head) = self.buffer.get(..HEADER_BYTES) else { return Ok(None) };
-        let (length, stated) = (head.get_u32(), head.get_u32());
+        let Some((length, stated)) = self.head() else { return Ok(None) };
         let size = length as usize;
         if size > MAX_PAYLOAD_BYTES {
             return Err(FrameError::TooLarge(size));
@@ -85,7 +96,7 @@ impl FrameReader {
         }
         self.buffer.advance(HEADER_BYTES);
         let payload = self.buffer.split_to(size).freeze();
-        match checksum(length, &payload) {
+        match checksum(length, [&payload]) {
             computed if computed == stated => Ok(Some(payload)),
             computed => Err(FrameError::Checksum { stated, computed }),
         }
@@ -99,7 +110,9 @@ mod tests {
     fn framed(payloads: &[&[u8]]) -> Vec<u8> {
         let mut out = Vec::new();
         for payload in payloads {
-            out.extend_from_slice(&header(payload));
+            let pieces =
+                Pieces::spliced(Bytes::new(), payload.chunks(1000).map(|it| (0, it.to_vec().into())).collect());
+            out.extend_from_slice(&header(&pieces));
             out.extend_from_slice(payload);
         }
         out

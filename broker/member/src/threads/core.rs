@@ -15,6 +15,7 @@ use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews};
 use holdfast_journal::Batch;
+use holdfast_queue::codec::Pieces;
 use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
@@ -28,7 +29,7 @@ use crate::network::remote::Remotes;
 use crate::security::passwords::{Door, Passwords};
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::encoder::Encoder;
-use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND};
+use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND, waker_of_this_thread};
 use crate::threads::readers::Readers;
 
 /// A long admin request begins when the one before has its answer, or has waited for other members for this long. Their
@@ -46,6 +47,8 @@ const ROUND_EVERY: Duration = Duration::from_secs(1);
 /// The engine's counters are copied at most this often, however many requests for metrics come. To count them, the
 /// engine visits every queue and group.
 const COUNTERS_EVERY: Duration = Duration::from_millis(100);
+/// In each round, the core itself writes to at most this many clients. Other threads write to the rest meanwhile.
+const CLIENTS_AT_ONCE: usize = 4;
 /// A round that takes this long is logged: other members begin to suspect a member that is silent for longer.
 const SLOW_ROUND: Duration = Duration::from_millis(300);
 
@@ -113,7 +116,7 @@ struct Client {
 
 struct Link {
     handle: LinkHandle,
-    pending: Vec<Bytes>,
+    pending: Vec<Pieces>,
 }
 
 impl Core {
@@ -138,8 +141,8 @@ impl Core {
     }
 
     /// Runs until the member ends.
-    pub fn run(mut self, mut lanes: Lanes) -> std::io::Result<Ended> {
-        let waiter = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
+    pub fn run(mut self, mut lanes: Lanes) -> Ended {
+        let waker = waker_of_this_thread();
         let mut arrivals = Vec::with_capacity(ROUND);
         loop {
             // The first round has no arrivals. It carries out what the member wants at its start.
@@ -147,14 +150,15 @@ impl Core {
             let ended = self.round(&mut arrivals);
             self.services.metrics.round_seconds.observe(began.elapsed().as_secs_f64());
             if let Some(ended) = ended {
-                return Ok(ended);
+                return ended;
             }
-            waiter.block_on(self.wait(&mut lanes, &mut arrivals));
+            let (open, patience) = self.next_round();
+            lanes.take(open, patience, &waker, &mut arrivals);
         }
     }
 
-    /// Waits for an arrival or the member's deadline, then takes everything that is in the lanes.
-    async fn wait(&mut self, lanes: &mut Lanes, arrivals: &mut Vec<Queued>) {
+    /// Returns the lanes that the next round reads, and how long it waits for an arrival.
+    fn next_round(&mut self) -> (Open, Duration) {
         let backlog = self.services.journal.backlog_bytes();
         let peers_open = backlog < self.most_for_peers_bytes();
         let clients_open = backlog < CLIENTS_BACKLOG_BYTES || self.clients_read_at.elapsed() >= CLIENTS_READ_EVERY;
@@ -167,7 +171,7 @@ impl Core {
             .long
             .as_mut()
             .is_none_or(|it| it.since.get_or_insert_with(std::time::Instant::now).elapsed() >= LONG_TURN);
-        lanes.take(Open { peers: peers_open, clients: clients_open, long }, patience, arrivals).await;
+        (Open { peers: peers_open, clients: clients_open, long }, patience)
     }
 
     /// Returns the size of the journal's backlog above which peers are not read. If there is little memory, this is
@@ -196,7 +200,7 @@ impl Core {
                 output => self.carry_out(output),
             }
         }
-        self.hand_over();
+        self.hand_over(arrivals);
         let took = began.elapsed();
         if took >= SLOW_ROUND {
             tracing::warn!(
@@ -277,12 +281,12 @@ impl Core {
                     client.handle.paused.send_replace(paused);
                 }
             }
-            Output::LinkSend { link, bytes } => {
+            Output::LinkSend { link, frame } => {
                 if let Some(entry) = self.links.get_mut(&link) {
                     if entry.pending.is_empty() {
                         self.touched_links.push(link);
                     }
-                    entry.pending.push(bytes);
+                    entry.pending.push(frame);
                 }
             }
             Output::LinkClose { link, reason } => {
@@ -326,21 +330,14 @@ impl Core {
         });
     }
 
-    /// Passes this round's batches to the journal, and its bytes to the sockets.
-    fn hand_over(&mut self) {
+    /// Passes this round's batches to the journal, and its bytes to the sockets. What clients take at once is
+    /// reported in `arrivals`.
+    fn hand_over(&mut self, arrivals: &mut Vec<Queued>) {
         if !self.batches.is_empty() {
             self.services.journal.submit(std::mem::take(&mut self.batches));
         }
         for order in self.holds.drain(..) {
             self.services.journal.hold(order);
-        }
-        for conn in self.touched_clients.drain(..) {
-            if let Some(client) = self.clients.get_mut(&conn)
-                && !client.pending.is_empty()
-            {
-                client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
-                client.handle.out.write(std::mem::take(&mut client.pending));
-            }
         }
         self.services.remotes.hand_over();
         for link in self.touched_links.drain(..) {
@@ -348,6 +345,18 @@ impl Core {
                 && !entry.handle.send(std::mem::take(&mut entry.pending))
             {
                 tracing::warn!("cut a link to another member, which does not take what it is sent");
+            }
+        }
+        while let Some(conn) = self.touched_clients.pop() {
+            let Some(client) = self.clients.get_mut(&conn).filter(|client| !client.pending.is_empty()) else {
+                continue;
+            };
+            client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
+            let pieces = std::mem::take(&mut client.pending);
+            if self.touched_clients.len() >= CLIENTS_AT_ONCE {
+                client.handle.out.write(pieces);
+            } else if let Some(total) = client.handle.out.write_at_once(pieces) {
+                arrivals.push(Arrival::Input(Input::ClientWritten { conn, total }).into());
             }
         }
     }

@@ -8,6 +8,8 @@
 //! arrival from each, so that the member sends its heartbeats in between, however many requests wait.
 
 use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Ask, Effort, SocketDetails};
@@ -52,6 +54,12 @@ pub(crate) struct Queued {
     _room: Option<OwnedSemaphorePermit>,
 }
 
+impl From<Arrival> for Queued {
+    fn from(arrival: Arrival) -> Self {
+        Self { arrival, _room: None }
+    }
+}
+
 impl Queued {
     /// False for an admin request whose sender has given up.
     fn is_awaited(&self) -> bool {
@@ -90,7 +98,7 @@ impl Lane {
 
     /// The same as [`Lane::send`], for threads that may block.
     pub(crate) fn send_blocking(&self, arrival: Arrival) -> Result<(), CoreGone> {
-        self.sender.blocking_send(Queued { arrival, _room: None }).map_err(|_| CoreGone)
+        self.sender.blocking_send(arrival.into()).map_err(|_| CoreGone)
     }
 }
 
@@ -122,34 +130,45 @@ pub(crate) struct Open {
 }
 
 impl Lanes {
-    /// Waits for an arrival, at most for `patience`, and then takes the arrivals of one round.
-    pub async fn take(&mut self, open: Open, patience: Duration, arrivals: &mut Vec<Queued>) {
-        let (mut check, mut long) = (None, None);
-        tokio::select! {
-            biased;
-            held = self.control.recv() => arrivals.extend(held),
-            held = self.peers.recv(), if open.peers => arrivals.extend(held),
-            held = self.clients.recv(), if open.clients => arrivals.extend(held),
-            held = self.checks.recv() => check = held,
-            held = self.long.recv(), if open.long => long = held,
-            () = tokio::time::sleep(patience) => {}
-        }
-        arrivals.extend(waiting(&mut self.control).take(ROUND));
-        if open.peers {
-            arrivals.extend(waiting(&mut self.peers).take(ROUND));
-        }
-        if open.clients {
-            arrivals.extend(waiting(&mut self.clients).take(ROUND));
-        }
-        arrivals.extend(check.into_iter().chain(waiting(&mut self.checks)).find(Queued::is_awaited));
-        if open.long {
-            arrivals.extend(long.into_iter().chain(waiting(&mut self.long)).find(Queued::is_awaited));
+    /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. `waker` wakes this thread.
+    pub fn take(&mut self, open: Open, patience: Duration, waker: &Waker, arrivals: &mut Vec<Queued>) {
+        let until = Instant::now() + patience;
+        loop {
+            arrivals.extend(waiting(&mut self.control, waker).take(ROUND));
+            if open.peers {
+                arrivals.extend(waiting(&mut self.peers, waker).take(ROUND));
+            }
+            if open.clients {
+                arrivals.extend(waiting(&mut self.clients, waker).take(ROUND));
+            }
+            arrivals.extend(waiting(&mut self.checks, waker).find(Queued::is_awaited));
+            if open.long {
+                arrivals.extend(waiting(&mut self.long, waker).find(Queued::is_awaited));
+            }
+            match arrivals.is_empty().then(|| until.checked_duration_since(Instant::now())) {
+                Some(Some(left)) => std::thread::park_timeout(left),
+                _ => return,
+            }
         }
     }
 }
 
-fn waiting(lane: &mut mpsc::Receiver<Queued>) -> impl Iterator<Item = Queued> {
-    std::iter::from_fn(|| lane.try_recv().ok())
+/// The arrivals that are in the lane. If it runs empty, the next one wakes `waker`.
+fn waiting(lane: &mut mpsc::Receiver<Queued>, waker: &Waker) -> impl Iterator<Item = Queued> {
+    std::iter::from_fn(|| match lane.poll_recv(&mut Context::from_waker(waker)) {
+        Poll::Ready(held) => held,
+        Poll::Pending => None,
+    })
+}
+
+pub(crate) fn waker_of_this_thread() -> Waker {
+    struct Unpark(Thread);
+    impl Wake for Unpark {
+        fn wake(self: Arc<Self>) {
+            self.0.unpark();
+        }
+    }
+    Arc::new(Unpark(std::thread::current())).into()
 }
 
 impl Inbox {
@@ -236,7 +255,7 @@ mod tests {
         let mut round = async |long: bool| {
             inbox.peers.send(closed(), 0).await.unwrap();
             let mut arrivals = Vec::new();
-            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, &mut arrivals).await;
+            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, Waker::noop(), &mut arrivals);
             let count = |effort| {
                 let is_it =
                     |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.effort() == effort);

@@ -531,9 +531,9 @@ impl QueueMachine {
             sorted.sort_unstable();
             return self.dead.extend(self.live.remove_each(&sorted));
         }
-        for index in indexes {
-            if self.live.remove(*index) {
-                self.dead.push(*index);
+        for same in indexes.chunk_by(u64::eq) {
+            if self.live.remove(same[0], same.len() as u32) {
+                self.dead.push(same[0]);
             }
         }
     }
@@ -584,6 +584,10 @@ fn consumers_of_boot(boot: BootId) -> RangeInclusive<ConsumerId> {
 
 impl Machine for QueueMachine {
     type Effect = QueueEffect;
+
+    fn is_read_on_followers(&self) -> bool {
+        false
+    }
 
     fn apply(&mut self, meta: &ApplyMeta, payload: &Bytes, effects: &mut Vec<QueueEffect>) -> Result<(), DecodeError> {
         if payload.is_empty() {
