@@ -586,7 +586,7 @@ impl Machine for QueueMachine {
     type Effect = QueueEffect;
 
     fn is_read_on_followers(&self) -> bool {
-        false
+        self.has_stream()
     }
 
     fn apply(&mut self, meta: &ApplyMeta, payload: &Bytes, effects: &mut Vec<QueueEffect>) -> Result<(), DecodeError> {
