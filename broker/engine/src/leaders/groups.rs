@@ -169,10 +169,8 @@ impl Leaders {
     pub(super) fn propose_alone(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
         self.propose_entry(group, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
-        let size_hint = std::mem::take(&mut leading.size_hint);
-        leading.entry().push(&Batch { origin: None, commands: vec![command] });
+        leading.entry().push(Batch { origin: None, commands: vec![command] });
         self.propose_entry(group, cluster, cx);
-        self.leaderships.led.entry(group).and_modify(|leading| leading.size_hint = size_hint);
     }
 
     fn bound_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
