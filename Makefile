@@ -63,10 +63,11 @@ install-console: ## the same, and what checks the console and the alerts
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console tests/links benches/archive benches/modules benches/peers
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) tests/compat tests/console tests/links benches/archive benches/modules benches/peers benches/streams
 	cd benches/archive && MYPYPATH=../modules $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
 	cd benches/links && MYPYPATH=../modules:../../tests/links:../../tests/compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental measure
 	cd benches/peers && MYPYPATH=../modules:../../tests/links:../../tests/compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --disable-error-code import-untyped --no-incremental measure
+	cd benches/streams && MYPYPATH=../modules:../peers:../../tests/links:../../tests/compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --disable-error-code import-untyped --no-incremental measure
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/links && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
@@ -192,7 +193,7 @@ programs:
 	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: about 10 minutes on two cores the first time."
 	$(COMPILE) $(PROGRAMS:%=--bin %)
 
-build image release test-release bench bench-peers bench-queues bench-features bench-archive bench-links bench-restart bench-memory: BUILD = release
+build image release test-release bench bench-peers bench-streams bench-queues bench-features bench-archive bench-links bench-restart bench-memory: BUILD = release
 
 .PHONY: build
 build: programs ## the release programs, the end-to-end tests and the test storage's driver
@@ -326,6 +327,11 @@ bench-peers: ## rates, CPU, disk and memory beside RabbitMQ, NATS and a floor, i
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	PYTHONPATH=benches/modules:tests/links:tests/compat $(CACHE)/python/bin/python benches/peers/measure $(or $(BROKER),$(BIN)/holdfast-broker) \
 	  $(if $(PEERS),--peers "$(PEERS)") $(ROUNDS:%=--rounds %) $(BESIDE:%=--other %) $(FLAGS) $(PARTS)
+
+.PHONY: bench-streams
+bench-streams: ## streams beside queues and RabbitMQ, their memory and start, a cold replay, a failover, in a few minutes: all, or PARTS="publish ten large cold failover"; PARTS=huge for 100 million messages; BROKER=program, FLAGS=--help
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	PYTHONPATH=benches/modules:benches/peers:tests/links:tests/compat $(CACHE)/python/bin/python benches/streams/measure $(or $(BROKER),$(BIN)/holdfast-broker) $(FLAGS) $(PARTS)
 
 .PHONY: bench-queues
 bench-queues: build ## 10,000 idle replicated queues: declares a second, memory, CPU, restarts

@@ -1,0 +1,85 @@
+"""A cluster of Holdfast whose members can be killed and started again."""
+
+import contextlib
+import json
+import os
+import re
+import subprocess
+import urllib.request
+from base64 import b64encode
+from collections.abc import Iterator
+from pathlib import Path
+
+import servers
+import yaml
+from clusters import Cluster, Peer, is_healthy, wait_for
+from programs import process
+
+
+class Members:
+    def __init__(self, program: str, folder: Path, count: int, ending: contextlib.ExitStack) -> None:
+        """`dev` founds the cluster. Its members then start again with the limits of production."""
+        self.program, self.log, self.ending = program, folder / "log", ending
+        described = folder / "data/dev.json"
+        with process([program, "dev", "--members", str(count), "--port", "0", "--data-dir", described.parent], self.log) as dev:
+            try:
+                wait_for(program, described.exists, [dev], self.log)
+                self.described = json.loads(described.read_text())["members"]
+            finally:
+                dev.terminate()
+                dev.wait()
+        for member in self.described:
+            config = yaml.safe_load(Path(member["config"]).read_text())
+            del config["limits"]
+            Path(member["config"]).write_text(yaml.safe_dump(config))
+        self.addresses: list[str] = [member["amqp"] for member in self.described]
+        self.cluster = Cluster(Peer.HOLDFAST, program, folder, [0] * count, [int(address.rpartition(":")[2]) for address in self.addresses])
+        self.started: dict[int, subprocess.Popen[bytes]] = {}
+        self.start()
+        self.wait_until_ready()
+
+    def start(self) -> None:
+        """Starts those that do not run."""
+        for number, member in enumerate(self.described):
+            if number not in self.started:
+                command = [self.program, "run", "--config", member["config"]]
+                self.started[number] = self.ending.enter_context(process(command, self.log, env={"RUST_LOG": "warn", **os.environ}))
+                self.cluster.pids[number] = self.started[number].pid
+
+    def wait_until_ready(self) -> None:
+        wait_for(self.program, lambda: all(is_healthy(f"http://{it['http']}/readyz") for it in self.described), list(self.started.values()), self.log)
+
+    def kill(self, *numbers: int) -> None:
+        servers.end([self.started.pop(number).pid for number in numbers])
+
+    def leader_of(self, queue: str) -> int:
+        url = f"http://{self.described[0]['management']}/api/queues/%2F/{queue}?columns=leader"
+        with urllib.request.urlopen(urllib.request.Request(url, headers={"authorization": f"Basic {b64encode(b'guest:guest').decode()}"})) as answer:
+            leader = json.load(answer)["leader"]
+        return [member["name"] for member in self.described].index(leader)
+
+    def metric(self, name: str) -> float:
+        """The sum of all members."""
+        total = 0.0
+        for member in self.described:
+            with urllib.request.urlopen(f"http://{member['http']}/metrics") as answer:
+                [value] = re.findall(rf"^{name} (\S+)$", answer.read().decode(), re.MULTILINE)
+            total += float(value)
+        return total
+
+    def chill(self) -> None:
+        """Takes the members' files out of the page cache."""
+        os.sync()
+        for file in (self.cluster.folder / "data").rglob("*"):
+            # The journal removes files meanwhile.
+            with contextlib.suppress(FileNotFoundError, IsADirectoryError), open(file, "rb") as opened:
+                os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    def bytes_from_disk(self) -> int:
+        return sum(int(Path(f"/proc/{pid}/io").read_text().split("read_bytes:")[1].split()[0]) for pid in self.cluster.pids)
+
+
+@contextlib.contextmanager
+def running(program: str, folder: Path, count: int) -> Iterator[Members]:
+    with contextlib.ExitStack() as ending:
+        yield Members(program, folder, count, ending)
