@@ -166,9 +166,9 @@ class ConsoleTest(unittest.TestCase):
         found = page.evaluate("axe.run().then(it => it.violations.map(one => [one.id, one.nodes.map(node => node.html)]))")
         self.assertEqual(found, [], where)
 
-    def picture(self, name: str) -> None:
+    def picture(self, name: str, *, whole: bool = False) -> None:
         if PICTURES:
-            self.page.screenshot(path=Path(PICTURES) / f"{name}.png")
+            self.page.screenshot(path=Path(PICTURES) / f"{name}.png", full_page=whole)
 
 
 class BehindAProxy(ConsoleTest):
@@ -221,10 +221,10 @@ class LogIn(ConsoleTest):
         self.log_in(page, "secret", "mary")
         expect(page.get_by_role("heading", level=1)).to_have_text("Queues")
         links = page.get_by_role("navigation").get_by_role("listitem")
-        expect(links).to_have_text(["Queues", "Exchanges", "Connections", "Channels", "Policies"])
+        expect(links).to_have_text(["Queues", "Streams", "Exchanges", "Connections", "Channels", "Policies"])
         expect(self.row("orders")).to_be_visible()
         self.picture("tag-management")
-        for name in ("Queues", "Exchanges", "Policies"):
+        for name in ("Queues", "Streams", "Exchanges", "Policies"):
             self.go(name)
             expect(page.get_by_role("button", name="New")).to_have_count(0)
         self.open_queue("orders")
@@ -1032,6 +1032,59 @@ class Others(ConsoleTest):
         self.picture("import-refused")
         # The browser itself logs each answer that is an error.
         self.complaints = [text for text in self.complaints if "400" not in text]
+
+
+class Streams(ConsoleTest):
+    def test_a_stream_is_declared_read_reset_trimmed_and_deleted(self) -> None:
+        page = self.page
+        self.go("Streams")
+        self.do("New stream", "Declare", name="events", age="")
+        expect(page.get_by_label("What needs you")).to_contain_text("Keeps everything, until the disk is full")
+        connection = cluster.connect("billing-service", 1)
+        channel = connection.channel()
+        channel.confirm_delivery()
+        for number in range(45):
+            channel.basic_publish("", "events", json.dumps({"order": number, "note": MARKUP}).encode())
+        channel.basic_qos(prefetch_count=5)
+        for tag in (MARKUP, "audit"):
+            arguments = {"x-stream-automatic-offset-tracking": tag == MARKUP, "x-stream-offset": 10}
+            channel.basic_consume("events", lambda *_: None, consumer_tag=tag, arguments=arguments)
+        # The list of queues leads to the stream's own page.
+        self.open_queue("events")
+        names, messages = page.get_by_label("Named consumers"), page.get_by_label("Messages", exact=True)
+        expect(names.get_by_role("cell")).to_contain_text([MARKUP, "active", "10", "35"])
+        expect(self.row("audit").get_by_role("cell")).to_contain_text(["billing-service", "audit", "15", "30", "5", "5"])
+        shown = messages.get_by_role("status")
+        for button, offsets in ("Later", "20 to 39"), ("Newest", "25 to 44"), ("Earlier", "5 to 24"), ("Oldest", "0 to 19"):
+            messages.get_by_role("button", name=button).click()
+            expect(shown).to_have_text(f"Offsets {offsets}")
+        for place, text in ("2026-02-30", "That is no place"), ("2999-01-01 09:41", "The next message gets offset 45"), ("41", '"order": 44'):
+            messages.get_by_label("Show messages from").fill(place)
+            page.keyboard.press("Enter")
+            expect(messages).to_contain_text(text)
+        messages.locator("summary").first.click()
+        for scheme in ("dark", "light"):
+            page.emulate_media(color_scheme=scheme)
+            self.assert_accessible(page, f"a stream, {scheme}")
+            self.picture(f"stream-{scheme}", whole=True)
+        connection.close()
+        self.do("Reset", "Reset the offset", place="40")
+        expect(names.get_by_role("cell")).to_contain_text([MARKUP, "no consumer", "40", "5"])
+        self.do("Trim", "Trim the stream", place="42")
+        expect(page.get_by_label("Figures")).to_contain_text("first offset42")
+        self.go("Streams")
+        self.do("New stream", "Declare", name="clicks", partitions="2", mib="512")
+        self.addCleanup(cluster.api, "stream/super-streams/%2F/clicks", method="DELETE")
+        expect(self.row("clicks-1")).to_contain_text(re.compile("partition 1.*7 d or 512 MiB"))
+        expect(self.row("events")).to_contain_text("no limit")
+        self.assert_accessible(page, "streams")
+        self.picture("streams")
+        self.row("events").get_by_role("link").click()
+        self.do("Forget", "Delete the offset")
+        expect(names).to_contain_text("Named consumers (0)")
+        self.do("Delete", "Delete the stream")
+        expect(self.row("clicks-0")).to_be_visible()
+        expect(self.row("events")).to_have_count(0)
 
 
 class Links(ConsoleTest):

@@ -410,6 +410,7 @@ impl Member {
         self.clients.count_clients(&mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         self.shovels.count_links(&mut metrics);
+        self.count_streams(&mut metrics);
         metrics
     }
 

@@ -53,6 +53,8 @@ pub(crate) enum Waiter {
         request: AdminRequestId,
         queue: QueueId,
     },
+    /// A trim of a stream, or a change of a stored offset.
+    StreamChange(AdminRequestId),
     /// The leader that has sent a dead letter to a target queue. The fields are those of [`Tracked::DeadLetter`].
     DeadLetter {
         group: GroupId,

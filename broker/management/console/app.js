@@ -13,6 +13,8 @@ import * as links from "./pages/links.js";
 import * as policies from "./pages/policies.js";
 import * as queue from "./pages/queue.js";
 import * as queues from "./pages/queues.js";
+import * as stream from "./pages/stream.js";
+import * as streams from "./pages/streams.js";
 import { forget, hasTag, learn, session } from "./session.js";
 
 /**
@@ -39,6 +41,7 @@ const THEMES = /** @type {const} */ (["auto", "light", "dark"]);
 const PAGES = [
   { name: "", title: "Cluster", make: cluster.page, tags: ["monitoring", "administrator"] },
   { name: "queues", title: "Queues", make: queues.page, one: queue.page },
+  { name: "streams", title: "Streams", make: streams.page, one: stream.page },
   { name: "exchanges", title: "Exchanges", make: exchanges.page, one: exchanges.one },
   { name: "connections", title: "Connections", make: connections.page, one: connections.one },
   { name: "channels", title: "Channels", make: connections.channels },

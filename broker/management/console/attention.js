@@ -40,6 +40,8 @@ export const isLimit = (name) => LIMITS.includes(name);
  */
 export function isByArgument(queue, name) {
   const [own, policy] = [queue.arguments?.[`x-${name}`], queue.effective_policy_definition?.[name]];
+  // In a stream, a policy overrides every argument.
+  if (queue.type === "stream") return own !== undefined && policy === undefined;
   if (own === undefined || !isLimit(name)) return own !== undefined;
   // A negative number sets no limit.
   return own >= 0 && (policy === undefined || policy < 0 || own <= policy);
@@ -182,8 +184,30 @@ export function concernsOf(queue, holdsDeadLetters) {
       todo: `Start ${names(missing)}, or replace it.`,
     });
   }
+  if (queue.type === "stream") return [...found, ...concernsOfStream(queue)];
   const backlog = backlogOf(queue, holdsDeadLetters);
   return backlog ? [...found, backlog] : found;
+}
+
+/**
+ * Messages stay in a stream, so their number and age are no concern.
+ *
+ * @param {any} queue
+ * @returns {Concern[]}
+ */
+function concernsOfStream(queue) {
+  /** @type {Concern[]} */
+  const found = [];
+  if (queue.max_lag_ms > TOO_OLD_MS) {
+    const what = `a named consumer is behind by ${duration(queue.max_lag_ms)}`;
+    const todo = "See whether it runs and keeps up. If nobody uses its name any more, let the stream forget it.";
+    found.push({ queue, level: "warn", weight: 200, what, todo });
+  }
+  if (queue.unlimited) {
+    const what = "keeps everything, until the disk is full and all publishers wait";
+    found.push({ queue, level: "warn", weight: 120, what, todo: "Set max-age or max-length-bytes by a policy." });
+  }
+  return found;
 }
 
 /**

@@ -80,6 +80,17 @@ export function duration(ms) {
 }
 
 /**
+ * Returns a local date and time, in the form in which users can also write one.
+ *
+ * @param {number | undefined | null} ms since 1970
+ */
+export function moment(ms) {
+  if (ms === undefined || ms === null) return "–";
+  const local = new Date(ms - new Date(ms).getTimezoneOffset() * 60_000);
+  return local.toISOString().slice(0, 19).replace("T", " ");
+}
+
+/**
  * Says how old the figures of a queue or a member are if it was too slow to send new ones.
  *
  * @param {{ stale_since_ms?: number | null }} object

@@ -8,6 +8,7 @@
 //! | `settings` | policies, parameters and feature flags |
 //! | `links` | shovels and federation: their parameters, status and control |
 //! | `traffic` | publishing, getting, moving and deleting messages |
+//! | `streams` | lists of streams and of named consumers; messages from an offset, stored offsets, trimming |
 //! | `clients` | connections, channels and consumers |
 //! | `definitions` | export and import |
 //! | `monitoring` | the cluster, its members, and health checks |
@@ -21,6 +22,7 @@ mod links;
 mod monitoring;
 mod requests;
 mod settings;
+mod streams;
 mod topology;
 mod traffic;
 mod users;
@@ -104,6 +106,8 @@ fn router(management: Arc<Management>) -> Router {
         .merge(topology::queues::router())
         .merge(topology::super_streams::router())
         .merge(traffic::messages::router())
+        .merge(streams::lists::router())
+        .merge(streams::places::router())
         .merge(clients::connections::router())
         .merge(clients::closing::router())
         .merge(definitions::router())

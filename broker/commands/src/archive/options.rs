@@ -162,7 +162,7 @@ impl TargetArgs {
 }
 
 /// Returns milliseconds since 1970.
-fn parse_time(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
     let text = text.trim();
     match text.parse::<Timestamp>() {
         Ok(time) => u64::try_from(time.as_millisecond()).map_err(|_| "it is before 1970".to_owned()),

@@ -12,6 +12,7 @@ pub enum Kind {
     Close,
     Definitions,
     Links,
+    StreamChange,
     Members,
     Check,
     SuperStreams,
@@ -43,6 +44,7 @@ const CONTRARY: [[&str; 2]; 6] = [
 
 const BOTH: &[Tool] = &[Tool::Ctl, Tool::Diagnostics];
 const VHOST: &[&str] = &["vhost"];
+const ALSO_STREAMS: &[Tool] = &[Tool::Ctl, Tool::Streams];
 const POLICY: &[&str] = &["vhost", "priority", "apply-to"];
 const SUPER_STREAM: &[&str] = &[
     "vhost",
@@ -86,6 +88,11 @@ static COMMANDS: &[Command] = &[
     change("purge_queue QUEUE", VHOST),
     change("sync_queue QUEUE", VHOST),
     change("cancel_sync_queue QUEUE", VHOST),
+    list("list_streams [COLUMN...]", VHOST).of(ALSO_STREAMS),
+    list("list_stream_offsets [COLUMN...]", VHOST).of(ALSO_STREAMS),
+    ctl(Kind::StreamChange, "set_stream_offset STREAM NAME OFFSET|TIME|first|last|next", VHOST).of(ALSO_STREAMS),
+    ctl(Kind::StreamChange, "delete_stream_offset STREAM NAME", VHOST).of(ALSO_STREAMS),
+    ctl(Kind::StreamChange, "trim_stream STREAM OFFSET|TIME|last|next", VHOST).of(ALSO_STREAMS),
     ctl(Kind::Close, "close_connection NAME [REASON]", &[]),
     ctl(Kind::Close, "close_all_connections [REASON]", &["vhost", "global", "limit", "per-connection-delay"]),
     ctl(Kind::Close, "close_all_user_connections USER [REASON]", &[]),

@@ -36,11 +36,32 @@ const LISTS: &[List] = &[
                  mirror_pids synchronised_mirror_pids messages_ready messages_unacknowledged messages_dlx \
                  message_bytes message_bytes_ready message_bytes_unacknowledged consumers message_stats \
                  oldest_message_age_ms stale_since_ms group copies copies_wanted moving_to head_message_timestamp \
-                 single_active_consumer_tag exclusive_consumer_tag consumer_utilisation consumer_capacity",
+                 single_active_consumer_tag exclusive_consumer_tag consumer_utilisation consumer_capacity \
+                 first_offset next_offset max_lag",
         lacking: "owner_pid exclusive_consumer_pid messages_ready_ram \
                  messages_unacknowledged_ram messages_ram messages_persistent message_bytes_ram \
                  message_bytes_persistent disk_reads disk_writes memory",
         renamed: &[("pid", "/leader")],
+    },
+    List {
+        name: "list_streams",
+        title: "Listing streams for vhost {vhost}",
+        path: "holdfast/streams/{vhost}",
+        shown: &["name", "messages", "first_offset", "next_offset", "consumers", "max_lag"],
+        others: "vhost arguments state policy operator_policy effective_policy_definition leader members online \
+                 message_bytes message_stats first_arrival_ms last_arrival_ms max_age_ms max_length_bytes unlimited \
+                 partition named_consumers max_lag_ms stale_since_ms",
+        lacking: "",
+        renamed: &[],
+    },
+    List {
+        name: "list_stream_offsets",
+        title: "Listing named consumers of streams in vhost {vhost}",
+        path: "holdfast/stream-consumers/{vhost}",
+        shown: &["stream", "name", "offset", "lag", "active", "waiting"],
+        others: "vhost lag_ms stale_since_ms",
+        lacking: "",
+        renamed: &[],
     },
     List {
         name: "list_exchanges",
@@ -91,7 +112,8 @@ const LISTS: &[List] = &[
         title: "Listing consumers in vhost {vhost}",
         path: "consumers/{vhost}",
         shown: &["queue_name", "channel_pid", "consumer_tag", "ack_required", "prefetch_count", "active", "arguments"],
-        others: "activity_status exclusive messages_unacknowledged consumer_timeout queue channel_details",
+        others: "activity_status exclusive messages_unacknowledged consumer_timeout queue channel_details offset \
+                 offset_lag",
         lacking: "",
         renamed: &[("queue_name", "/queue/name"), ("channel_pid", "/channel_details/name")],
     },

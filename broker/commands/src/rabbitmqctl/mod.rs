@@ -28,6 +28,7 @@ mod links;
 mod lists;
 mod members;
 mod options;
+mod streams;
 mod super_streams;
 mod tables;
 mod upgrade;
@@ -141,6 +142,7 @@ async fn answer(tool: Tool, asked: &Asked, config: &Config) -> Result<(u8, Strin
         Kind::Close => closing::close(asked, &api, own_name).await,
         Kind::Definitions => definitions::carry_out(asked, &api).await,
         Kind::Links => links::carry_out(asked, &api).await,
+        Kind::StreamChange => streams::carry_out(asked, &api).await,
         Kind::Members => members::carry_out(asked, &api).await,
         Kind::SuperStreams => super_streams::carry_out(asked, &api).await,
         Kind::Upgrade => upgrade::make(asked, &api, config).await,

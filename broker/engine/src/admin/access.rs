@@ -12,7 +12,7 @@ use crate::admin::gathering::{ExchangeCounts, Wanted};
 use crate::admin::imported_bindings::as_declared;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
-    ManagementAction, ManagementReply, OwnQueue, PermissionRecord, Vhosts,
+    ManagementAction, ManagementReply, PermissionRecord, Vhosts,
 };
 use crate::api::refused;
 use crate::clients::Clients;
@@ -100,12 +100,15 @@ impl Member {
                 return now(ManagementReply::Bindings(self.cluster.bindings(&vhosts, destination.as_ref())));
             }
             ManagementAction::OwnQueues => {
-                let own = self.queue_figures(&Question::Queues);
-                let named = |(queue, figures, usage)| {
-                    let info = self.cluster.metadata()?.queue(queue)?;
-                    Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), figures, usage })
-                };
-                return now(ManagementReply::OwnQueues(own.into_iter().filter_map(named).collect()));
+                return now(ManagementReply::OwnQueues(self.own_queues()));
+            }
+            ManagementAction::Streams { vhosts } => {
+                let mut queues = self.cluster.queues_in(&vhosts, None);
+                queues.retain(|queue| self.cluster.metadata().is_some_and(|meta| meta.is_stream(*queue)));
+                if queues.is_empty() {
+                    return now(ManagementReply::Queues(Vec::new()));
+                }
+                return self.manage(request, ManagementAction::SomeQueues { queues, counted: true });
             }
             ManagementAction::Queues { vhosts, name, counted: false } => {
                 let queues = self.cluster.queue_details(&vhosts, name.as_deref(), None, &self.cx);
@@ -222,6 +225,9 @@ impl Member {
         self.cluster.need_service(&self.cx)?;
         let command = match action {
             ManagementAction::Purge { vhost, name } => return self.purge(request, &vhost, &name).map(|()| None),
+            ManagementAction::ChangeStream { vhost, name, user, change } => {
+                return self.change_stream(request, (&vhost, &name, &user), change).map(|()| None);
+            }
             ManagementAction::DeleteQueueIf { vhost, name, if_unused, if_empty } => {
                 return self.delete_queue_if(request, (&vhost, &name), if_unused, if_empty).map(|()| None);
             }

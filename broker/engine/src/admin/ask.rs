@@ -145,6 +145,9 @@ pub mod manage {
             ManagementReply::Messages(messages) => messages;
         ReadStream { vhost: String, name: String, user: String, from: admin::StreamStart, count: u64 } -> admin::StreamPage:
             ManagementReply::StreamPage(page) => page;
+        Streams { vhosts: Vhosts } -> Vec<admin::QueueDetail>: ManagementReply::Queues(streams) => streams;
+        ChangeStream { vhost: String, name: String, user: String, change: admin::StreamChange } -> u64:
+            ManagementReply::StreamChanged(number) => number;
         Reach { vhost: String, name: String, user: String, messages: Vec<MessageRef> } -> u64:
             ManagementReply::Reach(reach) => reach;
         Route { vhost: String, exchange: String, routing_key: String, headers: Arguments } -> Vec<String>:

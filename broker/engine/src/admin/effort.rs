@@ -44,6 +44,7 @@ impl ManagementAction {
             | Self::Queues { name: None, .. }
             | Self::QueueNames { .. }
             | Self::SomeQueues { .. }
+            | Self::Streams { .. }
             | Self::Totals { .. }
             | Self::Members
             | Self::Messages { .. }

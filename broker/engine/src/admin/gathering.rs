@@ -11,15 +11,15 @@ use holdfast_queue::{Machine, MachineVersion};
 use crate::admin::last_known::{Answers, LastKnown};
 use crate::admin::requests::AdminState;
 use crate::admin::{
-    AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ExchangeFigures,
-    ManagementReply, MemberCounters, MembersReport, MessagePaths, OwnLink, QueueDetail, QueueFigures, QueueName,
-    RepairReport, Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
+    AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ConsumerDetails,
+    ExchangeFigures, ManagementReply, MemberCounters, MembersReport, MessagePaths, OwnLink, QueueDetail, QueueFigures,
+    QueueName, RepairReport, Sample, VhostTotals, Vhosts, WaitingMessage, ZoneRisk,
 };
 use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::figures::Uses;
+use crate::figures::{ReaderCounts, Uses};
 use crate::leaders::peeks::Peek;
 use crate::member::Member;
 use crate::protocol::report::{Question, ReportPart};
@@ -106,6 +106,7 @@ struct Gathering {
     single_active: BTreeMap<QueueId, ConsumerId>,
     counters: Vec<(MemberId, MemberCounters)>,
     links: Vec<(MemberId, OwnLink)>,
+    readers: BTreeMap<QueueId, ReaderCounts>,
 }
 
 impl Gathering {
@@ -116,6 +117,10 @@ impl Gathering {
             sum.routed = sum.routed + figures.routed;
         }
         part.history.into_iter().for_each(|(at_ms, sample)| *self.history.entry(at_ms).or_default() += sample);
+        part.details
+            .readers
+            .into_iter()
+            .for_each(|(queue, readers)| *self.readers.entry(queue).or_default() += readers);
         self.uses.extend(part.uses);
         self.risks.extend(part.risks);
         self.repairs.extend(part.repairs);
@@ -196,6 +201,7 @@ impl Member {
             single_active: BTreeMap::new(),
             counters: Vec::new(),
             links: Vec::new(),
+            readers: BTreeMap::new(),
         };
         let gatherings = &mut self.admin.gatherings;
         gatherings.last += 1;
@@ -227,6 +233,10 @@ impl Member {
         if !meta.may(user, vhost, Permission::Read, name) {
             let error = format!("read access to queue '{name}' in vhost '{vhost}' refused for user '{user}'");
             return Err(refused(AdminErrorKind::BadRequest, error, ""));
+        }
+        if meta.is_stream(queue) {
+            let error = format!("'{name}' in vhost '{vhost}' is a stream");
+            return Err(refused(AdminErrorKind::BadRequest, error, "its messages are below /api/holdfast/streams"));
         }
         if meta.queue(queue).is_some_and(|info| info.exclusive.is_some()) {
             // The request belongs to no connection, so it is refused as that of another connection is.
@@ -303,7 +313,12 @@ impl AdminState {
             let late: BTreeSet<String> = gathering.waits_for.iter().map(|member| name(*member)).collect();
             let silent: Vec<String> =
                 gathering.silent.iter().map(|member| name(*member)).chain(late.iter().cloned()).collect();
-            let answers = Answers { known: &self.gatherings.known, since: gathering.begun, late: &late };
+            let answers = Answers {
+                known: &self.gatherings.known,
+                since: gathering.begun,
+                late: &late,
+                readers: &gathering.readers,
+            };
             let (request, reply) = match &gathering.wanted {
                 Wanted::Uses { conn } => {
                     self.gatherings.counted.push((*conn, gathering.uses));
@@ -378,6 +393,7 @@ impl Cluster {
         for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
             let Some(queue) = vhost.queues.get(&consumer.queue) else { continue };
             consumer.activity = match (single_active.get(queue), &consumer.details) {
+                (_, Some(ConsumerDetails { place: Some(place), .. })) => Some(place.activity),
                 (Some(active), Some(it)) if *active == it.id => Some(ConsumerActivity::SingleActive),
                 (Some(_), Some(_)) => Some(ConsumerActivity::Waiting),
                 _ if meta.settings_of(*queue).is_some_and(|(_, limits)| limits.single_active) => None,
@@ -437,7 +453,8 @@ impl Cluster {
             let usage = answers.and_then(|answers| answers.usage_of(queue));
             let is_late = answers.zip(report.leader.as_ref()).is_some_and(|(it, leader)| it.late.contains(leader));
             let (figures, stale_since_ms) = (known.map(|(figures, _)| figures), known.and_then(|(_, since)| since));
-            Some(QueueDetail { info: info.clone(), report, figures, usage, stale_since_ms, is_late })
+            let stream_rules = meta.stream_rules(queue);
+            Some(QueueDetail { info: info.clone(), report, stream_rules, figures, usage, stale_since_ms, is_late })
         };
         queues.iter().copied().filter_map(detail).collect()
     }

@@ -8,6 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 use crate::admin::gathering::ANSWERS_WITHIN;
 use crate::admin::{MemberFigures, MemberStatus, QueueFigures, QueueUsage};
 use crate::cx::Cx;
+use crate::figures::ReaderCounts;
 use crate::protocol::report::ReportPart;
 
 /// Older figures are not shown.
@@ -67,6 +68,8 @@ pub(super) struct Answers<'a> {
     pub(super) since: Instant,
     /// The names of members that run but have not answered in time.
     pub(super) late: &'a BTreeSet<String>,
+    /// The readers of streams, at the members that have answered.
+    pub(super) readers: &'a BTreeMap<QueueId, ReaderCounts>,
 }
 
 impl Answers<'_> {
@@ -75,6 +78,7 @@ impl Answers<'_> {
         let (at, figures) = self.known.queues.get(&queue)?;
         let is_old = cx.now.since(*at) > RATES_KEPT_FOR;
         let figures = if is_old { figures.without_rates() } else { *figures };
+        let figures = self.readers.get(&queue).map_or(figures, |readers| figures.with_readers(*readers));
         Some((figures, self.stale_since(*at, cx)))
     }
 

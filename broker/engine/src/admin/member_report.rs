@@ -7,15 +7,15 @@ use holdfast_queue::queue::{Meter, QueueMachine, QueueStats};
 use holdfast_queue::time::Duration;
 use holdfast_session::{ConsumerView, HandshakeView};
 
+use crate::admin::stream_watch::lag_ms;
 use crate::admin::{
     ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth,
-    MemberFigures, MoveReport, MoveState, QueueFigures, QueueUsage, Rate, RepairReport, ZoneRisk,
+    MemberFigures, MoveReport, MoveState, OwnQueue, QueueFigures, QueueUsage, Rate, RepairReport, ZoneRisk,
 };
 use crate::amqp::arguments::arguments_of;
 use crate::clients::INTERNAL_PEER;
 use crate::clients::ack_timeouts::AckTimeout;
 use crate::clients::sessions::{Channel, Client};
-use crate::cluster::Cluster;
 use crate::leaders::arrivals::OldMessage;
 use crate::leaders::heads::Head;
 use crate::member::Member;
@@ -43,11 +43,16 @@ impl Member {
             Question::Queues | Question::Queue(_) | Question::SomeQueues(_) => {
                 for (queue, figures, usage) in self.queue_figures(question) {
                     let tags = [&usage.single_active_tag, &usage.exclusive_tag];
-                    next(&mut parts, 48 + tags.into_iter().flatten().map(String::len).sum::<usize>());
+                    let names = usage.named_consumers().map(|(consumer, _)| 48 + consumer.name.len());
+                    next(&mut parts, 48 + tags.into_iter().flatten().map(String::len).chain(names).sum::<usize>());
                     if let Some(part) = parts.last_mut() {
                         part.queues.push((queue, figures));
                         part.details.usages.push((queue, usage));
                     }
+                }
+                for readers in self.readers_for(question) {
+                    next(&mut parts, 48);
+                    parts.last_mut().into_iter().for_each(|part| part.details.readers.push(readers));
                 }
             }
             Question::Counters => parts[0].details.counters = Some(self.cx.counters()),
@@ -96,7 +101,7 @@ impl Member {
                     client.session.is_open() && client.peer != INTERNAL_PEER && only.is_none_or(has_consumer)
                 };
                 for (conn, client) in self.clients.all().filter(|(_, client)| is_wanted(client)) {
-                    let report = client_report(conn.0, client, only, &self.cluster, self.cx.wall_ms);
+                    let report = client_report(conn.0, client, only, self);
                     next(&mut parts, size_of_client(&report));
                     if let Some(part) = parts.last_mut() {
                         part.clients.push(report);
@@ -124,14 +129,27 @@ impl Member {
         only.iter().filter_map(led).collect()
     }
 
-    pub(super) fn queue_figures(&mut self, question: &Question) -> Vec<(QueueId, QueueFigures, QueueUsage)> {
-        let only = match question {
-            Question::Queue(queue) => Some(std::slice::from_ref(queue)),
-            Question::SomeQueues(queues) => Some(queues.as_slice()),
-            _ => None,
+    /// The queues that this member leads, and the streams that its clients read.
+    pub(super) fn own_queues(&mut self) -> Vec<OwnQueue> {
+        let (led, mut read) = (self.queue_figures(&Question::Queues), self.readers_for(&Question::Queues));
+        let named = |queue: QueueId, figures, usage, is_only_read| {
+            let info = self.cluster.metadata()?.queue(queue)?;
+            Some(OwnQueue { vhost: info.vhost.clone(), name: info.name.clone(), figures, usage, is_only_read })
         };
+        let mut own = Vec::new();
+        for (queue, figures, usage) in led {
+            let figures = read.remove(&queue).map_or(figures, |readers| figures.with_readers(readers));
+            own.extend(named(queue, figures, usage, false));
+        }
+        for (queue, readers) in read {
+            own.extend(named(queue, QueueFigures::default().with_readers(readers), QueueUsage::default(), true));
+        }
+        own
+    }
+
+    fn queue_figures(&mut self, question: &Question) -> Vec<(QueueId, QueueFigures, QueueUsage)> {
         let (mut figures, mut old, mut heads) = (Vec::new(), Vec::new(), Vec::new());
-        for (group, machine, queue) in self.led_queues(only) {
+        for (group, machine, queue) in self.led_queues(question.queues()) {
             let Some(stats) = machine.stats(queue) else { continue };
             let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
             let oldest = machine.oldest_index(queue);
@@ -140,12 +158,15 @@ impl Member {
                 old.push((figures.len(), OldMessage { group, queue, index }));
             }
             heads.extend(machine.head(queue).map(|at| (figures.len(), Head { group, queue, at })));
+            let stream = machine.stream(queue);
+            let lags_ms = stream.map(|it| it.named_consumers().map(|named| lag_ms(it, named.offset, now_ms)).collect());
             let usage = QueueUsage {
                 capacity_millionths: (machine.consumer_capacity(queue, now_ms) * 1e6).round() as u32,
                 head_timestamp: Some(None),
                 single_active_tag: machine.single_active_consumer(queue).map(|(_, tag)| tag),
                 exclusive_tag: machine.exclusive_consumer_tag(queue),
-                stream: machine.stream(queue).map(|stream| stream.summary()),
+                stream: stream.map(|stream| stream.summary()),
+                lags_ms: lags_ms.unwrap_or_default(),
             };
             figures.push((queue, figures_of(machine, (queue, stats), arrived_ms, now_ms), usage));
         }
@@ -229,13 +250,15 @@ impl Member {
             still_ms: (self.cx.still_ms.per_1000_s(self.cx.wall_ms) / 1000).min(1000),
             connections: self.clients.all().filter(|(_, client)| client.peer != INTERNAL_PEER).count() as u64,
             dead_letters: self.leaders.dead_letters_waiting(&self.cluster),
+            streams: Some(self.cluster.stream_room()),
         };
         (figures, self.cluster.zone_risks(&statuses))
     }
 }
 
 /// With `only`, the report has only the consumers of this queue, and their channels.
-fn client_report(conn: u64, client: &Client, only: Option<QueueId>, cluster: &Cluster, now_ms: u64) -> ClientReport {
+fn client_report(conn: u64, client: &Client, only: Option<QueueId>, member: &Member) -> ClientReport {
+    let (cluster, now_ms) = (&member.cluster, member.cx.wall_ms);
     let properties = client.session.client_properties().filter(|it| it.as_bytes().len() <= MOST_PROPERTIES_BYTES);
     let channels = client.channels.iter().filter(|(_, channel)| only.is_none_or(|queue| consumes(channel, queue)));
     let channels = channels.map(|(id, channel)| {
@@ -255,6 +278,7 @@ fn client_report(conn: u64, client: &Client, only: Option<QueueId>, cluster: &Cl
                 details: Some(ConsumerDetails {
                     id: client.consumer_id(*id, seen.number),
                     arguments: consumer.arguments.as_ref().map(arguments_of),
+                    place: member.clients.streams.place_of(&client.consumer_id(*id, seen.number), cluster),
                 }),
                 activity: None,
             })

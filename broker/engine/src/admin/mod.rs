@@ -6,7 +6,8 @@
 //! `conditional_delete` deletes a queue if it is empty or unused. `access_reports` describes users, virtual hosts and
 //! permissions, and `link_parameters` lists what defines shovels and federation. `effort` tells the driver
 //! which requests are much work, and `ask` which reply each request gets. `dry_run` makes changes in a copy of the
-//! metadata. `stream_pages` checks a request for the messages of a stream. `super_streams` checks the requests
+//! metadata. `stream_pages` checks a request for the messages of a stream, `stream_changes` trims one or moves a stored
+//! offset, and `stream_watch` finds the lags of streams and the room that they take. `super_streams` checks the requests
 //! that create and delete super streams.
 
 mod access;
@@ -24,7 +25,9 @@ mod message_paths;
 mod queue_reports;
 mod reports;
 pub(crate) mod requests;
+mod stream_changes;
 mod stream_pages;
+mod stream_watch;
 mod super_streams;
 mod zone_faults;
 mod zone_risks;
@@ -37,7 +40,7 @@ pub use crate::api::{
     QueueReport, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which,
     ZoneFault,
 };
-pub use crate::api::{ShownMessage, StreamPage, StreamStart};
+pub use crate::api::{ShownMessage, StreamChange, StreamPage, StreamStart};
 pub use crate::figures::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,
@@ -45,6 +48,8 @@ pub use crate::figures::{
     MemberFigures, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage,
     Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
+pub use crate::figures::{LagSums, ReaderPlace, StreamRoom};
 pub use ask::Ask;
 pub use dry_run::DryRun;
 pub use effort::Effort;
+pub use holdfast_queue::queue::{NamedConsumer, StreamSummary};

@@ -12,6 +12,7 @@ use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::access::streams_too_new;
 use crate::admin::gathering::Gatherings;
+use crate::admin::stream_watch::RoomWarnings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
@@ -35,6 +36,7 @@ pub(crate) struct AdminState {
     bootstrap: BTreeSet<AdminRequestId>,
     drains: BTreeMap<AdminRequestId, Instant>,
     pub(super) gatherings: Gatherings,
+    room_warnings: RoomWarnings,
     pub(crate) last_failover: Option<Failover>,
     pub(crate) failovers: u64,
 }
@@ -250,9 +252,10 @@ impl AdminState {
         }
     }
 
-    /// Answers requests that took too long, and drains that have finished.
+    /// Answers requests that took too long, and drains that have finished. Warns of streams that may fill the disk.
     pub(crate) fn tick_admin(&mut self, shovels: &mut Shovels, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
+        self.room_warnings.tick(cluster, cx);
         self.answer_drains(cluster, cx);
         self.end_gatherings(shovels, cluster, cx);
         if !self.bootstrap.is_empty() && cluster.metadata().is_some() {

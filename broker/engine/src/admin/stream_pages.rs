@@ -13,9 +13,21 @@ impl Member {
     pub(super) fn read_stream_page(
         &mut self,
         request: AdminRequestId,
-        (vhost, name, user): (&str, &str, &str),
+        names: (&str, &str, &str),
         wanted: (StreamStart, u64),
     ) -> Result<(), AdminError> {
+        let stream = self.led_stream(names, Permission::Read)?;
+        self.clients.streams.read_page(request, stream, wanted, &mut self.cluster, &mut self.cx);
+        Ok(())
+    }
+
+    /// Finds a stream that has a leader, if the user has the permission. An empty name stands for an administrator with
+    /// a certificate, who needs none.
+    pub(super) fn led_stream(
+        &self,
+        (vhost, name, user): (&str, &str, &str),
+        permission: Permission,
+    ) -> Result<StreamId, AdminError> {
         let found = self.cluster.metadata().and_then(|meta| {
             let queue = *meta.vhost(vhost)?.queues.get(name)?;
             meta.is_stream(queue).then_some((meta, StreamId { group: group_of(meta, queue)?, queue }))
@@ -27,12 +39,12 @@ impl Member {
                 "",
             ));
         };
-        if !meta.may(user, vhost, Permission::Read, name) {
-            let error = format!("read access to queue '{name}' in vhost '{vhost}' refused for user '{user}'");
+        if !user.is_empty() && !meta.may(user, vhost, permission, name) {
+            let wish = if permission == Permission::Read { "read" } else { "configure" };
+            let error = format!("{wish} access to queue '{name}' in vhost '{vhost}' refused for user '{user}'");
             return Err(refused(AdminErrorKind::BadRequest, error, ""));
         }
         self.cluster.need_leader(meta, stream.queue)?;
-        self.clients.streams.read_page(request, stream, wanted, &mut self.cluster, &mut self.cx);
-        Ok(())
+        Ok(stream)
     }
 }

@@ -5,10 +5,10 @@ use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{BootId, MessageRef, QueueId};
 use holdfast_queue::meta::{
     Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,
-    NewUser, ParameterName, Permission, QueueInfo, TopicPermission, Vhost, VhostDetails,
+    NewUser, ParameterName, Permission, QueueInfo, StreamRules, TopicPermission, Vhost, VhostDetails,
 };
 
-use crate::api::{QueueReport, StreamPage, StreamStart};
+use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::figures::{
     ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, OwnLink,
     PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
@@ -130,7 +130,7 @@ pub enum ManagementAction {
         vhosts: Vhosts,
         destination: Option<Destination>,
     },
-    /// Returns the queues that this member leads, and its transient queues.
+    /// Returns the queues that this member leads, its transient queues, and the streams that its clients read.
     OwnQueues,
     /// Returns queues. If `counted` is set, their leaders' counts are included.
     Queues {
@@ -174,6 +174,17 @@ pub enum ManagementAction {
         user: String,
         from: StreamStart,
         count: u64,
+    },
+    /// The same as `Queues` with counts, for streams alone.
+    Streams {
+        vhosts: Vhosts,
+    },
+    /// For a trim, `user` needs the permission to configure the stream; else the one to read it.
+    ChangeStream {
+        vhost: String,
+        name: String,
+        user: String,
+        change: StreamChange,
     },
     /// Returns how many messages a consumer must take from a queue to get all of `messages` that are still ready; 0 if
     /// none is. The user must be allowed to read the queue.
@@ -327,6 +338,8 @@ pub enum ManagementReply {
     Members(MembersReport),
     Messages(Vec<WaitingMessage>),
     StreamPage(StreamPage),
+    /// The result of a [`StreamChange`].
+    StreamChanged(u64),
     Reach(u64),
     /// Names of queues.
     Route(Vec<String>),
@@ -355,6 +368,8 @@ pub struct OwnQueue {
     pub name: String,
     pub figures: QueueFigures,
     pub usage: QueueUsage,
+    /// It is a stream that another member leads. Of any stream, `figures` has the consumers and deliveries here.
+    pub is_only_read: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -442,6 +457,8 @@ pub struct ExchangeDetail {
 pub struct QueueDetail {
     pub info: QueueInfo,
     pub report: QueueReport,
+    /// See [`MetaMachine::stream_rules`].
+    pub stream_rules: Option<StreamRules>,
     /// `None` if the queue's leader was not asked, or has not answered for some minutes.
     pub figures: Option<QueueFigures>,
     /// `None` without `figures`, and if the leader has reported no details.

@@ -30,7 +30,7 @@ use barrier::{BarrierReport, BarrierRequest};
 use queue_plan::{QueuePlan, QueueScope};
 
 pub use holdfast_queue::queue::StreamStart;
-pub use stream_pages::{ShownMessage, StreamPage};
+pub use stream_pages::{ShownMessage, StreamChange, StreamPage};
 
 pub use management::{
     AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,

@@ -1,4 +1,4 @@
-//! Messages of a stream, as people see them.
+//! Messages of a stream, as people see them, and what people change in a stream.
 
 use holdfast_queue::codec::Message;
 
@@ -19,4 +19,15 @@ pub struct ShownMessage {
     pub message: Message,
     /// The size of the whole body. `message` contains at most its first [`crate::admin::SHOWN_BYTES`].
     pub body_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum StreamChange {
+    /// Removes the messages before this offset. The result is their number.
+    Trim { before: u64 },
+    /// Moves the stored offset of a named consumer. The result is the offset that is stored: that of a message, or the
+    /// stream's next one.
+    SetOffset { name: String, offset: u64 },
+    /// Refused while the name has consumers.
+    DeleteOffset { name: String },
 }

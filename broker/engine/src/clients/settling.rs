@@ -109,6 +109,13 @@ impl Clients {
             }
         }
         if self.streams.has(&consumer) {
+            if outcome == Outcome::Ack {
+                cx.stream_traffic
+                    .entry(queue)
+                    .or_default()
+                    .acknowledged
+                    .add(settle.last - settle.first + 1, cx.wall_ms);
+            }
             return self.reader_settled(consumer, &settle);
         }
         let span = Span { first: settle.first, last: settle.last };

@@ -1,6 +1,6 @@
 use holdfast_replica::LogTotals;
 
-use crate::figures::LinkSums;
+use crate::figures::{LagSums, LinkSums, StreamRoom};
 
 /// Counters since the member's start, and figures of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -87,7 +87,7 @@ pub struct Metrics {
     /// The size of the bodies of these ready and unsettled messages.
     pub ready_body_bytes: u64,
     pub unacked_body_bytes: u64,
-    /// Consumers of the same queues, whichever member serves them.
+    /// Consumers of the same queues, whichever member serves them. Those of streams count where they are served.
     pub queue_consumers: u64,
     pub groups_leading: u64,
     /// How often a quiesced replica of a queue was woken.
@@ -124,6 +124,8 @@ pub struct Metrics {
     /// The gaps in the archive that this member has found as its coordinator.
     pub archive_gaps: u64,
     pub links: LinkSums,
+    pub stream_room: StreamRoom,
+    pub stream_lags: LagSums,
 }
 
 /// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.

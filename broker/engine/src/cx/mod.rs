@@ -5,10 +5,12 @@ pub(crate) mod config;
 pub(crate) mod metrics;
 mod rates;
 pub(crate) mod rng;
+mod stream_traffic;
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_journal::Batch;
+use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::Meter;
 use holdfast_queue::time::Instant;
 
@@ -18,6 +20,7 @@ use config::MemberConfig;
 use metrics::Metrics;
 use rates::Rates;
 use rng::Rng;
+use stream_traffic::StreamTraffic;
 
 pub(crate) struct Cx {
     pub(crate) config: MemberConfig,
@@ -31,6 +34,7 @@ pub(crate) struct Cx {
     pub(crate) outputs: VecDeque<Output>,
     pub(crate) metrics: Metrics,
     rates: Rates,
+    pub(crate) stream_traffic: BTreeMap<QueueId, StreamTraffic>,
     started: Instant,
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
@@ -51,6 +55,7 @@ impl Cx {
             outputs,
             metrics,
             rates: Rates::default(),
+            stream_traffic: BTreeMap::new(),
             started: now,
             still_ms: Meter::default(),
             reuses_segments: false,

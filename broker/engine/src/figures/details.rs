@@ -3,9 +3,10 @@
 
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::ConsumerId;
-use holdfast_queue::queue::StreamSummary;
+use holdfast_queue::queue::{NamedConsumer, StreamSummary};
 
 use crate::figures::rate::Rate;
+use crate::figures::streams::ReaderPlace;
 
 /// How a queue is used, by its leader.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -19,9 +20,16 @@ pub struct QueueUsage {
     pub exclusive_tag: Option<String>,
     /// `None` if the queue is no stream.
     pub stream: Option<StreamSummary>,
+    /// For each named consumer in `stream`, how long the message at its stored offset has been there; 0 if there is none.
+    pub lags_ms: Vec<u64>,
 }
 
 impl QueueUsage {
+    /// The named consumers of a stream, each with its lag in milliseconds.
+    pub fn named_consumers(&self) -> impl Iterator<Item = (&NamedConsumer, u64)> {
+        self.stream.iter().flat_map(|stream| &stream.consumers).zip(self.lags_ms.iter().copied())
+    }
+
     /// [`Self::capacity_millionths`] from 0 to 1.
     pub fn capacity(&self) -> f64 {
         f64::from(self.capacity_millionths) / 1e6
@@ -75,6 +83,8 @@ pub struct ConsumerDetails {
     pub id: ConsumerId,
     /// The arguments of `basic.consume`; `None` if they were too large to be kept.
     pub arguments: Option<Arguments>,
+    /// `None` if the queue is no stream.
+    pub place: Option<ReaderPlace>,
 }
 
 /// Whether a consumer gets messages.

@@ -1,5 +1,7 @@
 //! What members report about themselves and about the replicas of their groups.
 
+use crate::figures::streams::StreamRoom;
+
 /// The figures that a member reports about itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberFigures {
@@ -27,6 +29,8 @@ pub struct MemberFigures {
     pub connections: u64,
     /// Dead letters that wait until they can be stored.
     pub dead_letters: u64,
+    /// `None` if the member has reported no details.
+    pub streams: Option<StreamRoom>,
 }
 
 /// A queue, or the metadata, that would have no majority if a zone failed now.

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `queues`, `clients`, `members`, `paths`, `links` | the figures of each of these |
+//! | `queues`, `clients`, `members`, `paths`, `links`, `streams` | the figures of each of these |
 //! | `details` | the figures that members of machine version 8 do not know |
 //! | `archive` | the status of the archive |
 //! | `rate` | a count, and how fast it grows |
@@ -15,6 +15,7 @@ mod members;
 mod paths;
 mod queues;
 mod rate;
+mod streams;
 
 pub use archive::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
@@ -31,3 +32,4 @@ pub use members::{MemberFigures, RepairReport, ZoneRisk};
 pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};
 pub use rate::Rate;
+pub use streams::{LagSums, ReaderCounts, ReaderPlace, StreamRoom};

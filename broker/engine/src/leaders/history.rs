@@ -85,6 +85,18 @@ impl Line {
         };
         self.runs.iter().flat_map(of).collect()
     }
+
+    /// The same, and the step after `step`, which has not ended yet. The counters of `now` are totals.
+    fn samples_until(&self, step: u64, step_ms: u64, now: Option<Sample>) -> Vec<(u64, Sample)> {
+        let mut samples = self.samples(step_ms);
+        // The last recorded step is an old one if another member has led the queue until now.
+        let last = samples.last().copied().filter(|(at_ms, _)| *at_ms == step * step_ms);
+        if let (Some((at_ms, last)), Some(now)) = (last, now) {
+            let [published, delivered, redelivered, acknowledged] = self.moved_until(&now).map(u64::from);
+            samples.push((at_ms + step_ms, Sample { published, delivered, redelivered, acknowledged, ..last }));
+        }
+        samples
+    }
 }
 
 fn present(machine: &QueueMachine, queue: QueueId) -> Option<Sample> {
@@ -115,6 +127,8 @@ fn counted(cx: &Cx) -> Sample {
 pub(crate) struct History {
     sums: Line,
     queues: BTreeMap<QueueId, Line>,
+    /// The deliveries of streams to the clients here, whoever leads them.
+    readers: BTreeMap<QueueId, Line>,
     /// The last recorded steps of the sums and of the queues.
     done: (u64, u64),
 }
@@ -145,12 +159,17 @@ impl Leaders {
         if with_queues {
             let is_recent = |run: &Run| u64::from(run.last) + KEPT_MS / QUEUE_STEP_MS >= queue_step;
             history.queues.retain(|_, line| line.runs.back().is_some_and(is_recent));
+            history.readers.retain(|queue, _| cx.stream_traffic.contains_key(queue));
+            for (queue, traffic) in &cx.stream_traffic {
+                let most_steps = (KEPT_MS / QUEUE_STEP_MS) as u32;
+                history.readers.entry(*queue).or_default().record(queue_step as u32, &traffic.totals(), most_steps);
+            }
         }
         self.history = history;
     }
 
     /// The recorded steps of a queue, or of all queues together. Each step has its end in milliseconds since 1970, and
-    /// its figures. The last step has not ended yet.
+    /// its figures. The last step has not ended yet. Samples of the same time are to be added.
     pub(crate) fn history_of(&self, queue: Option<QueueId>, cluster: &Cluster, cx: &Cx) -> Vec<(u64, Sample)> {
         let (sums_step, queue_step) = self.history.done;
         let (line, step, step_ms, now) = match queue {
@@ -163,13 +182,11 @@ impl Leaders {
                 (self.history.queues.get(&queue), queue_step, QUEUE_STEP_MS, now)
             }
         };
-        let Some(line) = line else { return Vec::new() };
-        let mut samples = line.samples(step_ms);
-        // The last recorded step is an old one if another member has led the queue until now.
-        let last = samples.last().copied().filter(|(at_ms, _)| *at_ms == step * step_ms);
-        if let (Some((at_ms, last)), Some(now)) = (last, now) {
-            let [published, delivered, redelivered, acknowledged] = line.moved_until(&now).map(u64::from);
-            samples.push((at_ms + step_ms, Sample { published, delivered, redelivered, acknowledged, ..last }));
+        let mut samples = line.map_or(Vec::new(), |line| line.samples_until(step, step_ms, now));
+        if let Some((line, traffic)) =
+            queue.and_then(|it| self.history.readers.get(&it).zip(cx.stream_traffic.get(&it)))
+        {
+            samples.extend(line.samples_until(step, step_ms, Some(traffic.totals())));
         }
         samples
     }

@@ -16,6 +16,7 @@ impl Member {
             Waiter::Nobody
             | Waiter::AdminStep(_)
             | Waiter::AdminDelete { .. }
+            | Waiter::StreamChange(_)
             | Waiter::InPlace { .. }
             | Waiter::DeadLetter { .. }
             | Waiter::Offer { .. } => {}
@@ -85,6 +86,7 @@ impl Member {
             }
             Waiter::Admin(request) => self.cluster.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
             Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
+            Waiter::StreamChange(request) => self.stream_change_answered(request, reply),
             _ => {}
         }
     }

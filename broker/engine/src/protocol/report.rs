@@ -5,9 +5,9 @@ use holdfast_queue::ids::{ConsumerId, MessageRef, QueueId};
 
 use crate::figures::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
-    ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures, MessagePaths, OwnLink,
-    PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, RepairReport, Sample, SocketDetails, TlsDetails, Uses,
-    WaitingMessage, ZoneRisk,
+    ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures,
+    MessagePaths, OwnLink, PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, ReaderCounts, ReaderPlace,
+    RepairReport, Sample, SocketDetails, StreamRoom, TlsDetails, Uses, WaitingMessage, ZoneRisk,
 };
 
 /// A question to a member, which it answers with a report.
@@ -47,6 +47,17 @@ pub(crate) enum Question {
     Counters,
     /// The shovels and federation links that the member has to run. Needs [`holdfast_queue::MachineVersion::LINKS`].
     Links,
+}
+
+impl Question {
+    /// The queues whose figures are asked for, unless that is all or none.
+    pub(crate) fn queues(&self) -> Option<&[QueueId]> {
+        match self {
+            Self::Queue(queue) => Some(std::slice::from_ref(queue)),
+            Self::SomeQueues(queues) => Some(queues),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -191,7 +202,7 @@ fields! {
     WaitingMessage { at, message, body_bytes, delivery_count, expires_in_ms, rests_for_ms }
     MemberFigures {
         leading, replicas, behind, memory_bytes, memory_limit_bytes, disk_free_bytes, disk_total_bytes, disk_limit_bytes,
-        write_us, slowest_write_us, still_ms, connections, dead_letters
+        write_us, slowest_write_us, still_ms, connections, dead_letters; streams
     }
     ZoneRisk { zone, queue, left, needed }
     Rate { total, per_1000_s }
@@ -222,20 +233,45 @@ pub(crate) struct PartDetails {
     pub(crate) single_active: Vec<(QueueId, ConsumerId)>,
     pub(crate) counters: Option<MemberCounters>,
     pub(crate) links: Vec<OwnLink>,
+    /// The readers of streams that are clients of the member.
+    pub(crate) readers: Vec<(QueueId, ReaderCounts)>,
 }
 
 fields! {
-    PartDetails { usages, single_active, counters, links }
-    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream }
+    PartDetails { usages, single_active, counters, links, readers }
+    QueueUsage { capacity_millionths, head_timestamp, single_active_tag, exclusive_tag, stream, lags_ms }
+    ReaderCounts { consumers, delivered, redelivered, acknowledged }
+    ReaderPlace { activity, offset, lag }
+    StreamRoom { streams, without_limit, bytes, unbounded_bytes, claimed_bytes, volume_bytes }
     Growth { ready, unacked }
     SocketDetails { local, tls }
     TlsDetails { protocol, cipher, certificate }
     CertificateDetails { subject, issuer, validity }
     ClientDetails { mechanism, heartbeat_s, frame_max, channel_max, socket }
-    ConsumerDetails { id, arguments }
+    ConsumerDetails { id, arguments, place }
     MemberCounters {
         uptime_ms, connections_opened, connections_closed, channels_opened, channels_closed, queues_declared,
         queues_created, queues_deleted, confirmed, returned, dropped, got_empty
+    }
+}
+
+impl Codec for ConsumerActivity {
+    fn encode(&self, out: &mut Writer) {
+        let tag: u8 = match self {
+            Self::Up => 1,
+            Self::SingleActive => 2,
+            Self::Waiting => 3,
+        };
+        tag.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        match u8::decode(input)? {
+            1 => Ok(Self::Up),
+            2 => Ok(Self::SingleActive),
+            3 => Ok(Self::Waiting),
+            _ => Err(DecodeError::Invalid("unknown activity of a consumer")),
+        }
     }
 }
 
@@ -248,6 +284,7 @@ impl ReportPart {
             figures.growth.encode(out);
             figures.dead_letters.encode(out);
         }
+        self.members.iter().for_each(|member| member.streams.encode(out));
         for client in &self.clients {
             client.details.encode(out);
             let consumers = client.channels.iter().flat_map(|channel| &channel.consumers);
@@ -261,6 +298,9 @@ impl ReportPart {
         for (_, figures) in &mut part.queues {
             figures.growth = Codec::decode(input)?;
             figures.dead_letters = Codec::decode(input)?;
+        }
+        for member in &mut part.members {
+            member.streams = Codec::decode(input)?;
         }
         for client in &mut part.clients {
             client.details = Codec::decode(input)?;

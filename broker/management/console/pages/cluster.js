@@ -29,6 +29,7 @@ const BUSIEST = `connections?page=1&page_size=3&sort=${PUBLISHED}&sort_reverse=t
 const COLUMNS = [
   "name",
   "vhost",
+  "type",
   "state",
   "stale_since_ms",
   "members",
@@ -45,6 +46,8 @@ const COLUMNS = [
   "message_stats.publish_details.rate",
   "message_stats.deliver_get_details.rate",
   "oldest_message_age_ms",
+  "unlimited",
+  "max_lag_ms",
 ].join(",");
 
 export function page() {
@@ -120,14 +123,17 @@ export function page() {
 
   /** @param {any[]} queues */
   function drawTotals(queues) {
+    // The messages of streams wait for nobody.
+    const plain = queues.filter((queue) => queue.type !== "stream");
     const all = (/** @type {string} */ name) =>
-      count(queues.reduce((/** @type {number} */ sum, /** @type {any} */ queue) => sum + (queue[name] ?? 0), 0));
+      count(plain.reduce((/** @type {number} */ sum, /** @type {any} */ queue) => sum + (queue[name] ?? 0), 0));
     fill(
       totals,
       h("b", {}, all("messages_ready")),
       " ready, ",
       h("b", {}, all("messages_unacknowledged")),
-      ` unacked, in ${counted(queues.length, "queue")}`,
+      ` unacked, in ${counted(plain.length, "queue")}`,
+      queues.length > plain.length && `; ${counted(queues.length - plain.length, "stream")}`,
     );
     const sumOf = (/** @type {string} */ name) =>
       queues.reduce(

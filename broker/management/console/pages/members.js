@@ -68,6 +68,7 @@ export function trouble(member) {
   if (member.write_ms > SLOW_WRITE_MS) return `slow disk: a write takes ${milliseconds(member.write_ms)}`;
   if (isNearlyFull(diskUse(member))) return `disk ${percent(diskUse(member))} full`;
   if (isNearlyFull(memoryUse(member))) return `memory ${percent(memoryUse(member))} full`;
+  if (member.streams?.may_fill_disk) return `streams may take ${size(member.streams.claimed_bytes)} of its disk`;
   if (member.copies_behind > 0) return `${counted(member.copies_behind, "copy")} behind`;
   return "";
 }
@@ -105,8 +106,11 @@ function remedy(member) {
   if (isNearlyFull(diskUse(member))) {
     return `Publishers wait once only ${size(member.disk_limit_bytes)} is free. Make room on it, or enlarge it.`;
   }
-  if (!isNearlyFull(memoryUse(member))) return "";
-  return "Publishers wait once it is full. Consume or purge messages, or give it more memory.";
+  if (isNearlyFull(memoryUse(member))) {
+    return "Publishers wait once it is full. Consume or purge messages, or give it more memory.";
+  }
+  if (!member.streams?.may_fill_disk) return "";
+  return `It has ${size(member.disk_total_bytes)}. Lower their max-length-bytes, or enlarge it.`;
 }
 
 /**

@@ -19,8 +19,9 @@ export function textOf(message) {
 /**
  * @param {any} message
  * @param {import("../dom.js").Child[]} actions
+ * @param {string} [note] shown beside its size
  */
-export function showMessage(message, actions) {
+export function showMessage(message, actions, note) {
   const { headers = {}, ...properties } = message.properties;
   const table = (/** @type {Record<string, unknown>} */ fields) =>
     h(
@@ -35,8 +36,9 @@ export function showMessage(message, actions) {
   const notes = [
     died && `${died} in ${diedIn}`,
     message.delivery_count > 0 && `delivered ${count(message.delivery_count)} × before`,
-    message.expires_in_ms !== null && `expires in ${duration(message.expires_in_ms)}`,
-    message.rests_for_ms !== null && `rests for ${duration(message.rests_for_ms)}`,
+    typeof message.expires_in_ms === "number" && `expires in ${duration(message.expires_in_ms)}`,
+    typeof message.rests_for_ms === "number" && `rests for ${duration(message.rests_for_ms)}`,
+    note,
   ].filter(Boolean);
   const isCut =
     message.payload_encoding === "string" && new TextEncoder().encode(message.payload).length < message.payload_bytes;

@@ -102,7 +102,14 @@ export function page(vhost, name) {
   }
 
   async function showQueue() {
+    const isFirst = queue.name === undefined;
     queue = await get(where);
+    if (queue.type === "stream") {
+      // Other pages link to a queue by its name alone.
+      if (element.isConnected) location.replace(link("streams", vhost, name));
+      return;
+    }
+    if (isFirst && mayLook) messages.refresh();
     advise();
     drawFacts(facts, queue);
     drawCopies(copies, queue);
@@ -134,7 +141,6 @@ export function page(vhost, name) {
   async function refresh() {
     await Promise.all([showQueue().then(showRules), showBindings()]);
   }
-  if (mayLook) messages.refresh();
   return { element, refresh, title: name, start: learnRules };
 }
 
@@ -145,7 +151,7 @@ export function page(vhost, name) {
  * @param {any} queue
  * @param {boolean} holdsDeadLetters
  */
-function drawAdvice(list, queue, holdsDeadLetters) {
+export function drawAdvice(list, queue, holdsDeadLetters) {
   // The card "Copies" already shows which copies are missing. They are mentioned here only if the queue has stopped
   // because of them.
   const found = concernsOf(queue, holdsDeadLetters).filter((it) => it.lost || !it.missing);
@@ -214,7 +220,7 @@ function drawConsumers(card, consumers, deliveries) {
  * @param {HTMLElement} card
  * @param {any} queue
  */
-function drawCopies(card, queue) {
+export function drawCopies(card, queue) {
   const isLost = lostByQueue(queue) !== null;
   const row = (/** @type {any} */ copy) => {
     const online = (queue.online ?? []).includes(copy.name);
@@ -248,7 +254,7 @@ function drawCopies(card, queue) {
  * @param {HTMLElement} card
  * @param {any[]} bindings
  */
-function drawBindings(card, bindings) {
+export function drawBindings(card, bindings) {
   const rows = bindings.map((it) =>
     h(
       "li",
@@ -278,7 +284,8 @@ function overruled(queue, key) {
   if (own === undefined || policy === undefined || own === policy || isArgument === isByArgument(queue, name))
     return "";
   const winner = isArgument ? name : `x-${name}`;
-  return isLimit(name) && own >= 0 ? `${winner} counts, since it is smaller` : `${winner} counts`;
+  const isSmaller = isLimit(name) && own >= 0 && queue.type !== "stream";
+  return isSmaller ? `${winner} counts, since it is smaller` : `${winner} counts`;
 }
 
 /**
@@ -286,7 +293,7 @@ function overruled(queue, key) {
  * @param {any} queue
  * @param {string} [missing] the exchange for its dead letters, if there is none of this name
  */
-function drawRules(card, queue, missing) {
+export function drawRules(card, queue, missing) {
   const all = { ...queue.effective_policy_definition, ...queue.arguments };
   const fate = rule(queue, "dead-letter-strategy") === "at-least-once" ? "wait for it" : "are lost";
   const rows = Object.entries(all).map(([key, value]) => {

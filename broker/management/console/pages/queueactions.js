@@ -41,7 +41,7 @@ export function queueActions(vhost, name, { queue, refresh, again }) {
  * @param {string} name
  * @param {() => Promise<void>} refresh
  */
-async function bind(vhost, name, refresh) {
+export async function bind(vhost, name, refresh) {
   const exchanges = await exchangeNames(vhost);
   ask({
     title: `Bind ${name} to an exchange`,
@@ -101,15 +101,16 @@ function useOf(queue) {
 /**
  * @param {string} where
  * @param {any} queue
+ * @param {"queue" | "stream"} [kind]
  */
-function drop(where, queue) {
+export function drop(where, queue, kind = "queue") {
   const use = useOf(queue);
   const hasDeadLetters = rule(queue, "dead-letter-exchange") !== undefined;
   ask({
     title: `Delete ${queue.name}?`,
     text: [
       use && h("p", {}, h("b", {}, use)),
-      h("p", {}, `The queue, its bindings and ${counted(queue.messages ?? 0, "message")} will be gone for good.`),
+      h("p", {}, `The ${kind}, its bindings and ${counted(queue.messages ?? 0, "message")} will be gone for good.`),
       hasDeadLetters &&
         h(
           "p",
@@ -117,12 +118,12 @@ function drop(where, queue) {
           "Messages that are still in the queue are deleted, not dead-lettered. Earlier dead letters stay in the queues that received them.",
         ),
     ],
-    action: "Delete the queue",
+    action: `Delete the ${kind}`,
     destroys: true,
     act: async () => {
       await remove(where);
-      location.hash = link("queues");
-      return `Queue ${queue.name} is deleted.`;
+      location.hash = link(`${kind}s`);
+      return `${kind === "queue" ? "Queue" : "Stream"} ${queue.name} is deleted.`;
     },
   });
 }

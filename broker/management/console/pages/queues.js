@@ -36,7 +36,7 @@ export function features(queue) {
   const words = [];
   if (queue.exclusive) words.push("exclusive");
   else if (!queue.durable) words.push("transient");
-  if (queue.type === "quorum") words.push("quorum");
+  if (queue.type !== "classic") words.push(queue.type);
   if (queue.auto_delete) words.push("auto-delete");
   if (rule(queue, "max-length") !== undefined || rule(queue, "max-length-bytes") !== undefined) words.push("limit");
   if (rule(queue, "message-ttl") !== undefined) words.push("TTL");

@@ -275,6 +275,8 @@ fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut F
         })
     });
     out.add_json("arguments", || consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(tables::to_json));
+    out.add_some("offset", || consumer.details.as_ref()?.place?.offset);
+    out.add_some("offset_lag", || consumer.details.as_ref()?.place?.lag);
     out.add("exclusive", || consumer.exclusive);
     out.add("prefetch_count", || consumer.prefetch);
     out.add("messages_unacknowledged", || consumer.unacked);

@@ -10,7 +10,7 @@ use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_engine::admin::ask::manage;
-use holdfast_engine::admin::{MembersReport, RepairReport, ZoneRisk};
+use holdfast_engine::admin::{MembersReport, RepairReport, StreamRoom, ZoneRisk};
 use serde::Deserialize;
 use serde_json::{Value as Json, json};
 
@@ -87,6 +87,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
             "disk_free_bytes": figures.map(|it| it.disk_free_bytes),
             "disk_total_bytes": figures.map(|it| it.disk_total_bytes),
             "disk_limit_bytes": figures.map(|it| it.disk_limit_bytes),
+            "streams": figures.and_then(|it| it.streams).map(room_json),
             "still_ms_per_second": figures.map(|it| it.still_ms),
             "clock_offset_ms": report.clocks.iter().find(|(name, _)| *name == member.name).map(|(_, ms)| ms),
             "write_ms": figures.map(|it| it.write_us as f64 / 1000.0),
@@ -123,6 +124,13 @@ fn zone_json(zone: &str, risks: &[ZoneRisk]) -> Json {
         "stops_metadata": of_zone().any(|risk| risk.queue.is_empty()),
         "stops": stops.count(),
         "queues": named,
+    })
+}
+
+fn room_json(room: StreamRoom) -> Json {
+    json!({
+        "copies": room.streams, "without_limit": room.without_limit, "bytes": room.bytes,
+        "claimed_bytes": room.claimed_bytes, "may_fill_disk": room.may_fill_disk(),
     })
 }
 

@@ -23,6 +23,7 @@ use crate::answers::lists::{Asked, Listing, flag, long_list, needs, one, turn};
 use crate::answers::refusal::Refusal;
 use crate::answers::tables;
 use crate::requests::caller::Caller;
+use crate::streams::lists::write_stream;
 use crate::traffic::amqp::{Amqp, short};
 use crate::{Answer, Management, Shared, done, parse, put};
 
@@ -99,8 +100,8 @@ fn write_name(queue: &QueueName, out: &mut Fields) {
 
 /// A queue without a leader that answers is `down`. If the leader is only slow, the queue is `running`, and its last
 /// known counts are shown with `stale_since_ms`. Fields that are null are left out, since some tools cannot read them.
-fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
-    let QueueDetail { info, report, figures, usage, stale_since_ms, is_late } = queue;
+pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
+    let QueueDetail { info, report, figures, usage, stale_since_ms, is_late, .. } = queue;
     let members = || {
         let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
         if members.is_empty() {
@@ -149,6 +150,7 @@ fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out:
         out.add_some("single_active_consumer_tag", || usage.single_active_tag.as_ref());
         out.add_some("exclusive_consumer_tag", || usage.exclusive_tag.as_ref());
     }
+    write_stream(queue, out);
     out.add_some("group", || report.group.map(|group| group.0));
     out.add_json("copies", || {
         let copies = report.replicas.iter();

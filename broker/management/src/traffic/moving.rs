@@ -260,6 +260,11 @@ struct Queue<'a> {
 impl Queue<'_> {
     /// Goes through the messages that are in the queue now, until nothing is left to do or the time has run out.
     async fn carry_out(&self, errand: &mut Errand) -> Result<Progress, Refusal> {
+        let found = self.management.queues(self.caller.sees(self.vhost)?, Some(self.name.to_owned()), false).await?;
+        if found.iter().any(|queue| queue.info.is_stream()) {
+            let advice = "trim it, or copy its messages with a shovel";
+            return Err(Refusal::bad(format!("'{}' is a stream, whose messages stay: {advice}", self.name)));
+        }
         // A `user_id` says who has sent a message to its queue. So only administrators may send it to another one.
         let goes_back = matches!(errand, Errand::Move(Wanted { to_origin: true, .. }));
         let moves = (MOVES_MESSAGES, FieldValue::Bool(goes_back || self.caller.is_administrator()));

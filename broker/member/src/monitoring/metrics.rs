@@ -196,6 +196,7 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     out.truncate(out.trim_end().trim_end_matches(END).len());
     write_sizes(&mut out, &m.engine().sizes)?;
     super::link_metrics::write_sums(&mut out, &m.engine().links)?;
+    super::stream_metrics::write_sums(&mut out, &m.engine())?;
     out.push_str(END);
     out.push('\n');
     Ok(out)

@@ -8,3 +8,4 @@ pub(crate) mod memory;
 pub(crate) mod metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
+mod stream_metrics;

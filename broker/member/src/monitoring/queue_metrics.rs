@@ -1,6 +1,7 @@
 //! Metrics of single queues: `/metrics/per-object` and `/metrics/detailed`, as RabbitMQ serves them.
 //!
-//! Each member reports only the queues whose leader it is, so that each queue counts once in the cluster.
+//! Each member reports only the queues whose leader it is, so that each queue counts once in the cluster. But
+//! each member reports the consumers and deliveries of streams that it serves.
 
 use std::fmt::{self, Write};
 use std::sync::Arc;
@@ -14,8 +15,8 @@ use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{OwnLink, OwnQueue};
 use tokio::sync::Semaphore;
 
-use crate::monitoring::link_metrics;
 use crate::monitoring::metrics::{END, Endpoint, NodeMetrics, render, render_identity};
+use crate::monitoring::{link_metrics, stream_metrics};
 use crate::storage::disk_figures::DiskFigures;
 use crate::threads::inbox::Inbox;
 use crate::threads::runtimes::long_work;
@@ -44,16 +45,22 @@ struct Kind {
     name: &'static str,
     is_counter: bool,
     value: Value,
+    /// A member has it also for a stream that it does not lead, if its clients read that.
+    is_of_readers: bool,
 }
 
 type Value = fn(&OwnQueue) -> Option<f64>;
 
 const fn gauge(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
-    Kind { families, name, is_counter: false, value }
+    Kind { families, name, is_counter: false, value, is_of_readers: false }
 }
 
 const fn counter(families: &'static [&'static str], name: &'static str, value: Value) -> Kind {
-    Kind { families, name, is_counter: true, value }
+    Kind { families, name, is_counter: true, value, is_of_readers: false }
+}
+
+const fn of_readers(kind: Kind) -> Kind {
+    Kind { is_of_readers: true, ..kind }
 }
 
 const COARSE: &[&str] = &["queue_coarse_metrics"];
@@ -74,7 +81,7 @@ const KINDS: &[Kind] = &[
     gauge(COARSE, "queue_messages_unacked", |it| count(it.figures.unacked)),
     gauge(COARSE, "queue_messages", |it| count(it.figures.messages())),
     gauge(COARSE, "queue_messages_dlx", |it| count(it.figures.dead_letters?)),
-    gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers)),
+    of_readers(gauge(&["queue_consumer_count", "queue_metrics"], "queue_consumers", |it| count(it.figures.consumers))),
     gauge(METRICS, "queue_consumer_capacity", |it| Some(it.usage.capacity())),
     gauge(METRICS, "queue_consumer_utilisation", |it| Some(it.usage.capacity())),
     gauge(METRICS, "queue_messages_bytes", |it| count(it.figures.ready_bytes + it.figures.unacked_bytes)),
@@ -83,9 +90,9 @@ const KINDS: &[Kind] = &[
     gauge(METRICS, "queue_head_message_timestamp", |it| count(it.usage.head_timestamp??)),
     gauge(METRICS, "queue_oldest_message_age_seconds", oldest_age_s),
     counter(RATES, "queue_messages_published", |it| count(it.figures.published.total)),
-    counter(RATES, "queue_messages_delivered", |it| count(it.figures.delivered.total)),
-    counter(RATES, "queue_messages_redelivered", |it| count(it.figures.redelivered.total)),
-    counter(RATES, "queue_messages_acked", |it| count(it.figures.acknowledged.total)),
+    of_readers(counter(RATES, "queue_messages_delivered", |it| count(it.figures.delivered.total))),
+    of_readers(counter(RATES, "queue_messages_redelivered", |it| count(it.figures.redelivered.total))),
+    of_readers(counter(RATES, "queue_messages_acked", |it| count(it.figures.acknowledged.total))),
 ];
 
 async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
@@ -98,6 +105,7 @@ async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
         let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
         text.truncate(text.trim_end().trim_end_matches(END).len());
         link_metrics::write_each(&mut text, &links)?;
+        stream_metrics::write_each(&mut text, &queues)?;
         write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)
     });
     answer(text.await)
@@ -120,6 +128,9 @@ async fn detailed(State(asked): State<Arc<Asked>>, Query(query): Query<Vec<(Stri
         let kinds = KINDS.iter().filter(|kind| families.iter().any(|family| kind.families.contains(&family.as_str())));
         let mut text = render_identity(&asked.metrics, Endpoint::Detailed)?;
         link_metrics::write_each(&mut text, &links)?;
+        if families.iter().any(|it| it == stream_metrics::FAMILY) {
+            stream_metrics::write_each(&mut text, &queues)?;
+        }
         write_series(&mut text, "rabbitmq_detailed_", kinds, &queues).map(|()| text)
     });
     answer(text.await)
@@ -158,11 +169,11 @@ fn write_series<'a>(
         .iter()
         .map(|queue| format!("vhost=\"{}\",queue=\"{}\"", escaped(&queue.vhost), escaped(&queue.name)))
         .collect();
-    for Kind { name, is_counter, value, .. } in kinds {
+    for Kind { name, is_counter, value, is_of_readers, .. } in kinds {
         let (kind, suffix) = if *is_counter { ("counter", "_total") } else { ("gauge", "") };
         writeln!(out, "# TYPE {prefix}{name} {kind}")?;
         for (queue, labels) in queues.iter().zip(&labels) {
-            if let Some(value) = value(queue) {
+            if let Some(value) = value(queue).filter(|_| *is_of_readers || !queue.is_only_read) {
                 writeln!(out, "{prefix}{name}{suffix}{{{labels}}} {value}")?;
             }
         }

@@ -39,6 +39,7 @@ mod single;
 mod standby;
 mod starting;
 mod stopping;
+mod stream_management;
 mod streams;
 mod super_streams;
 mod survival;

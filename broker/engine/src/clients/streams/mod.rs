@@ -11,6 +11,7 @@
 //! | `feeds` | asks the leader where a reader begins and where the stream ends |
 //! | `fetches` | chooses the replica from which messages are read |
 //! | `replica` | reads this member's replica, for its own readers and for other gateways |
+//! | `reports` | the numbers of readers, and where each one is |
 //! | `cache` | the messages that were read, which all readers share |
 
 mod arguments;
@@ -21,6 +22,7 @@ mod named;
 mod pages;
 mod readers;
 mod replica;
+mod reports;
 mod supply;
 
 use std::collections::BTreeMap;

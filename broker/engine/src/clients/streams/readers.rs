@@ -30,7 +30,7 @@ pub(super) struct Reader {
     /// The number of the last delivery.
     last: u64,
     unsettled: u64,
-    is_cancelled: bool,
+    pub is_cancelled: bool,
 }
 
 fn consumers_of(first: ChannelRef, last: ChannelRef) -> (ConsumerId, ConsumerId) {
@@ -126,6 +126,7 @@ impl Clients {
         let returns = requeued.map_or(0, |attempt| attempt.returns);
         reader.last += messages.len() as u64;
         reader.unsettled += messages.len() as u64;
+        cx.stream_traffic.entry(queue).or_default().count_deliveries(messages.len() as u64, returns > 0, cx.wall_ms);
         if let Some(named) = &mut reader.named {
             for (number, (offset, _)) in (first..).zip(&messages) {
                 named.delivered(number, Attempt { offset: *offset, returns });

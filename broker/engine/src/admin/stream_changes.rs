@@ -1,0 +1,56 @@
+//! Trims a stream, and moves or deletes a stored offset. The stream's own group makes the change.
+
+use holdfast_queue::meta::Permission;
+use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};
+
+use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, StreamChange, refused};
+use crate::cluster::gateway::Gateway;
+use crate::member::Member;
+use crate::protocol::streams::StreamId;
+use crate::seam::AdminRequestId;
+use crate::waiting::Waiter;
+
+impl Member {
+    pub(super) fn change_stream(
+        &mut self,
+        request: AdminRequestId,
+        names: (&str, &str, &str),
+        change: StreamChange,
+    ) -> Result<(), AdminError> {
+        let is_trim = matches!(change, StreamChange::Trim { .. });
+        let StreamId { group, queue } =
+            self.led_stream(names, if is_trim { Permission::Configure } else { Permission::Read })?;
+        let command = match change {
+            StreamChange::Trim { before } => {
+                QueueCommand::Trim { queue, before: StreamStart::Offset { offset: before } }
+            }
+            StreamChange::SetOffset { name, offset } => {
+                QueueCommand::ResetOffset { queue, name, to: Some(StreamStart::Offset { offset }) }
+            }
+            StreamChange::DeleteOffset { name } => QueueCommand::ResetOffset { queue, name, to: None },
+        };
+        self.cluster.expect_answer(request, &self.cx);
+        self.clients.ask(group, command, Waiter::StreamChange(request), &mut self.cluster);
+        Ok(())
+    }
+
+    pub(crate) fn stream_change_answered(&mut self, request: AdminRequestId, reply: QueueReply) {
+        let result = match reply {
+            QueueReply::Purged { messages } => Ok(messages),
+            QueueReply::OffsetReset { offset } => Ok(offset.unwrap_or_default()),
+            QueueReply::InUse => {
+                Err(refused(AdminErrorKind::Conflict, "this name has consumers", "stop them before you delete it"))
+            }
+            QueueReply::NoSuchName => Err(refused(
+                AdminErrorKind::NotFound,
+                "the stream has no stored offset of this name",
+                "the first consumer of a name creates it",
+            )),
+            _ => Err(refused(AdminErrorKind::NotFound, "the stream was deleted", "")),
+        };
+        if self.cluster.is_expected(request) {
+            let reply = result.map(|number| AdminReply::Management(Box::new(ManagementReply::StreamChanged(number))));
+            self.cluster.admin_reply(request, reply, &mut self.cx);
+        }
+    }
+}

@@ -1,0 +1,125 @@
+//! Watches what streams need people for: the room that they take on this member's disk, and the lag of named consumers.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::AnyMachine;
+use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::queue::Stream;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::cx::metrics::Metrics;
+use crate::figures::{LagSums, ReaderCounts, StreamRoom};
+use crate::member::Member;
+use crate::protocol::report::Question;
+use crate::seam::Severity;
+
+/// A look visits all groups.
+const LOOK_EVERY: Duration = Duration::from_secs(5);
+
+/// Logs a warning when the streams here have become a danger to the disk.
+#[derive(Debug, Default)]
+pub(crate) struct RoomWarnings {
+    next_look: Instant,
+    /// As of the last look.
+    without_limit: u64,
+    may_fill_disk: bool,
+}
+
+fn has_no_limit(stream: &Stream) -> bool {
+    stream.rules().max_age_ms.is_none() && stream.rules().max_bytes.is_none()
+}
+
+/// For how long the message at this offset has been in the stream; 0 at the end. A packed message counts from the last
+/// one of its chunk.
+pub(super) fn lag_ms(stream: &Stream, offset: u64, now_ms: u64) -> u64 {
+    stream.payloads_from(offset).next().map_or(0, |payload| now_ms.saturating_sub(payload.arrived_ms))
+}
+
+impl Cluster {
+    /// The streams that have a replica here.
+    fn own_streams(&self) -> impl Iterator<Item = (GroupId, &Stream)> {
+        let groups = self.metadata().into_iter().flat_map(|meta| meta.groups());
+        let machines = groups
+            .filter_map(|(group, _)| Some((group, self.host.as_ref()?.machine(group).and_then(AnyMachine::queue)?)));
+        machines.flat_map(|(group, machine)| machine.streams().map(move |(_, stream)| (group, stream)))
+    }
+
+    pub(super) fn stream_room(&self) -> StreamRoom {
+        let mut room = StreamRoom { volume_bytes: self.space.unwrap_or_default().total_bytes, ..StreamRoom::default() };
+        for (_, stream) in self.own_streams() {
+            let (bytes, limit) = (stream.bytes(), stream.rules().max_bytes);
+            room.streams += 1;
+            room.without_limit += u64::from(has_no_limit(stream));
+            room.bytes += bytes;
+            room.unbounded_bytes += if limit.is_none() { bytes } else { 0 };
+            room.claimed_bytes = room.claimed_bytes.saturating_add(bytes.max(limit.unwrap_or_default()));
+        }
+        room
+    }
+}
+
+impl RoomWarnings {
+    pub(super) fn tick(&mut self, cluster: &Cluster, cx: &mut Cx) {
+        if cx.now < self.next_look {
+            return;
+        }
+        self.next_look = cx.now + LOOK_EVERY;
+        if let Some(meta) = cluster.metadata() {
+            cx.stream_traffic.retain(|queue, _| meta.queue(*queue).is_some());
+        }
+        let room = cluster.stream_room();
+        if std::mem::replace(&mut self.without_limit, room.without_limit) < room.without_limit
+            && let Some((newest, _)) = cluster.own_streams().filter(|(_, stream)| has_no_limit(stream)).last()
+        {
+            let text = format!(
+                "this stream has no limit, so it grows until the disk is full and all publishers wait: set max-age or \
+                 max-length-bytes by a policy (streams without a limit on this member: {})",
+                room.without_limit
+            );
+            cx.event_about(newest, Severity::Warning, text);
+        }
+        if std::mem::replace(&mut self.may_fill_disk, room.may_fill_disk()) != room.may_fill_disk() {
+            let (claimed, volume) = (room.claimed_bytes >> 20, room.volume_bytes >> 20);
+            let sizes = format!("their limits and sizes add up to {claimed} MiB, and the volume has {volume} MiB");
+            match room.may_fill_disk() {
+                true => cx.event(
+                    Severity::Warning,
+                    format!(
+                        "streams may fill the disk: {sizes}; keep them below {} % of it with max-length-bytes, or \
+                         enlarge it",
+                        StreamRoom::MOST_PERCENT
+                    ),
+                ),
+                false => cx.event(Severity::Info, format!("streams have enough room again: {sizes}")),
+            }
+        }
+    }
+}
+
+impl Member {
+    pub(crate) fn count_streams(&self, metrics: &mut Metrics) {
+        metrics.stream_room = self.cluster.stream_room();
+        metrics.queue_consumers += self.readers_for(&Question::Queues).values().map(|it| it.consumers).sum::<u64>();
+        let mut lags = LagSums::default();
+        for (group, stream) in self.cluster.own_streams().filter(|(group, _)| self.cluster.led.contains_key(group)) {
+            let now_ms = self.leaders.time_of(group, &self.cluster, &self.cx);
+            for consumer in stream.named_consumers() {
+                lags.names += 1;
+                lags.most_messages = lags.most_messages.max(consumer.lag);
+                lags.most_ms = lags.most_ms.max(lag_ms(stream, consumer.offset, now_ms));
+            }
+        }
+        metrics.stream_lags = lags;
+    }
+
+    /// The readers here of the streams that a question about queues concerns.
+    pub(super) fn readers_for(&self, question: &Question) -> BTreeMap<QueueId, ReaderCounts> {
+        let mut all = self.clients.streams.reader_counts(&self.cx);
+        match question.queues() {
+            Some(only) => only.iter().filter_map(|queue| all.remove_entry(queue)).collect(),
+            None => all,
+        }
+    }
+}

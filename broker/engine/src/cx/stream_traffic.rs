@@ -1,0 +1,36 @@
+//! The messages that this member's clients have got from each stream. A stream's leader does not see its deliveries.
+
+use holdfast_queue::queue::Meter;
+
+use crate::figures::{Rate, ReaderCounts, Sample};
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct StreamTraffic {
+    pub(crate) delivered: Meter,
+    pub(crate) redelivered: Meter,
+    pub(crate) acknowledged: Meter,
+}
+
+impl StreamTraffic {
+    pub(crate) fn count_deliveries(&mut self, count: u64, are_repeated: bool, now_ms: u64) {
+        self.delivered.add(count, now_ms);
+        self.redelivered.add(if are_repeated { count } else { 0 }, now_ms);
+    }
+
+    /// Without the number of consumers.
+    pub(crate) fn counts(&self, now_ms: u64) -> ReaderCounts {
+        let [delivered, redelivered, acknowledged] =
+            [&self.delivered, &self.redelivered, &self.acknowledged].map(|meter| Rate::of(meter, now_ms));
+        ReaderCounts { consumers: 0, delivered, redelivered, acknowledged }
+    }
+
+    pub(crate) fn totals(&self) -> Sample {
+        let Self { delivered, redelivered, acknowledged } = self;
+        Sample {
+            delivered: delivered.total,
+            redelivered: redelivered.total,
+            acknowledged: acknowledged.total,
+            ..Sample::default()
+        }
+    }
+}

@@ -1,0 +1,121 @@
+//! Lists of streams, and of their named consumers.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::routing::get;
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{NamedConsumer, QueueDetail, Vhosts};
+
+use crate::answers::fields::Fields;
+use crate::answers::lists::{Asked, long_list};
+use crate::answers::refusal::Refusal;
+use crate::requests::caller::Caller;
+use crate::topology::queues::write_queue;
+use crate::{Answer, Management, Shared};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/holdfast/streams", get(streams))
+        .route("/holdfast/streams/{vhost}", get(streams_in))
+        .route("/holdfast/streams/{vhost}/{name}/consumers", get(consumers_of))
+        .route("/holdfast/stream-consumers", get(consumers))
+        .route("/holdfast/stream-consumers/{vhost}", get(consumers_in))
+}
+
+/// Adds the fields that a queue has only if it is a stream.
+pub(crate) fn write_stream(queue: &QueueDetail, out: &mut Fields) {
+    if let Some(rules) = queue.stream_rules {
+        out.add_some("max_age_ms", || rules.max_age_ms);
+        out.add_some("max_length_bytes", || rules.max_bytes);
+        out.add("unlimited", || rules.max_age_ms.is_none() && rules.max_bytes.is_none());
+        out.add_some("partition", || rules.partition);
+    }
+    let Some((usage, stream)) = queue.usage.as_ref().and_then(|it| Some((it, it.stream.as_ref()?))) else { return };
+    out.add("first_offset", || stream.first_offset);
+    out.add("next_offset", || stream.next_offset);
+    out.add_some("first_arrival_ms", || stream.oldest_ms);
+    out.add_some("last_arrival_ms", || stream.newest_ms);
+    out.add("named_consumers", || stream.consumers.len());
+    out.add_some("max_lag", || stream.consumers.iter().map(|consumer| consumer.lag).max());
+    out.add_some("max_lag_ms", || usage.lags_ms.iter().max());
+}
+
+/// A row of the list of named consumers.
+struct Row {
+    vhost: String,
+    stream: String,
+    consumer: NamedConsumer,
+    lag_ms: u64,
+    stale_since_ms: Option<u64>,
+}
+
+fn write_row(row: &Row, out: &mut Fields) {
+    out.add("vhost", || &row.vhost);
+    out.add("stream", || &row.stream);
+    out.add("name", || &row.consumer.name);
+    out.add("offset", || row.consumer.offset);
+    out.add("lag", || row.consumer.lag);
+    out.add("lag_ms", || row.lag_ms);
+    out.add("active", || row.consumer.active.is_some());
+    out.add("waiting", || row.consumer.waiting);
+    out.add_some("stale_since_ms", || row.stale_since_ms);
+}
+
+fn rows_of(stream: &QueueDetail) -> impl Iterator<Item = Row> {
+    stream.usage.iter().flat_map(|usage| usage.named_consumers()).map(|(consumer, lag_ms)| Row {
+        vhost: stream.info.vhost.clone(),
+        stream: stream.info.name.clone(),
+        consumer: consumer.clone(),
+        lag_ms,
+        stale_since_ms: stream.stale_since_ms,
+    })
+}
+
+impl Management {
+    async fn list_streams(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
+        let live = self.live().await?;
+        long_list(asked, self.ask(manage::Streams { vhosts }), |stream, out| write_queue(stream, &live, true, out))
+            .await
+    }
+
+    async fn list_named_consumers(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
+        let rows = async { Ok(self.ask(manage::Streams { vhosts }).await?.iter().flat_map(rows_of).collect()) };
+        long_list(asked, rows, write_row).await
+    }
+}
+
+async fn streams(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_streams(caller.visible(), &asked).await
+}
+
+async fn streams_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    management.list_streams(caller.sees(&vhost)?, &asked).await
+}
+
+async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_named_consumers(caller.visible(), &asked).await
+}
+
+async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    management.list_named_consumers(caller.sees(&vhost)?, &asked).await
+}
+
+async fn consumers_of(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    asked: Asked,
+) -> Answer {
+    let rows = async {
+        let found = management.queues(caller.sees(&vhost)?, Some(name), true).await?;
+        let stream = found.first().filter(|it| it.info.is_stream()).ok_or_else(Refusal::missing)?;
+        // An empty list would say that there are no stored offsets.
+        match stream.usage {
+            Some(_) => Ok(rows_of(stream).collect()),
+            None => Err(Refusal::unavailable("the stream's leader has not answered: ask again")),
+        }
+    };
+    long_list(&asked, rows, write_row).await
+}

@@ -1,0 +1,68 @@
+//! Metrics of streams: sums for the member, and series of each stream that it leads and of its named consumers.
+
+use std::fmt::{self, Write};
+
+use holdfast_engine::Metrics;
+use holdfast_engine::admin::{NamedConsumer, OwnQueue, StreamSummary};
+
+use super::queue_metrics::escaped;
+
+/// The family by which `/metrics/detailed` selects the series of single streams.
+pub(super) const FAMILY: &str = "stream_metrics";
+
+pub(super) fn write_sums(out: &mut String, metrics: &Metrics) -> fmt::Result {
+    let (room, lags) = (&metrics.stream_room, &metrics.stream_lags);
+    let sums = [
+        ("holdfast_streams", "Streams with a replica on this member", room.streams),
+        ("holdfast_streams_without_limit", "Those with neither max-age nor max-length-bytes", room.without_limit),
+        ("holdfast_streams_bytes", "Size of the messages of the streams with a replica here", room.bytes),
+        ("holdfast_streams_unbounded_bytes", "The same for those without max-length-bytes", room.unbounded_bytes),
+        ("holdfast_streams_claimed_bytes", "Their limits of size, or their sizes if larger", room.claimed_bytes),
+        ("holdfast_disk_size_bytes", "Size of the volume of the journal", room.volume_bytes),
+        ("holdfast_streams_named_consumers", "Stored offsets of the streams led by this member", lags.names),
+        ("holdfast_streams_max_lag_messages", "The most messages after one of these offsets", lags.most_messages),
+        ("holdfast_streams_max_lag_seconds", "Age of the oldest message at one of them", lags.most_ms / 1000),
+    ];
+    for (name, help, value) in sums {
+        writeln!(out, "# HELP {name} {help}.\n# TYPE {name} gauge\n{name} {value}")?;
+    }
+    Ok(())
+}
+
+type OfStream = fn(&StreamSummary) -> u64;
+/// The second argument is the lag in milliseconds.
+type OfName = fn(&NamedConsumer, u64) -> u64;
+
+const OF_STREAMS: [(&str, OfStream); 2] =
+    [("holdfast_stream_first_offset", |it| it.first_offset), ("holdfast_stream_next_offset", |it| it.next_offset)];
+
+const OF_NAMES: [(&str, OfName); 4] = [
+    ("holdfast_stream_consumer_offset", |it, _| it.offset),
+    ("holdfast_stream_consumer_lag_messages", |it, _| it.lag),
+    ("holdfast_stream_consumer_lag_seconds", |_, lag_ms| lag_ms / 1000),
+    ("holdfast_stream_consumer_active", |it, _| u64::from(it.active.is_some())),
+];
+
+pub(super) fn write_each(out: &mut String, queues: &[OwnQueue]) -> fmt::Result {
+    let labels = |it: &OwnQueue| format!("vhost=\"{}\",queue=\"{}\"", escaped(&it.vhost), escaped(&it.name));
+    let streams: Vec<_> = queues.iter().filter_map(|it| Some((it.usage.stream.as_ref()?, it, labels(it)))).collect();
+    if streams.is_empty() {
+        return Ok(());
+    }
+    for (name, value) in OF_STREAMS {
+        writeln!(out, "# TYPE {name} gauge")?;
+        for (summary, _, labels) in &streams {
+            writeln!(out, "{name}{{{labels}}} {}", value(summary))?;
+        }
+    }
+    for (name, value) in OF_NAMES {
+        writeln!(out, "# TYPE {name} gauge")?;
+        for (_, stream, labels) in &streams {
+            for (consumer, lag_ms) in stream.usage.named_consumers() {
+                let (own, value) = (escaped(&consumer.name), value(consumer, lag_ms));
+                writeln!(out, "{name}{{{labels},consumer=\"{own}\"}} {value}")?;
+            }
+        }
+    }
+    Ok(())
+}
