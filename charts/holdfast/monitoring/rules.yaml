@@ -171,6 +171,7 @@ groups:
         sum by (namespace, messagequeuecluster) (rabbitmq_queue_messages_ready)
           > sum by (namespace, messagequeuecluster) (rabbitmq_queue_messages_ready offset 10m)
         and sum by (namespace, messagequeuecluster) (rabbitmq_consumers) == 0
+        unless on (namespace, messagequeuecluster) holdfast_messages_without_consumer
       )
     for: 30m
     labels: {severity: warning}
@@ -202,6 +203,50 @@ groups:
       description: >-
         After that clients cannot connect with TLS. Renew the certificate in the Secret of `spec.listeners.clientTLS`. If that is done, the log
         of {{ $labels.pod }} says why the new one is not used. See "Messages of a member" in docs/troubleshooting.md.
+
+- name: holdfast-streams
+  rules:
+  # A consumer that replays old messages is far behind, too, but gains.
+  - alert: HoldfastStreamConsumerLags
+    expr: |
+      max by (namespace, messagequeuecluster) (holdfast_streams_max_lag_seconds) > 600
+      unless max by (namespace, messagequeuecluster) (holdfast_streams_max_lag_seconds)
+        < max by (namespace, messagequeuecluster) (holdfast_streams_max_lag_seconds offset 5m)
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "A named consumer of a stream in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is {{ $value | humanizeDuration }} behind, and does not gain"
+      description: >-
+        Retention takes messages whether or not they were read. The console's page Streams and `rabbitmq-streams list_stream_offsets` show which
+        one it is. Start it or make it faster; if nobody uses the name any more, delete its offset. See "Watch and change" in docs/streams.md.
+
+  - alert: HoldfastStreamWithoutLimit
+    expr: max by (namespace, messagequeuecluster) (holdfast_streams_without_limit) > 0
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: "Cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has a stream without a limit"
+      description: >-
+        It grows until the disk is full and all publishers wait. `rabbitmq-streams list_streams name unlimited` shows which one. Set `max-age` or
+        `max-length-bytes` by a policy. See "Retention" in docs/streams.md.
+
+  # Either the limits are too high for the volume, or streams without a limit of size would use up its free space within
+  # 6 hours.
+  - alert: HoldfastStreamsMayFillDisk
+    expr: |
+      max by (namespace, messagequeuecluster, pod) (
+        holdfast_streams_claimed_bytes / (holdfast_disk_size_bytes > 0) >= 0.7
+        or (deriv(holdfast_streams_unbounded_bytes[30m]) > 0) * 6 * 3600
+          > rabbitmq_disk_space_available_bytes - rabbitmq_disk_space_available_limit_bytes
+      )
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "Streams may fill the disk of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}"
+      description: >-
+        All publishers would then wait. Their limits and sizes add up to 70 % of the volume, or they grow so fast that it is full within 6 hours.
+        `rabbitmq-streams list_streams name message_bytes max_length_bytes` shows them. Lower `max-length-bytes` by a policy, or see "Grow volumes"
+        in docs/operate.md.
 
 - name: holdfast-backups
   rules:
