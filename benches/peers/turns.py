@@ -30,6 +30,7 @@ class Metric(enum.Enum):
     BACKLOG = "backlog at the start", "messages"
     CPU = "CPU of all members for a message", "µs"
     CORE = "CPU of the busiest core thread for a message", "µs"
+    NEXT_CORE = "the same of the second busiest", "µs"
     CLIENT = "the client's share of their CPU and its own", "%"
     REST = "CPU of all else on the machine", "% of a core"
     MEDIAN = "confirms, median", "ms"
@@ -86,8 +87,13 @@ def watch(cluster: Cluster, running: Running, ticks: Iterator[Tick], messages: C
         Metric.WRITES: (after.writes - before.writes) / seconds,
         Metric.MEMORY: resident_mib(running.members),
     }
+    if cluster.peer is Peer.NATS:
+        # It does not sync, so most of a turn's bytes reach the disk after the turn.
+        del sample[Metric.WRITTEN], sample[Metric.WRITES]
     if cores := [late - early for early, late in zip(before.core_threads, after.core_threads, strict=True)]:
         sample[Metric.CORE] = 1e6 * max(cores) / seconds / rate
+        # Leaders move by themselves. This is large if the gateway does not lead all queues.
+        sample[Metric.NEXT_CORE] = 1e6 * sorted(cores)[-2] / seconds / rate
     for metric, waits in (Metric.MEDIAN, [tick.median_ms for tick in seen]), (Metric.P99, [tick.p99_ms for tick in seen]):
         if known := [wait for wait in waits if wait is not None]:
             sample[metric] = statistics.median(known)
