@@ -1,25 +1,30 @@
 //! Reads a socket in pieces whose size follows its traffic.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
+use tokio::time::timeout;
 
 /// The size of a read starts at the minimum and grows for busy connections.
 const READ_MIN_BYTES: usize = 4 << 10;
 pub const READ_MAX_BYTES: usize = 512 << 10;
+/// A socket that is silent for this long gives up a buffer that is larger than the minimum.
+const QUIET: Duration = Duration::from_secs(1);
 
 pub struct Reader {
     size: usize,
     buffer: BytesMut,
+    is_large: bool,
     /// True while the engine does not want the socket to be read.
     paused: watch::Receiver<bool>,
 }
 
 impl Reader {
     pub fn new(paused: watch::Receiver<bool>) -> Self {
-        Self { size: READ_MIN_BYTES, buffer: BytesMut::new(), paused }
+        Self { size: READ_MIN_BYTES, buffer: BytesMut::new(), is_large: false, paused }
     }
 
     /// Waits for bytes. Returns `None` if the other side has closed the connection.
@@ -30,12 +35,41 @@ impl Reader {
         }
         // Even a small message keeps the whole buffer that it was read into in memory. The free part of a buffer is
         // therefore filled before a new one is allocated.
-        if self.buffer.capacity() < self.size / 8 {
-            self.buffer.reserve(self.size);
-        }
-        let room = self.buffer.capacity();
-        let count = socket.read_buf(&mut self.buffer).await?;
+        let (room, count) = loop {
+            if self.buffer.capacity() < self.size / 8 {
+                self.buffer.reserve(self.size);
+                self.is_large = self.buffer.capacity() > READ_MIN_BYTES;
+            }
+            let (room, read) = (self.buffer.capacity(), socket.read_buf(&mut self.buffer));
+            match if self.is_large { timeout(QUIET, read).await } else { Ok(read.await) } {
+                Ok(count) => break (room, count?),
+                Err(_) => (self.buffer, self.size) = (BytesMut::new(), READ_MIN_BYTES),
+            }
+        };
         self.size = if count == room { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, READ_MAX_BYTES);
         Ok((count > 0).then(|| self.buffer.split().freeze()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncWriteExt;
+
+    #[tokio::test]
+    async fn a_silent_socket_keeps_no_large_buffer() {
+        let (mut near, mut far) = tokio::io::duplex(2 << 20);
+        let (_pause, paused) = watch::channel(false);
+        let mut reader = Reader::new(paused);
+        near.write_all(&vec![7; 2 << 20]).await.unwrap();
+        let mut left = 2 << 20;
+        while left > 0 {
+            left -= reader.read_some(&mut far).await.unwrap().unwrap().len();
+        }
+        assert!(reader.buffer.capacity() > READ_MIN_BYTES);
+        assert!(timeout(QUIET + QUIET / 2, reader.read_some(&mut far)).await.is_err());
+        assert_eq!(reader.buffer.capacity(), READ_MIN_BYTES);
+        near.write_all(b"more").await.unwrap();
+        assert_eq!(reader.read_some(&mut far).await.unwrap().unwrap(), "more");
     }
 }
