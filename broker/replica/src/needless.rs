@@ -13,8 +13,8 @@ use crate::group::Group;
 const KEPT_BY_FOLLOWERS: u64 = 64;
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
-    /// Drops the payloads that this replica has applied, that its peers and the archive have, and that it will not
-    /// deliver.
+    /// Drops the payloads that this replica has applied, that its peers have, and that it will not deliver. A leader
+    /// also keeps those that the archive lacks.
     pub fn evict_needless<E>(&mut self, cx: &Context<E>) {
         if self.id == GroupId::META {
             return;

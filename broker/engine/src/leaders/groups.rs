@@ -31,7 +31,7 @@ const ALL_REFUSED_BYTES: usize = 128 << 20;
 pub(crate) struct Leading {
     /// Whether the group's queues were compared with fresh metadata. Only then are commands of gateways accepted.
     adopted: bool,
-    /// The commands of this round. `None` if there are none, to save memory in thousands of groups.
+    /// The commands for the next entry. `None` if there are none, to save memory in thousands of groups.
     entry: Option<Collected>,
     /// What the last proposed entry had, and when the group last applied one.
     last: Kinds,

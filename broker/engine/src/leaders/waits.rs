@@ -57,7 +57,7 @@ impl Situation {
 #[derive(Default)]
 pub(super) struct Waits {
     groups: BTreeSet<GroupId>,
-    /// When the entry that has waited longest reaches the limit.
+    /// All that wait are proposed at this time at the latest.
     limit: Option<Instant>,
     until: Option<Instant>,
 }
