@@ -137,6 +137,10 @@ pub enum Mutant {
     ReadsPastTheEnd,
     /// A named consumer's offset is stored after its highest acknowledgement, not at its lowest unsettled message.
     HighestAckStored,
+    /// A reader of a stream gets a message more than its prefetch allows.
+    ReaderPrefetchIgnored,
+    /// A member does not warn of a stream that can fill its disk.
+    StreamNotWarnedOf,
     /// Each replica panics once. Unlike the other bugs, this one must cause nothing but a delay.
     CodePanics,
 }

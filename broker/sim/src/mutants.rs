@@ -251,6 +251,9 @@ pub enum Mutation {
     /// The stored offset of a named consumer follows its highest acknowledgement.
     #[cfg(feature = "mutants")]
     HighestAckStored,
+    /// A reader of a stream gets a message more than its prefetch allows.
+    #[cfg(feature = "mutants")]
+    ReaderPrefetchIgnored,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -406,6 +409,8 @@ impl Mutation {
         Self::ReadsPastTheEnd,
         #[cfg(feature = "mutants")]
         Self::HighestAckStored,
+        #[cfg(feature = "mutants")]
+        Self::ReaderPrefetchIgnored,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -462,7 +467,8 @@ impl Mutation {
             | Self::TwoActiveOfName
             | Self::BehindReplicaClamps
             | Self::ReadsPastTheEnd
-            | Self::HighestAckStored => Profile::Streams,
+            | Self::HighestAckStored
+            | Self::ReaderPrefetchIgnored => Profile::Streams,
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
             #[cfg(feature = "mutants")]
@@ -591,6 +597,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::BehindReplicaClamps) => Some(Mutant::BehindReplicaClamps),
             Some(Mutation::ReadsPastTheEnd) => Some(Mutant::ReadsPastTheEnd),
             Some(Mutation::HighestAckStored) => Some(Mutant::HighestAckStored),
+            Some(Mutation::ReaderPrefetchIgnored) => Some(Mutant::ReaderPrefetchIgnored),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });

@@ -31,7 +31,8 @@ impl Encoder {
     }
 
     pub fn encode(&self, encoding: Encoding) {
+        let thread = if encoding.reads_disk() { &self.payloads } else { &self.states };
         // Sending fails only if the core has ended, since the thread ends with the core.
-        let _ = if encoding.reads_disk() { &self.payloads } else { &self.states }.send(encoding);
+        let _ = thread.send(encoding);
     }
 }

@@ -119,7 +119,7 @@ pub(super) async fn write(client: &Streamer) -> Result<(), Stop> {
         if amqp.chance(20) {
             writer.hear_all().await?;
         }
-        amqp.pause(amqp.range(0, 100_000)).await?;
+        amqp.pause(amqp.range(0, 160_000)).await?;
         writer.hear()?;
     }
     writer.hear_all().await?;

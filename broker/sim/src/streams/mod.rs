@@ -23,7 +23,7 @@ pub(crate) use plan::replicas;
 use crate::disk::SimDisk;
 use crate::invariants::streams_have_their_sums;
 use crate::nemesis::{self, Strike};
-use crate::plan::{Plan, SECOND_US};
+use crate::plan::{Plan, Promises, SECOND_US};
 use crate::restored::{copy_of, founder, new_cluster};
 use crate::rng::Rng;
 use crate::run::{self, Summary};
@@ -128,7 +128,8 @@ fn end(world: &mut World) -> Result<(), String> {
 
 /// Runs the cluster that begins with this disk and two blank ones. Returns the book.
 fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -> Result<Book, String> {
-    let plan = Plan { archive: None, ..plan.clone() };
+    // Its groups begin with one replica.
+    let plan = Plan { archive: None, promises: Promises { replicas_stay: false, ..plan.promises }, ..plan.clone() };
     let mut world = World::at(book.epoch_ms, rng, &plan, None, vec![disk])?;
     world.board.borrow_mut().streams = book;
     let serve = |world: &mut World| {

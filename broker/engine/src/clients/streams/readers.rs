@@ -55,6 +55,9 @@ impl Clients {
         }
         self.add_consumer(conn, channel, id.number, consumer, cluster, cx);
         let (named, prefetch) = (name.map(|name| Box::new(Named::new(name))), u64::from(subscription.prefetch));
+        #[cfg(feature = "mutants")]
+        let prefetch = prefetch
+            + u64::from(holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::ReaderPrefetchIgnored));
         let reader = Reader { stream, cursor: None, named, prefetch, last: 0, unsettled: 0, is_cancelled: false };
         self.streams.readers.insert(id, reader);
         self.streams.supply.enter((Who::Consumer(id), stream), start, filter, cluster, cx);
