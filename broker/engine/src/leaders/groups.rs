@@ -212,8 +212,12 @@ impl Leaders {
             return; // The entry is proposed when the group begins to serve.
         }
         let stamp = self.stamp(group, cluster, cx);
+        let clock = self.clock_for_jump(group, stamp, cluster, cx);
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
-        if let Some(entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
+        if let Some(mut entry) = leading.entry.take().filter(|entry| !entry.is_empty()) {
+            if let Some(clock) = clock {
+                entry.push(Batch { origin: None, commands: vec![clock] });
+            }
             leading.last = entry.kinds();
             let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (Collected::default(), last));
             for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {

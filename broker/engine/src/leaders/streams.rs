@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::queue::{Packer, QueueCommand};
-use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::time::{Duration, Instant, Stamp};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -76,6 +76,20 @@ impl Leaders {
             (last != Some(rules)).then_some(QueueCommand::ConfigureStream { queue, rules })
         });
         changed.collect()
+    }
+
+    /// The command that an entry with this stamp needs, if a stream is about to skip offsets. The founder of a restored
+    /// cluster is adrift until other members have joined, so its stamps show the time of the backup.
+    pub(super) fn clock_for_jump(
+        &self,
+        group: GroupId,
+        stamp: Stamp,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> Option<QueueCommand> {
+        let Stamp::Adrift(_) = stamp else { return None };
+        let must_jump = self.queue_machine(group, cluster)?.streams().any(|(_, stream)| stream.must_jump());
+        must_jump.then(|| QueueCommand::LeadersClock { now_ms: cluster.best_time_ms(cx) })
     }
 
     /// Takes up the packing that the group's last leader has left.

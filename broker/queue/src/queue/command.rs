@@ -233,6 +233,9 @@ pub enum QueueCommand {
     /// Request. Moves the stored offset of a name, or deletes it if `to` is `None`. The reply is `OffsetReset` or
     /// `NoSuchName`. It is `InUse` if the name is to be deleted and has consumers.
     ResetOffset { queue: QueueId, name: String, to: Option<StreamStart> },
+    /// The time by the leader's own clock, in an entry that is stamped adrift. It counts only for the jump of offsets,
+    /// which must differ between two restores of one backup. The group's leader proposes it, without a command number.
+    LeadersClock { now_ms: u64 },
 }
 
 /// What becomes of a dead letter for which its target queue has no room.
@@ -287,6 +290,7 @@ codec_enum!(QueueCommand, "queue command" {
     43 => JoinStream { queue, consumer, name, start },
     44 => StoreOffset { queue, consumer, turn, offset, release },
     45 => ResetOffset { queue, name, to },
+    59 => LeadersClock { now_ms },
 });
 
 impl QueueCommand {
@@ -327,6 +331,7 @@ impl QueueCommand {
             | QueueCommand::MoveDeadLetters { .. }
             | QueueCommand::Expire
             | QueueCommand::RenewLeases
+            | QueueCommand::LeadersClock { .. }
             | QueueCommand::RaiseVersion { .. } => None,
         }
     }

@@ -292,6 +292,8 @@ impl QueueMachine {
             QueueCommand::CheckRoom { queue, messages, bytes } => self.check_room(queue, messages, bytes, effects),
             QueueCommand::Expire => self.end_leases(effects),
             QueueCommand::RenewLeases => self.renew_leases(),
+            // `prepare_streams` has seen it.
+            QueueCommand::LeadersClock { .. } => {}
             QueueCommand::Restore { queue, position, returns, message } => {
                 self.restore_message(at, queue, (position, returns), &message);
             }

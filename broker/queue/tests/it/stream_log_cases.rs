@@ -313,3 +313,19 @@ fn lost_payloads_leave_holes() {
     assert_eq!((log.listing().as_str(), log.check(), log.next_pack()), ("0:a 2:c 3:d", Ok(()), None));
     assert_eq!((log.stream().locate(StreamStart::Offset { offset: 1 }), log.stream().messages_from(1)), (2, 2));
 }
+
+/// Regression: a founder is adrift, so both restores had the time of the backup.
+#[test]
+fn two_restores_that_are_adrift_jump_by_the_clocks_of_their_leaders() {
+    let [earlier, later] = [1, 2].map(|hours| {
+        let mut log = StreamLog::of(QueueMachine::new(), UNLIMITED, SUMMER_MS);
+        log.recover(2);
+        log.now_ms = Stamp::Adrift(SUMMER_MS).to_bits();
+        log.apply(&[]);
+        let clock = QueueCommand::LeadersClock { now_ms: SUMMER_MS + hours * HOUR_MS };
+        log.apply(&[numbered(BootId(3), 1, &["a"]), Batch { origin: None, commands: vec![clock] }]);
+        assert_eq!(log.group.machine.time_ms(), SUMMER_MS, "the clock does not count for retention");
+        log.stream().first_offset()
+    });
+    assert!(later > earlier + (1 << 32), "{earlier} and {later}");
+}

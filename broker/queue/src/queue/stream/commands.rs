@@ -54,7 +54,16 @@ impl QueueMachine {
             return;
         }
         self.carriers = commands().filter(|one| carries_messages(&one.command)).map(|one| one.sub).collect();
-        let (now_ms, setbacks) = (self.time_ms, self.setbacks());
+        // The empty entry that ends a drift has only the time of that drift.
+        let ends_drift = entry.batches.is_empty() && self.adrift_since.is_some();
+        if ends_drift || !self.streams().any(|(_, stream)| stream.must_jump()) {
+            return;
+        }
+        let clocks = commands().filter_map(|one| match one.command {
+            QueueCommand::LeadersClock { now_ms } => Some(now_ms),
+            _ => None,
+        });
+        let (now_ms, setbacks) = (clocks.fold(self.time_ms, u64::max), self.setbacks());
         self.streams_mut().for_each(|(_, stream)| stream.jump(now_ms, setbacks));
     }
 

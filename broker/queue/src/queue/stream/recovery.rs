@@ -24,6 +24,11 @@ impl Stream {
         self.must_jump = true;
     }
 
+    /// Whether the next entry skips offsets.
+    pub fn must_jump(&self) -> bool {
+        self.must_jump
+    }
+
     /// Skips offsets, if that is due. The time tells two restores of one backup apart. `setbacks` grows with each
     /// recovery of the group, so that offsets also ascend if it has lost its whole state.
     pub(super) fn jump(&mut self, now_ms: u64, setbacks: u64) {
