@@ -11,12 +11,14 @@ mod sound;
 mod space;
 mod sums;
 mod visible;
+mod warned;
 
 pub use contents::voters_have_contents;
 pub use converged::{apart, converged, differences};
 pub use space::space_is_bounded;
 pub use sums::streams_have_their_sums;
 pub use visible::changes_are_visible;
+pub use warned::{STREAM_WARNING, has_not_warned};
 
 use holdfast_journal::GroupKey;
 

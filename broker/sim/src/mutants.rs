@@ -254,6 +254,9 @@ pub enum Mutation {
     /// A reader of a stream gets a message more than its prefetch allows.
     #[cfg(feature = "mutants")]
     ReaderPrefetchIgnored,
+    /// A member does not warn of a stream that can fill its disk.
+    #[cfg(feature = "mutants")]
+    StreamNotWarnedOf,
     /// Each replica panics once, and nothing may be lost. This breaks no rule, so it is not in [`Mutation::ALL`].
     #[cfg(feature = "mutants")]
     CodePanics,
@@ -411,6 +414,8 @@ impl Mutation {
         Self::HighestAckStored,
         #[cfg(feature = "mutants")]
         Self::ReaderPrefetchIgnored,
+        #[cfg(feature = "mutants")]
+        Self::StreamNotWarnedOf,
     ];
 
     /// Returns the kind of runs that look for this bug, if they draw their faults as they go on. `None` means that runs
@@ -468,7 +473,8 @@ impl Mutation {
             | Self::BehindReplicaClamps
             | Self::ReadsPastTheEnd
             | Self::HighestAckStored
-            | Self::ReaderPrefetchIgnored => Profile::Streams,
+            | Self::ReaderPrefetchIgnored
+            | Self::StreamNotWarnedOf => Profile::Streams,
             #[cfg(feature = "mutants")]
             Self::ResendNotDeduplicated => Profile::Mixed,
             #[cfg(feature = "mutants")]
@@ -598,6 +604,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::ReadsPastTheEnd) => Some(Mutant::ReadsPastTheEnd),
             Some(Mutation::HighestAckStored) => Some(Mutant::HighestAckStored),
             Some(Mutation::ReaderPrefetchIgnored) => Some(Mutant::ReaderPrefetchIgnored),
+            Some(Mutation::StreamNotWarnedOf) => Some(Mutant::StreamNotWarnedOf),
             Some(Mutation::CodePanics) => Some(Mutant::CodePanics),
             _ => None,
         });

@@ -114,6 +114,7 @@ pub struct Running {
     /// Orders about holds. Each waits until this number of batches is durable.
     pub holds: VecDeque<(u64, HoldOrder)>,
     pub known_sums: KnownSums,
+    pub has_warned_of_stream: bool,
     /// The lanes that have a job for the archive under way, each with the jobs that have not begun.
     pub archive_jobs: BTreeMap<ArchiveLane, VecDeque<ArchiveJob>>,
     /// Batches in the present write.
@@ -245,6 +246,7 @@ impl Process {
             written: 0,
             holds: VecDeque::new(),
             known_sums: KnownSums::default(),
+            has_warned_of_stream: false,
             archive_jobs: BTreeMap::new(),
             writing: Vec::new(),
             tick_at_us: 0,

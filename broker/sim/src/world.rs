@@ -630,7 +630,13 @@ impl World {
                 let reply = reply.map(|reply| self.keep_link_reports(reply));
                 self.admin_answers.insert(request.0, reply.map_err(|error| error.error));
             }
-            Output::Event(event) => self.trace.note(self.now_us, format!("m{member}: {event}")),
+            Output::Event(event) => {
+                let line = format!("m{member}: {event}");
+                if let Some(running) = &mut self.processes[member].running {
+                    running.has_warned_of_stream |= line.contains(crate::invariants::STREAM_WARNING);
+                }
+                self.trace.note(self.now_us, line);
+            }
             Output::Exit { clean: true, .. } => self.crash(member, false),
             Output::Exit { reason, .. } if self.troubled.contains(&member) || self.damaged == Some(member) => {
                 self.note(format!("m{member} ends: {reason}"));

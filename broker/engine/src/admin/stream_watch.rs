@@ -62,6 +62,10 @@ impl Cluster {
 
 impl RoomWarnings {
     pub(super) fn tick(&mut self, cluster: &Cluster, cx: &mut Cx) {
+        #[cfg(feature = "mutants")]
+        if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::StreamNotWarnedOf) {
+            return;
+        }
         if cx.now < self.next_look {
             return;
         }

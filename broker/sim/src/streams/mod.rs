@@ -21,7 +21,7 @@ pub use plan::plan;
 pub(crate) use plan::replicas;
 
 use crate::disk::SimDisk;
-use crate::invariants::streams_have_their_sums;
+use crate::invariants::{has_not_warned, streams_have_their_sums};
 use crate::nemesis::{self, Strike};
 use crate::plan::{Plan, Promises, SECOND_US};
 use crate::restored::{copy_of, founder, new_cluster};
@@ -37,6 +37,8 @@ const LOOK_EVERY_US: u64 = SECOND_US / 5;
 /// When the first successor begins: in June 2026. Each further one begins an hour later.
 const SUCCESSORS_FROM_MS: u64 = 1_780_000_000_000;
 const HOUR_MS: u64 = 3_600_000;
+/// Members look at their streams every five seconds.
+const WARNS_WITHIN_US: u64 = 6 * SECOND_US;
 /// How long the clients of a successor work.
 const SUCCESSOR_SERVES_US: u64 = SECOND_US;
 
@@ -121,6 +123,12 @@ fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, String> {
 /// Lets the clients finish, and judges the cluster.
 fn end(world: &mut World) -> Result<(), String> {
     run::settle(world)?;
+    let end_us = world.now_us + WARNS_WITHIN_US;
+    while let Some(member) = has_not_warned(&world.processes) {
+        if !world.step(end_us)? {
+            return Err(format!("m{member} does not warn of a stream without limits"));
+        }
+    }
     run::compare(world)?;
     streams_have_their_sums(&world.processes)?;
     world.board.borrow().streams.judge()
