@@ -4,6 +4,7 @@ use crate::aside::Aside;
 use crate::batch_buffer::SMALL_BATCH_BYTES;
 use crate::chore::{Chore, Done, Outcome, Sealing, Task};
 use crate::filesystem::FileSystem;
+use crate::gathering::Gathering;
 use crate::idle_proof::IdleProof;
 use crate::open_segment::NewFile;
 use crate::relocation::Relocation;
@@ -17,7 +18,7 @@ use crate::writer::{Journal, Unsealed};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A segment is mostly dead if its live part is below this many thousandths.
-const MOSTLY_DEAD: u64 = 500;
+pub(crate) const MOSTLY_DEAD: u64 = 500;
 
 /// On a nearly full disk, [`Upkeep::pinning`] is reported again after this many calls of [`Journal::grant`]. The calls
 /// are 0.1 s apart, or 1 s without background work.
@@ -51,6 +52,7 @@ pub(crate) struct Keeper<F: FileSystem> {
     pub(crate) space: SpaceWatch,
     pub(crate) aside: Aside,
     pub(crate) relocation: Relocation,
+    pub(crate) gathering: Gathering,
     pub(crate) reuse: Reuse<F>,
     pub(crate) scrub: Scrub,
     pub(crate) idle_proof: IdleProof,
@@ -84,6 +86,7 @@ impl<F: FileSystem> Keeper<F> {
             space,
             aside: Aside::default(),
             relocation: Relocation::default(),
+            gathering: Gathering::default(),
             reuse: Reuse::new(),
             scrub: Scrub::default(),
             idle_proof: IdleProof::default(),
@@ -173,6 +176,7 @@ impl<F: FileSystem> Journal<F> {
         let keeper = &self.keeper;
         let moves = keeper.relocation.is_picking() || keeper.relocation.has_bodies() || self.is_wasteful();
         let footers = !keeper.unsealed.is_empty() || !keeper.retried.is_empty();
+        let moves = moves || keeper.gathering.is_under_way();
         moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work() || keeper.reuse.has_work()
     }
 
@@ -257,6 +261,7 @@ impl<F: FileSystem> Journal<F> {
         if self.is_poisoned() {
             return Err(JournalError::Poisoned);
         }
+        self.separate_gathered()?;
         self.write_own_records()?;
         let became_idle = self.prove_when_idle()?;
         let fs = self.file_system().clone();
@@ -301,11 +306,15 @@ impl<F: FileSystem> Journal<F> {
         self.keeper.pins_told_in = self.active_number();
     }
 
+    /// The newest mostly dead segment that log entries keep.
+    pub(crate) fn newest_pinned(&self) -> Option<u32> {
+        let pinned =
+            |number: &u32| self.accounting().usage(*number).entries > 0 && self.live_part(*number) < MOSTLY_DEAD;
+        self.older().keys().rev().copied().find(pinned)
+    }
+
     /// Groups whose log keeps a mostly dead segment.
     fn pinning(&self) -> Vec<GroupKey> {
-        let pinned =
-            |number: &&u32| self.accounting().usage(**number).entries > 0 && self.live_part(**number) < MOSTLY_DEAD;
-        let newest = self.older().keys().rev().find(pinned);
-        newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(*newest))
+        self.newest_pinned().map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest))
     }
 }

@@ -47,6 +47,7 @@ mod encoding;
 mod entry_run;
 mod filesystem;
 mod footer;
+mod gathering;
 mod hold;
 mod identity;
 mod idle_proof;

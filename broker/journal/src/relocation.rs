@@ -5,10 +5,12 @@
 //! until the caller confirms the new locations.
 //!
 //! Only bodies below their group's prefix are moved. Entries above the prefix stay until the group compacts its log.
+//! If there are many, they get segments of their own ([`crate::gathering`]).
 
 use crate::chore::Task;
 use crate::filesystem::FileSystem;
 use crate::footer::{Footer, FooterRecords};
+use crate::keeper::MOSTLY_DEAD;
 use crate::reader::ReadError;
 use crate::record::{Kind, LISTED_GROUP_BYTES, RECORD_HEADER_BYTES, Record};
 use crate::types::{Damage, GroupKey, Location, MovedBody, Moves};
@@ -16,7 +18,11 @@ use crate::writer::Journal;
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 
+/// The bytes that are moved with one batch.
 const STEP_BYTES: u64 = 256 << 10;
+/// While bodies are gathered, a step is as large as the caller has earned since the last one, up to this size. Large
+/// batches would otherwise outweigh the bodies.
+const LARGEST_STEP_BYTES: u64 = 2 << 20;
 /// The writing thread examines this many footer records at a time, which takes about a millisecond.
 const STEP_RECORDS: usize = 20_000;
 /// The bytes that may be moved grow with those that the caller writes, up to this number.
@@ -66,6 +72,8 @@ pub(crate) struct Relocation {
     step: Step,
     /// The number of bytes that may be moved now.
     credit: u64,
+    /// What the caller's writes have added to the credit since the last step.
+    earned: u64,
     last_id: u64,
     /// Moves that the caller has not confirmed, with their old segments.
     awaited: BTreeMap<u64, u32>,
@@ -80,6 +88,7 @@ impl Default for Relocation {
             segment: 0,
             step: Step::Idle,
             credit: 0,
+            earned: 0,
             last_id: 0,
             awaited: BTreeMap::new(),
             stuck: BTreeMap::new(),
@@ -90,7 +99,9 @@ impl Default for Relocation {
 
 impl Relocation {
     pub(crate) fn earn(&mut self, written_bytes: u64) {
-        self.grant(written_bytes.saturating_mul(EARNED_PER_BYTE));
+        let bytes = written_bytes.saturating_mul(EARNED_PER_BYTE);
+        self.earned = self.earned.saturating_add(bytes);
+        self.grant(bytes);
     }
 
     pub(crate) fn grant(&mut self, bytes: u64) {
@@ -146,7 +157,8 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn begin_relocation(&mut self) -> Option<Task<F>> {
-        let victim = self.victim()?;
+        let is_wasteful = self.is_wasteful();
+        let victim = self.segment_to_gather(is_wasteful).or_else(|| is_wasteful.then(|| self.victim())?)?;
         let sealed = *self.older().get(&victim)?;
         let segment = self.open_segment(victim)?;
         let relocation = &mut self.keeper.relocation;
@@ -154,22 +166,27 @@ impl<F: FileSystem> Journal<F> {
         Some(Task::Open { segment, sealed })
     }
 
-    /// Chooses the segment to empty next, if the log wastes space. It is the one with the smallest live part among
-    /// those without log entries.
+    /// Chooses the segment to empty next: the one with the smallest live part.
+    ///
+    /// While groups are asked to release a mostly dead segment, that is the cheaper way to free space. Segments that are
+    /// mostly live wait for it if the disk allows.
     fn victim(&self) -> Option<u32> {
-        if !self.is_wasteful() {
-            return None;
-        }
+        let victim = self.movable().min_by_key(|number| self.live_part(*number))?;
+        let may_wait = self.live_part(victim) >= MOSTLY_DEAD && self.keeper.space.has_plenty();
+        (!may_wait || self.newest_pinned().is_none()).then_some(victim)
+    }
+
+    /// The segments that have no log entries and are worth emptying, oldest first.
+    pub(crate) fn movable(&self) -> impl Iterator<Item = u32> + '_ {
         let relocation = &self.keeper.relocation;
-        let movable = |number: &&u32| {
-            let used = self.accounting().usage(**number);
+        self.keeper.footers.keys().copied().filter(|number| {
+            let used = self.accounting().usage(*number);
             used.entries == 0
                 && used.bodies > 0
-                && self.live_part(**number) < NEARLY_ALL_LIVE
+                && self.live_part(*number) < NEARLY_ALL_LIVE
                 && relocation.stuck.get(number) != Some(&used.bodies)
-                && !relocation.awaited.values().any(|awaited| awaited == *number)
-        };
-        self.keeper.footers.keys().filter(movable).min_by_key(|number| self.live_part(**number)).copied()
+                && !relocation.awaited.values().any(|awaited| awaited == number)
+        })
     }
 
     /// Whether the log uses much more space than its live records. It may use 75 % more and one segment. While the disk
@@ -225,7 +242,9 @@ impl<F: FileSystem> Journal<F> {
     fn read_next(&mut self, mut todo: VecDeque<LiveBody>) -> Option<Task<F>> {
         let mut bodies = Vec::new();
         let mut bytes = 0;
-        while bytes < STEP_BYTES.min(self.keeper.relocation.credit)
+        let largest = if self.keeper.gathering.is_under_way() { LARGEST_STEP_BYTES } else { STEP_BYTES };
+        let step_bytes = self.keeper.relocation.earned.clamp(STEP_BYTES, largest);
+        while bytes < step_bytes.min(self.keeper.relocation.credit)
             && let Some(body) = todo.pop_front()
         {
             if self.is_still_there(&body) {
@@ -238,6 +257,7 @@ impl<F: FileSystem> Journal<F> {
             Some(segment) if !bodies.is_empty() => {
                 let relocation = &mut self.keeper.relocation;
                 relocation.credit = relocation.credit.saturating_sub(bytes);
+                relocation.earned = 0;
                 relocation.step = Step::Reading { todo };
                 Some(Task::Read { segment, bodies })
             }

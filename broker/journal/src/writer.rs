@@ -256,7 +256,8 @@ impl<F: FileSystem> Journal<F> {
     /// Writes the records to the open segment. The caller has made sure that they fit, or that the segment has no batch
     /// yet.
     pub(crate) fn write_batch(&mut self, records: &mut Vec<Record>, own: bool) -> Result<Vec<Location>, JournalError> {
-        let asked_bytes = if records.is_empty() { 0 } else { batch_bytes(records) };
+        let asked_bytes =
+            if records.is_empty() { 0 } else { align_up(batch_bytes(records), u64::from(self.config.block_bytes)) };
         let active = self.active.number;
         for record in records.iter() {
             self.accounting.apply(record, active, record.payload.len() as u32);
@@ -273,6 +274,7 @@ impl<F: FileSystem> Journal<F> {
         // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
         // never end.
         self.keeper.relocation.earn(asked_bytes);
+        self.keeper.gathering.written_bytes += asked_bytes;
         for number in going {
             let segment = self.reader.remove(number);
             self.older.remove(&number);

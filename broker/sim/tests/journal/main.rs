@@ -6,6 +6,7 @@ mod bad_inodes;
 mod crashes;
 mod damage;
 mod full_disk;
+mod gathering;
 mod model;
 mod relocation;
 mod reuse;
