@@ -155,7 +155,7 @@ impl<T: StoredFile> StoredFile for HeldViewFile<T> {
         read_only()
     }
 
-    /// Bytes after the held length read as zeros, as they did when the hold was made.
+    /// Bytes after the held length read as zeros. This hides later batches, and the old records of a reused file.
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let wanted = (buffer.len() as u64).min(self.file_bytes.saturating_sub(offset)) as usize;
         let counting = (wanted as u64).min(self.length.saturating_sub(offset)) as usize;
