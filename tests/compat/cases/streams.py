@@ -199,7 +199,11 @@ CASES: Cases = {
     "delete-if-empty": [*filled("a"), delete("s", if_empty=True), queue("s", passive=True)],
     "delete-if-unused": [stream(), on(2, *read("next", 0)), delete("s", if_unused=True), on(2, wait())],
     "delete-and-begin-at-zero": [*filled("a"), Manage("queues/%2F/s"), *filled("b"), *read("first", 1)],
-    "named-consumer-continues": [*filled("a", "b"), *read("first", 2, **NAMED), ack(1), cancel(), on(2, *read("first", 1, **NAMED), Quiet(0.2))],
+    "named-consumer-continues": [
+        *filled("a", "b"),
+        on(2, *read("first", 2, **NAMED), ack(1), spec.Channel.Close(200, "", 0, 0)),
+        *read("first", 1, prefetch=1, **NAMED),
+    ],
     "super-stream": [
         *SUPER,
         store("@e", "a", key="1"),
