@@ -63,6 +63,19 @@ fn a_new_name_keeps_its_start_although_nothing_was_acknowledged() {
     worker(&mut cluster, 0, "s", "next").expect_offsets(&mut cluster, 2..4);
 }
 
+/// Regression: the time was found in the pack that begins with the stored offset, and earlier messages were left out.
+#[test]
+fn a_time_skips_nothing_after_the_stored_offset() {
+    let mut cluster = Cluster::ready(1);
+    let mut publisher = cluster.stream("s", &[("x-max-length-bytes", FieldValue::I64(1_600))]);
+    worker(&mut cluster, 0, "s", "2s").drop_connection(&mut cluster);
+    publisher.append(&mut cluster, "s", 0..2);
+    cluster.run(Duration::from_secs(3));
+    (2..20).for_each(|number| publisher.append(&mut cluster, "s", number..number + 1));
+    cluster.run(Duration::from_millis(500));
+    worker(&mut cluster, 0, "s", "2s").expect_offsets(&mut cluster, 0..20);
+}
+
 #[test]
 fn a_cancelled_consumer_keeps_its_turn_until_it_has_settled() {
     let (mut cluster, mut first) = at_work();

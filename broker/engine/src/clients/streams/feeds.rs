@@ -90,7 +90,6 @@ impl Supply {
         // Random, so that an answer to an earlier boot fits no question of this one.
         let number = cx.rng.next_u64();
         self.feeds.entry(stream).or_default().readers.insert(who, number);
-        self.readers += 1;
         let mut locating = Locating { who, stream, start, filter, asked: Asked::default() };
         locating.ask(number, cluster, cx);
         self.locating.insert(number, locating);
@@ -99,7 +98,6 @@ impl Supply {
     pub(super) fn leave(&mut self, who: Who, stream: StreamId) {
         let Some(feed) = self.feeds.get_mut(&stream) else { return };
         let Some(number) = feed.readers.remove(&who) else { return };
-        self.readers -= 1;
         self.locating.remove(&number);
         feed.waiting.remove(&who);
         if feed.readers.is_empty() {

@@ -67,7 +67,7 @@ impl Supply {
         let Some(of) = own.or_else(|| peers_with(place.stream, cluster).into_iter().find(is_usable)) else {
             return self.wakes.stall(who);
         };
-        let wanted = Wanted { place: place.clone(), end: feed.end, most_bytes: read_bytes(self.readers, cx) };
+        let wanted = Wanted { place: place.clone(), end: feed.end, most_bytes: read_bytes(self.busy_readers, cx) };
         // Readers at the end must not wait for those that wait for the disk.
         if of == me && self.read_at_once(&wanted, cluster, cx) {
             return self.wakes.wake(who);

@@ -39,7 +39,7 @@ use crate::seam::reading::PayloadsRead;
 pub(super) use arguments::{Subscription, refuse_for_stream};
 use pages::Page;
 use readers::Reader;
-use supply::Supply;
+use supply::{Cursor, Supply};
 
 /// The work of all readers in one round, so that replays do not hold up queues. Each message that is looked at counts 1,
 /// and so does each KiB that is delivered or read.
@@ -133,7 +133,9 @@ impl Clients {
         }
         supply.tick_feeds(cluster, cx);
         supply.tick_fetches(cluster, cx.now);
-        let cursors = readers.values().filter_map(|reader| reader.cursor.as_ref());
+        let cursors = readers.values().filter_map(Reader::moving_cursor);
+        let is_behind = |cursor: &&Cursor| supply.feeds.get(&cursor.stream).is_some_and(|feed| cursor.next < feed.end);
+        supply.busy_readers = cursors.clone().filter(is_behind).count();
         supply.cache.tick(cursors.map(|cursor| (cursor.stream, cursor.next)), cx);
         supply.wakes.wake_stalled(..);
     }

@@ -112,8 +112,8 @@ impl Clients {
         let (Some(named), Some(cursor)) = (&mut reader.named, &mut reader.cursor) else { return };
         if named.turn < Some(turn) {
             **named = Named { role: Role::Active, turn: Some(turn), stored, ..Named::new(named.name.clone()) };
-            cursor.too_early.take_if(|_| cursor.next != stored);
-            cursor.next = stored;
+            // Whatever time this consumer has asked for, the name may not have settled earlier messages.
+            (cursor.next, cursor.too_early) = (stored, None);
         }
         if ends && named.turn == Some(turn) && named.role == Role::Active {
             named.role = Role::GivingWay;

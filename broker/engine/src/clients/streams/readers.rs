@@ -33,6 +33,14 @@ pub(super) struct Reader {
     pub is_cancelled: bool,
 }
 
+impl Reader {
+    /// The cursor, unless the reader is cancelled or it is not its turn.
+    pub(super) fn moving_cursor(&self) -> Option<&Cursor> {
+        let has_turn = self.named.as_ref().is_none_or(|named| named.role == Role::Active);
+        self.cursor.as_ref().filter(|_| has_turn && !self.is_cancelled)
+    }
+}
+
 fn consumers_of(first: ChannelRef, last: ChannelRef) -> (ConsumerId, ConsumerId) {
     (ConsumerId { channel: first, number: 0 }, ConsumerId { channel: last, number: u32::MAX })
 }

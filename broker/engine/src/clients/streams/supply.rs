@@ -96,8 +96,8 @@ impl Wakes {
 pub(super) struct Supply {
     /// The streams that have readers here.
     pub feeds: BTreeMap<StreamId, Feed>,
-    /// The number of their readers.
-    pub readers: usize,
+    /// How many readers had messages to read at the last tick. They share the cache's budget.
+    pub busy_readers: usize,
     /// The readers that wait to be told where they begin, by the number of the question.
     pub locating: BTreeMap<u64, Locating>,
     pub fetches: BTreeMap<Place, Fetch>,
