@@ -92,7 +92,7 @@ fn samples() -> Vec<PeerMessage> {
         PeerMessage::Stream(ReaderMessage::Watch { stream, end: 5 }),
         PeerMessage::Stream(ReaderMessage::End { stream, end: 1 << 40 }),
         PeerMessage::Stream(ReaderMessage::Locate { stream, number: 8, start: StreamStart::Time { at_ms: 9 } }),
-        PeerMessage::Stream(ReaderMessage::Located { number: 8, offset: 2, end: 5 }),
+        PeerMessage::Stream(ReaderMessage::Located { number: 8, around: 2..4, end: 5 }),
         PeerMessage::Stream(ReaderMessage::Read(Wanted { place: place.clone(), end: 5, most_bytes: 900 })),
         PeerMessage::Stream(ReaderMessage::Messages(Stretch { place: place.clone(), to: 5, records: vec![record] })),
         PeerMessage::Stream(ReaderMessage::Unreadable(place)),

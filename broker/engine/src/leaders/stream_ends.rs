@@ -2,10 +2,11 @@
 //! end, so it leaves like an effect: only under a proven lease, and not while the gate is closed.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{GroupId, MemberId};
-use holdfast_queue::queue::StreamStart;
+use holdfast_queue::queue::{Stream, StreamStart};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
@@ -85,7 +86,7 @@ impl Leaders {
             }
             for (member, watcher) in watchers {
                 for (number, start) in std::mem::take(&mut watcher.starts) {
-                    news.push((*member, ReaderMessage::Located { number, offset: stream.locate(start), end }));
+                    news.push((*member, ReaderMessage::Located { number, around: around(start, stream), end }));
                 }
                 if std::mem::replace(&mut watcher.end, end) < end {
                     news.push((*member, ReaderMessage::End { stream: *id, end }));
@@ -99,4 +100,13 @@ impl Leaders {
         }
         any
     }
+}
+
+/// The offsets among which a reader's first message is. For a time, they are those of a payload. But messages that
+/// arrived adrift count from the time of their chunk, so their own times must not leave them out.
+fn around(start: StreamStart, stream: &Stream) -> Range<u64> {
+    let offset = stream.locate(start);
+    let StreamStart::Time { at_ms } = start else { return offset..offset };
+    let payload = stream.payloads_from(offset).next().filter(|payload| payload.arrived_ms >= at_ms);
+    offset..payload.map_or(offset, |payload| payload.end())
 }

@@ -2,7 +2,7 @@
 //! [`holdfast_queue::MachineVersion::STREAMS`]. Each may be lost or arrive twice.
 
 use std::collections::BTreeSet;
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -89,8 +89,8 @@ pub(crate) enum ReaderMessage {
     End { stream: StreamId, end: u64 },
     /// To the leader: at which offset does a reader begin?
     Locate { stream: StreamId, number: u64, start: StreamStart },
-    /// Answers `Locate`. For a time, `offset` may be too early.
-    Located { number: u64, offset: u64, end: u64 },
+    /// Answers `Locate`. The reader begins at the start of `around`, whose messages may be too early for a time.
+    Located { number: u64, around: Range<u64>, end: u64 },
     /// To any replica.
     Read(Wanted),
     /// Answers `Read`.
@@ -154,9 +154,9 @@ impl ReaderMessage {
                 out.u8(142);
                 (*stream, (*number, *start)).encode(out);
             }
-            Self::Located { number, offset, end } => {
+            Self::Located { number, around, end } => {
                 out.u8(143);
-                (*number, (*offset, *end)).encode(out);
+                ((*number, around.start), (around.end, *end)).encode(out);
             }
             Self::Read(Wanted { place, end, most_bytes }) => {
                 out.u8(144);
@@ -184,7 +184,7 @@ impl ReaderMessage {
             140 => Self::Watch { stream: next(input)?, end: next(input)? },
             141 => Self::End { stream: next(input)?, end: next(input)? },
             142 => Self::Locate { stream: next(input)?, number: next(input)?, start: next(input)? },
-            143 => Self::Located { number: next(input)?, offset: next(input)?, end: next(input)? },
+            143 => Self::Located { number: next(input)?, around: next(input)?..next(input)?, end: next(input)? },
             144 => Self::Read(Wanted { place: next(input)?, end: next(input)?, most_bytes: next(input)? }),
             145 => Self::Messages(Stretch { place: next(input)?, to: next(input)?, records: next(input)? }),
             146 => Self::Unreadable(next(input)?),

@@ -2,6 +2,7 @@
 //! behind, or have entries that a backup's cut does not have.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use holdfast_queue::ids::{GroupId, MemberId};
 #[cfg(feature = "mutants")]
@@ -105,15 +106,15 @@ impl Supply {
         }
     }
 
-    pub(super) fn located(&mut self, number: u64, offset: u64, end: u64) -> Option<(Who, Cursor)> {
+    pub(super) fn located(&mut self, number: u64, around: Range<u64>, end: u64) -> Option<(Who, Cursor)> {
         let Locating { who, stream, start, filter, .. } = self.locating.remove(&number)?;
         self.end_told(stream, end);
         self.wakes.wake(who);
         let too_early = match start {
-            StreamStart::Time { at_ms } => Some(TooEarly { before_ms: at_ms, below: end }),
+            StreamStart::Time { at_ms } => Some(TooEarly { before_ms: at_ms, below: around.end }),
             _ => None,
         };
-        Some((who, Cursor { stream, filter, next: offset, too_early }))
+        Some((who, Cursor { stream, filter, next: around.start, too_early }))
     }
 
     pub(super) fn end_told(&mut self, stream: StreamId, end: u64) {

@@ -114,7 +114,7 @@ impl Clients {
         match message {
             ReaderMessage::Watch { .. } | ReaderMessage::Locate { .. } => {}
             ReaderMessage::End { stream, end } => supply.end_told(stream, end),
-            ReaderMessage::Located { number, offset, end } => match supply.located(number, offset, end) {
+            ReaderMessage::Located { number, around, end } => match supply.located(number, around, end) {
                 Some((Who::Consumer(id), cursor)) => self.reader_located(id, cursor, cluster, cx),
                 Some((Who::Page(request), cursor)) => self.streams.page_located(request, cursor),
                 None => {}

@@ -30,8 +30,8 @@ pub(super) struct Cursor {
     pub too_early: Option<TooEarly>,
 }
 
-/// The leader finds a time only to within a payload. So a reader that begins at a time leaves out the messages that
-/// arrived before it, among those that the stream had then.
+/// The leader finds a time only to within a payload. So a reader that begins at a time leaves out the messages of that
+/// payload that arrived before it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TooEarly {
     pub before_ms: u64,

@@ -9,6 +9,9 @@ use crate::meta::StreamRules;
 use crate::snapshot::digest;
 use bytes::Bytes;
 
+/// A search for filter values stops after this many chunks, as if the next one matched, so that it takes little time.
+const MOST_PASSED: usize = 1_024;
+
 /// A place in a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamStart {
@@ -118,8 +121,10 @@ impl Stream {
     /// at all. If there is no such message, it is the next offset, or `offset` if that is higher.
     pub fn next_match(&self, offset: u64, values: &[Bytes], unfiltered: bool) -> u64 {
         let digests: Vec<u64> = values.iter().map(|value| digest(value)).collect();
-        let chunk = self.chunks_from(offset).find(|chunk| chunk.filter.may_match(&digests, unfiltered));
-        chunk.map_or(self.next, |chunk| chunk.first).max(offset)
+        let mut chunks = self.chunks_from(offset).enumerate();
+        let found =
+            chunks.find(|(passed, chunk)| *passed >= MOST_PASSED || chunk.filter.may_match(&digests, unfiltered));
+        found.map_or(self.next, |(_, chunk)| chunk.first).max(offset)
     }
 
     pub fn messages(&self) -> u64 {
