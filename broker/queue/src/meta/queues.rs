@@ -167,7 +167,7 @@ impl MetaMachine {
         let Some(present) = self.queues.get(&id) else { return Ok(()) };
         let (auto_delete, arguments) = (asked.auto_delete, asked.arguments.clone());
         let declared = QueueInfo { auto_delete, arguments, ..present.clone() };
-        if declared.is_stream() != present.is_stream() {
+        if self.version >= MachineVersion::STREAMS && declared.is_stream() != present.is_stream() {
             let [new, known] = [&declared, present].map(|it| if it.is_stream() { "'stream'" } else { "another type" });
             return Err(inequivalent(QueueType::ARGUMENT, &describe(asked), new, known));
         }
