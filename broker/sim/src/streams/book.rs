@@ -20,8 +20,10 @@ pub enum Stream {
 pub const KEPT_BYTES: u64 = 480_000;
 pub const SIZED_BYTES: u64 = 24_000;
 pub const AGE_S: u64 = 4;
-/// No message counts for more than this besides its body.
-const OVERHEAD_BYTES: u64 = 128;
+/// No message counts for more than this besides its body, and its header for filters. Both bounds are close, so that
+/// retention shows if it is one chunk early.
+const OVERHEAD_BYTES: u64 = 16;
+const FILTER_BYTES: u64 = 36;
 /// The members' agreed time is at most this far from the true time.
 const TIME_ERROR_US: u64 = SECOND_US / 2;
 /// A recovery leaves more offsets out than this, and retention fewer.
@@ -52,6 +54,12 @@ pub struct Sent {
     pub filter: Option<&'static str>,
     /// For a result, the offset that its reader had got.
     pub result_of: Option<u64>,
+}
+
+impl Sent {
+    fn most_bytes(&self) -> u64 {
+        self.body_bytes + OVERHEAD_BYTES + self.filter.map_or(0, |_| FILTER_BYTES)
+    }
 }
 
 /// What a reader is owed next.
@@ -149,7 +157,7 @@ impl Book {
     }
 
     pub fn note_sent(&mut self, id: MessageId, sent: Sent) {
-        self.kept_bytes += u64::from(sent.stream == Stream::Kept) * (sent.body_bytes + OVERHEAD_BYTES);
+        self.kept_bytes += u64::from(sent.stream == Stream::Kept) * sent.most_bytes();
         self.sent.insert(id, sent);
     }
 
@@ -271,7 +279,7 @@ impl Book {
                 let older: BTreeSet<&MessageId> = older.map(|(_, id)| id).collect();
                 let later = self.sent.iter().filter(|(id, _)| !older.contains(id)).map(|(_, sent)| sent);
                 let later = later.filter(|sent| sent.stream == from.stream && sent.at_us <= *at_us);
-                later.map(|sent| sent.body_bytes + OVERHEAD_BYTES).sum::<u64>() >= SIZED_BYTES
+                later.map(Sent::most_bytes).sum::<u64>() >= SIZED_BYTES
             }
         };
         match may_be_gone {
