@@ -61,10 +61,10 @@ export function showMessage(message, actions, note) {
       `From ${message.exchange === "" ? "the default exchange" : message.exchange} with key `,
       h("code", {}, message.routing_key),
     ),
-    h("h4", {}, `Body, ${kind}${cut}`),
+    h("h3", {}, `Body, ${kind}${cut}`),
     h("pre", {}, indented ?? message.payload),
-    Object.keys(headers).length > 0 && [h("h4", {}, "Headers"), table(headers)],
-    Object.keys(properties).length > 0 && [h("h4", {}, "Properties"), table(properties)],
+    Object.keys(headers).length > 0 && [h("h3", {}, "Headers"), table(headers)],
+    Object.keys(properties).length > 0 && [h("h3", {}, "Properties"), table(properties)],
   );
 }
 

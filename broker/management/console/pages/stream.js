@@ -34,7 +34,7 @@ export function page(vhost, name) {
   const card = (/** @type {string} */ title, kind = "card") =>
     h("section", { class: kind, "aria-label": title }, h("h2", {}, title), loading());
   const advice = h("ul", { class: "card wide attention", "aria-label": "What needs you", hidden: true });
-  const [facts, copies, publishers] = [card("Figures"), card("Copies"), card("Publishers")];
+  const [facts, copies, publishers] = [card("Figures"), card("Copies"), card("Publishers", "card wide")];
   const [offsets, consumers] = [card("Named consumers", "card wide"), card("Consumers", "card wide")];
   const [bindings, rules] = [card("Bindings"), card("Settings")];
   const messages = may("read", vhost, name) ? new StreamMessages(vhost, name) : null;
@@ -60,7 +60,8 @@ export function page(vhost, name) {
     ),
     offsets,
     consumers,
-    h("div", { class: "columns" }, publishers, bindings, rules),
+    publishers,
+    h("div", { class: "columns" }, bindings, rules),
     messages?.element,
   );
 
