@@ -54,12 +54,11 @@ def from_first(channel: Channel, stream: str) -> Reader:
     return Reader(channel, stream, **{"x-stream-offset": "first"})
 
 
-def replay(address: str, stream: str, messages: int) -> None:
-    with Channel(address) as channel:
-        reader = from_first(channel, stream)
-        while reader.messages < messages:
-            reader.step()
-        assert reader.received == messages * reader.delivery_bytes, f"{stream} has other messages than the {messages} that were published"
+def replay(channel: Channel, stream: str, messages: int) -> None:
+    reader = from_first(channel, stream)
+    while reader.messages < messages:
+        reader.step()
+    assert reader.received == messages * reader.delivery_bytes, f"{stream} has other messages than the {messages} that were published"
 
 
 class Audience:
