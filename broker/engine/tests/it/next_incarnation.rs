@@ -59,7 +59,7 @@ fn a_queue_recovers_from_its_last_replica_and_gets_a_second_one() {
     let planned = plan(&mut cluster, without, false);
     let [group] = planned.groups.as_slice() else { panic!("{planned:?}") };
     assert_eq!((&group.outcome, group.source_name.as_str()), (&Outcome::Whole, format!("m{left}").as_str()));
-    assert_eq!(group.queues[0].messages, 10);
+    assert_eq!(group.queues[0].messages, 0, "the copy was not told of the last commit, and keeps its entries anyway");
     assert_eq!(recover(&mut cluster, left, false, Some(planned.hash())), Ok(AdminReply::Done));
     cluster.wait("it is led", |cluster| cluster.leader_of(QUEUE) == Some(left));
     cluster.wait("it has two replicas again", |cluster| voters(cluster) == 2);
@@ -75,6 +75,16 @@ fn a_queue_recovers_from_its_last_replica_and_gets_a_second_one() {
     expect_messages(&mut cluster, &mut client, 1..=11);
     let again = plan(&mut cluster, without, true);
     assert!(again.groups.is_empty(), "there is nothing left to recover: {again:?}");
+}
+
+#[test]
+fn a_plan_counts_the_messages_of_the_copy() {
+    let mut cluster = with_messages("when-synced", 10);
+    cluster.run(Duration::from_millis(200));
+    let (leader, _, without) = places(&cluster);
+    lose_disk(&mut cluster, leader);
+    cluster.run(Duration::from_secs(5));
+    assert_eq!(plan(&mut cluster, without, false).groups[0].queues[0].messages, 10);
 }
 
 #[test]
