@@ -138,6 +138,8 @@ pub struct Client {
     acked: Vec<MessageId>,
     awaiting_sync: Vec<MessageId>,
     draining: bool,
+    /// A [`Role::Getter`] asks again at this time at the earliest.
+    next_get_us: u64,
     /// Messages whose confirms the client has read since the last check.
     pub confirms: Vec<MessageId>,
     /// Messages that the client has published since the last check.
@@ -193,6 +195,7 @@ impl Client {
             acked: Vec::new(),
             awaiting_sync: Vec::new(),
             draining: false,
+            next_get_us: 0,
             confirms: Vec::new(),
             sends: Vec::new(),
             complaint: None,
@@ -499,7 +502,7 @@ impl Client {
                 self.got(ledger);
                 self.partial = Some(Partial { tag: delivery_tag, redelivered, size: None, body: Vec::new() });
             }
-            Method::BasicGetEmpty { .. } => self.got(ledger),
+            Method::BasicGetEmpty { .. } => self.got_nothing(now_us, ledger),
             Method::ConnectionCloseOk {} => self.closed(ledger),
             Method::ChannelCloseOk {} => self.channel_closed(now_us, ledger),
             Method::BasicDeliver { delivery_tag, redelivered, .. } => {

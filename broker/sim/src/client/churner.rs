@@ -30,7 +30,7 @@ impl Client {
     }
 
     pub(super) fn get_one(&mut self, now_us: u64, ledger: &mut Ledger) {
-        if self.waiting_since.is_some() || self.partial.is_some() {
+        if self.waiting_since.is_some() || self.partial.is_some() || now_us < self.next_get_us {
             return;
         }
         for (tag, id) in std::mem::take(&mut self.held) {
@@ -41,6 +41,15 @@ impl Client {
         self.awaiting_sync = std::mem::take(&mut self.acked);
         self.waiting_since = Some(now_us);
         self.send(&Method::BasicGet { queue: ShortStr::truncated(&self.queue), no_ack: false });
+    }
+
+    /// Each `basic.get` is an entry. At the end of a run the client pauses, so that a heartbeat tells the followers of
+    /// the last one.
+    pub(super) fn got_nothing(&mut self, now_us: u64, ledger: &mut Ledger) {
+        if self.draining {
+            self.next_get_us = now_us + crate::plan::SECOND_US / 2;
+        }
+        self.got(ledger);
     }
 
     /// Handles a synchronous reply, which proves that earlier acks are durable.
