@@ -11,7 +11,7 @@ pub const OPERATOR_NAMESPACE: &str = "holdfast-system";
 /// The operator's Helm release.
 pub const RELEASE: &str = "holdfast";
 
-/// Target for the time from `kubectl apply` to `Ready=True` if the image is present, as in docs/performance.md.
+/// Target for the time from `kubectl apply` to `Ready=True` if the image is present, as in docs/measurements.md.
 pub const READY_WITHIN: Duration = Duration::from_secs(20);
 
 /// The images of a release, if they differ from the chart's defaults.

@@ -14,7 +14,7 @@ use crate::load::declare_durable_queue;
 use crate::report;
 
 /// Target for the longest time without a confirm for clients of the members that were not killed. As
-/// docs/performance.md says, 19 of 20 failovers must meet it.
+/// docs/measurements.md says, 19 of 20 failovers must meet it.
 const GAP_FIGURE_MS: u64 = 1500;
 const RATE: u64 = 1_000;
 

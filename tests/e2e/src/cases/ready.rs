@@ -11,7 +11,7 @@ use crate::install::{OPERATOR_NAMESPACE, READY_WITHIN, leading_operator};
 use crate::kubernetes::{Kubernetes, Pod};
 use crate::report;
 
-/// Limit for the resident memory of an idle broker and an idle operator, as in docs/performance.md.
+/// Limit for the resident memory of an idle broker and an idle operator, as in docs/measurements.md.
 const IDLE_MEMORY_MIB: f64 = 40.0;
 
 #[derive(Serialize)]

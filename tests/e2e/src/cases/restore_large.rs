@@ -37,7 +37,7 @@ const MANY_QUEUES: u32 = 10_000;
 const CONNECTIONS: usize = 3;
 const CHANNELS: usize = 8;
 
-/// The targets in docs/performance.md.
+/// The targets in docs/measurements.md.
 const PAUSE_FIGURE_MS: i64 = 100;
 const GIGABYTE_FIGURE: Duration = Duration::from_secs(60);
 const MANY_FIGURE: Duration = Duration::from_secs(120);
