@@ -320,7 +320,7 @@ fn run(seed: u64) -> u64 {
         possible = vec![settled.clone()];
         let mut workload = Workload::new(rng.split(life));
         let mut chore = None;
-        if (seed + life) % 4 > 0 {
+        if !(seed + life).is_multiple_of(4) {
             journal.write(&Batch { id: BatchId(0), ops: vec![Op::ReuseSegments] }).expect("write");
         }
         for _ in 0..rng.range(0, 60) {
