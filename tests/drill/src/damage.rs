@@ -310,6 +310,8 @@ mod tests {
         segment.resize(8 * BLOCK, 0);
         let first = BLOCK..BLOCK + 5000 + 48 + 144;
         let second = 3 * BLOCK..3 * BLOCK + 10 + 48 + 72;
+        assert_eq!(find_batches(&segment), Vec::<Range<usize>>::new(), "they have another epoch than the segment");
+        segment.copy_within(BLOCK + 8..BLOCK + 16, 32);
         assert_eq!(find_batches(&segment), vec![first, second]);
         assert_eq!(find_batches(&[0; 3 * BLOCK]), Vec::<Range<usize>>::new());
     }
