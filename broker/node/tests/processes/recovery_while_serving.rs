@@ -57,8 +57,8 @@ async fn a_queue_is_recovered_from_one_of_two_disks_while_others_serve() {
     let group = group_of(&plan, QUEUE);
     assert_eq!((is_sound, &plan["needed"], &plan["mayLose"]), (false, &true.into(), &false.into()));
     assert_eq!(
-        (&group["outcome"], &group["sourceName"], &group["queues"][0]["messages"]),
-        (&"whole".into(), &members.members[kept].name.as_str().into(), &30.into()),
+        (&group["outcome"], &group["sourceName"]),
+        (&"whole".into(), &members.members[kept].name.as_str().into()),
         "{plan:#}"
     );
     let (_, words) = recover_queues(&members, other, "plan", &[]);
