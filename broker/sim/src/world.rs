@@ -120,9 +120,8 @@ pub struct World {
     /// What a right wall clock shows at the virtual time 0.
     epoch_ms: u64,
     pub cluster_id: &'static str,
-    /// Whether a member gets only the ticks that it still wants, and must rest between them. Otherwise it also gets
-    /// those of deadlines that have moved, which could hide a deadline that it forgot to ask for.
-    pub has_exact_ticks: bool,
+    /// Whether a member must rest between its ticks.
+    pub must_rest: bool,
     agenda: BinaryHeap<Reverse<(u64, u64)>>,
     events: BTreeMap<u64, Event>,
     next_event: u64,
@@ -228,7 +227,7 @@ impl World {
             now_us: 1_000_000,
             epoch_ms,
             cluster_id: "simulated",
-            has_exact_ticks: false,
+            must_rest: false,
             agenda: BinaryHeap::new(),
             events: BTreeMap::new(),
             next_event: 0,
@@ -518,7 +517,8 @@ impl World {
             return Ok(());
         }
         let Some(running) = &mut process.running else { return Ok(()) };
-        if self.has_exact_ticks && running.tick_at_us > now {
+        // The deadline has moved. Each such tick would schedule another one, and their number would only grow.
+        if running.tick_at_us > now {
             return Ok(());
         }
         running.tick_at_us = 0;
@@ -526,7 +526,7 @@ impl World {
         running.member.tick(Instant(now), wall);
         running.member.flush(Instant(now));
         running.restless_ticks = if running.member.next_deadline().0 > now { 0 } else { running.restless_ticks + 1 };
-        if self.has_exact_ticks && running.restless_ticks > MOST_RESTLESS_TICKS {
+        if self.must_rest && running.restless_ticks > MOST_RESTLESS_TICKS {
             return Err(format!("m{member} keeps a core busy: its deadline stays in the past"));
         }
         self.end_round(member)

@@ -31,7 +31,7 @@ impl Regions {
     pub fn new(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Self, String> {
         let mut world = |region: Region| {
             let mut world = World::new(rng, plan, mutation)?;
-            (world.cluster_id, world.has_exact_ticks) = (region.name(), true);
+            (world.cluster_id, world.must_rest) = (region.name(), true);
             (world.trace.live, world.trace.cluster) = (live.is_some(), Some(region.name()));
             world.watched = live.and_then(|watch| watch.group);
             Ok::<_, String>(world)
