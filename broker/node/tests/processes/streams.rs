@@ -49,7 +49,7 @@ async fn readers_get_each_message_once_although_the_leader_is_killed() {
     let (worker, working) = channel(&cluster, (at + 2) % 3).await;
     publishing.confirm_select(ConfirmSelectOptions::default()).await.unwrap();
     let mut named = read_from_first(&working, true).await;
-    #[expect(clippy::async_yields_async, reason = "the confirms are awaited later")]
+    #[allow(clippy::async_yields_async, reason = "the confirms are awaited later")]
     let publish = async |number: i64| {
         let (body, options) = (number.to_string(), BasicPublishOptions::default());
         let publish =
