@@ -20,16 +20,19 @@ pub(super) struct Collected {
 /// The kinds of commands in an entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Kinds {
+    /// Acknowledgements or credit, which make room for deliveries.
     pub(super) acks: bool,
-    pub(super) publishes: bool,
+    pub(super) publishes: u32,
     pub(super) others: bool,
 }
 
 impl Kinds {
     fn add(&mut self, command: &QueueCommand) {
         match command {
-            QueueCommand::Settle { outcome: Outcome::Ack, .. } => self.acks = true,
-            QueueCommand::Publish { .. } => self.publishes = true,
+            QueueCommand::Settle { outcome: Outcome::Ack, .. } | QueueCommand::Credit { up_to: 1.., .. } => {
+                self.acks = true;
+            }
+            QueueCommand::Publish { .. } => self.publishes += 1,
             _ => self.others = true,
         }
     }

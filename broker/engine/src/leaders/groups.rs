@@ -33,6 +33,8 @@ pub(crate) struct Leading {
     adopted: bool,
     /// The commands for the next entry. `None` if there are none, to save memory in thousands of groups.
     entry: Option<Collected>,
+    /// When the newest of them came.
+    collected_at: Instant,
     /// What the last proposed entry had, and when the group last applied one.
     last: Kinds,
     applied_at: Instant,
@@ -131,6 +133,7 @@ impl Leaders {
     fn collect(&mut self, group: GroupId, batch: Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.entry().push(batch);
+            leading.collected_at = cx.now;
             self.leaderships.dirty.push(group);
             self.bound_entry(group, cluster, cx);
         }
@@ -198,7 +201,9 @@ impl Leaders {
             last: leading.last,
             is_writing: host.is_writing(group),
             has_ready: self.queue_machine(group, cluster)?.queues().any(|(_, queue)| queue.ready > 0),
-            expected_until: leading.applied_at + host.usual_write_time(),
+            applied_at: leading.applied_at,
+            collected_at: leading.collected_at,
+            write_time: host.usual_write_time(),
         })
     }
 
@@ -420,6 +425,7 @@ impl Leaders {
         if let Err(error) = pushed {
             return cx.malformed(group, from, &error);
         }
+        leading.collected_at = cx.now;
         self.leaderships.dirty.push(group);
         self.bound_entry(group, cluster, cx);
     }

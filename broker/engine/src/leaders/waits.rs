@@ -11,6 +11,8 @@ use crate::leaders::collected::Kinds;
 
 /// No entry waits longer. A synchronous reply waits for the acknowledgements before it, and may be late by this much.
 const LONGEST: Duration = Duration::from_millis(2);
+/// After an entry with this many publishes, more are expected at once.
+const MANY: u32 = 32;
 
 /// What a group's next entry waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,9 +22,9 @@ pub(super) enum Wait {
     ForTheDisk,
     /// The entry has only acknowledgements, and no message is ready. It joins the next write of any group.
     ForCompany,
-    /// The last entry has answered a publisher or a consumer, whose next command is expected until this time. If that
-    /// came just after this entry, it would have to wait for a whole write.
-    ForTheOtherSide(Instant),
+    /// More commands are expected until this time: many publishes, or the next command of a publisher or a consumer
+    /// whom the last entry has answered. If they came just after this entry, they would have to wait for a whole write.
+    ForMore(Instant),
 }
 
 /// What decides whether an entry waits.
@@ -31,22 +33,29 @@ pub(super) struct Situation {
     pub(super) last: Kinds,
     pub(super) is_writing: bool,
     pub(super) has_ready: bool,
-    /// One write's time after the last entry was applied.
-    pub(super) expected_until: Instant,
+    /// When the last entry was applied, and when the newest command came.
+    pub(super) applied_at: Instant,
+    pub(super) collected_at: Instant,
+    pub(super) write_time: Duration,
 }
 
 impl Situation {
     pub(super) fn wait(&self, now: Instant) -> Wait {
         let Self { next, last, .. } = self;
-        let lacks_a_side = (last.acks && !next.acks) || (last.publishes && !next.publishes);
+        let lacks_a_side = (last.acks && !next.acks) || (last.publishes > 0 && next.publishes == 0);
+        // The same number again suggests publishers that send no more until they have their confirms.
+        let keep_coming = last.publishes >= MANY && next.publishes != last.publishes;
+        let (other_side, next_publish) = (self.applied_at + self.write_time, self.collected_at + self.write_time);
         if self.is_writing {
             Wait::ForTheDisk
         } else if next.others {
             Wait::Nothing
-        } else if !self.has_ready && !next.publishes {
+        } else if !self.has_ready && next.publishes == 0 {
             Wait::ForCompany
-        } else if self.has_ready && lacks_a_side && now < self.expected_until {
-            Wait::ForTheOtherSide(self.expected_until)
+        } else if self.has_ready && lacks_a_side && now < other_side {
+            Wait::ForMore(other_side)
+        } else if keep_coming && !(self.has_ready && next.acks) && now < next_publish {
+            Wait::ForMore(next_publish)
         } else {
             Wait::Nothing
         }
@@ -76,11 +85,11 @@ impl Waits {
         let is_due = |group: &GroupId| match wait_of(*group) {
             _ if limit <= now => true,
             Wait::ForTheDisk => false,
-            Wait::ForTheOtherSide(expected) if !has_company => {
+            Wait::ForMore(expected) if !has_company => {
                 until = until.min(expected);
                 false
             }
-            Wait::Nothing | Wait::ForCompany | Wait::ForTheOtherSide(_) => has_company,
+            Wait::Nothing | Wait::ForCompany | Wait::ForMore(_) => has_company,
         };
         let due = self.groups.extract_if(.., is_due).collect();
         (self.limit, self.until) = (!self.groups.is_empty()).then_some((limit, until)).unzip();
@@ -97,8 +106,7 @@ mod tests {
         let mut waits = Waits::default();
         let mut due = |new: &[u64], at_us: u64| {
             let wait_of = |group: GroupId| {
-                [Wait::Nothing, Wait::ForTheDisk, Wait::ForCompany, Wait::ForTheOtherSide(Instant(2_500))]
-                    [group.0 as usize]
+                [Wait::Nothing, Wait::ForTheDisk, Wait::ForCompany, Wait::ForMore(Instant(2_500))][group.0 as usize]
             };
             let due = waits.due(new.iter().copied().map(GroupId).collect(), Instant(at_us), wait_of);
             (due.iter().map(|group| group.0).collect::<Vec<_>>(), waits.until().map(|until| until.0))
@@ -113,26 +121,39 @@ mod tests {
 
     #[test]
     fn what_an_entry_waits_for() {
-        let kinds =
-            |text: &str| Kinds { acks: text.contains('a'), publishes: text.contains('p'), others: text.contains('o') };
-        let other_side = Wait::ForTheOtherSide(Instant(10));
+        let kinds = |text: &str| Kinds {
+            acks: text.contains('a'),
+            publishes: text.trim_matches(char::is_alphabetic).parse().unwrap_or(0),
+            others: text.contains('o'),
+        };
+        let (other_side, next_publish) = (Wait::ForMore(Instant(10)), Wait::ForMore(Instant(13)));
         for (last, next, has_ready, at_us, expected) in [
-            ("p", "a", false, 5, Wait::ForCompany),
-            ("p", "ao", false, 5, Wait::Nothing),
-            ("ap", "p", false, 5, Wait::Nothing),
+            ("1", "a", false, 5, Wait::ForCompany),
+            ("1", "ao", false, 5, Wait::Nothing),
+            ("a1", "1", false, 5, Wait::Nothing),
             ("a", "a", true, 5, Wait::Nothing),
-            ("p", "p", true, 5, Wait::Nothing),
-            ("p", "a", true, 5, other_side),
-            ("ap", "p", true, 5, other_side),
-            ("ap", "p", true, 10, Wait::Nothing),
-            ("ap", "ap", true, 5, Wait::Nothing),
+            ("1", "1", true, 5, Wait::Nothing),
+            ("1", "a", true, 5, other_side),
+            ("a1", "1", true, 5, other_side),
+            ("a1", "1", true, 10, Wait::Nothing),
+            ("a1", "a1", true, 5, Wait::Nothing),
+            ("31", "5", false, 5, Wait::Nothing),
+            ("32", "5", false, 12, next_publish),
+            ("32", "5", false, 13, Wait::Nothing),
+            ("32", "32", false, 5, Wait::Nothing),
+            ("32", "a40", false, 5, next_publish),
+            ("32", "40", true, 5, next_publish),
+            ("32", "a40", true, 5, Wait::Nothing),
+            ("32", "o40", false, 5, Wait::Nothing),
         ] {
             let mut situation = Situation {
                 last: kinds(last),
                 next: kinds(next),
                 has_ready,
                 is_writing: false,
-                expected_until: Instant(10),
+                applied_at: Instant(0),
+                collected_at: Instant(3),
+                write_time: Duration::from_micros(10),
             };
             assert_eq!(situation.wait(Instant(at_us)), expected, "{last} {next} {has_ready} {at_us}");
             situation.is_writing = true;
