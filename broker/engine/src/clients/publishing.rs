@@ -31,7 +31,7 @@ use crate::waiting::{Tracked, Waiter};
 pub(super) const COPIED_BYTES: usize = 32 << 10;
 
 /// A message that was accepted and counted, and still has to be sent to each of its queues.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Outgoing {
     conn: ConnId,
     channel: ChannelId,
@@ -54,8 +54,8 @@ impl Clients {
             Ok(properties) => {
                 if let Some(mut outgoing) = self.accept_publish(conn, publish, properties, &targets, cluster, cx) {
                     outgoing.from = from;
-                    for target in &targets {
-                        self.send_publish(&outgoing, target, targets.len() > 1, cluster);
+                    for (target, copy) in targets.iter().zip(std::iter::repeat_n(outgoing, targets.len())) {
+                        self.send_publish(copy, target, targets.len() > 1, cluster);
                     }
                 }
             }
@@ -211,17 +211,17 @@ impl Clients {
     }
 
     /// Sends a message to one of its queues; with `is_paced` under the budget of [`crate::clients::pacing`].
-    pub(super) fn send_publish(&mut self, outgoing: &Outgoing, target: &Target, is_paced: bool, cluster: &mut Cluster) {
-        let Outgoing { conn, channel, seq, confirm, size, .. } = *outgoing;
-        let (Target { queue, group, copies, may_refuse }, message) = (*target, outgoing.message.clone());
+    pub(super) fn send_publish(&mut self, outgoing: Outgoing, target: &Target, is_paced: bool, cluster: &mut Cluster) {
+        let Outgoing { conn, channel, seq, confirm, size, message, from } = outgoing;
+        let Target { queue, group, copies, may_refuse } = *target;
+        let offered_by = may_refuse.then(|| message.exchange.clone());
         let tracked = Tracked::Publish { conn, channel, seq, size: size as u32, confirm };
-        let command = match outgoing.from {
+        let command = match from {
             Some(from) => QueueCommand::Forward { queue, from: Box::new(from), is_request: may_refuse, message },
             None if may_refuse => QueueCommand::Offer { queue, message },
             None => QueueCommand::Publish { queue, message },
         };
-        if may_refuse {
-            let exchange = outgoing.message.exchange.clone();
+        if let Some(exchange) = offered_by {
             let tracked = (tracked, Waiter::Offer { conn, channel, seq, queue, exchange });
             self.track_request(group, command, size, tracked, copies, cluster);
         } else {

@@ -221,7 +221,7 @@ impl Clients {
         self.check_room(group, &copies, &commit.accepted, cluster);
         let is_paced = commit.copies > commit.accepted.len().min(STEP_WORK);
         for (at, target) in &copies {
-            self.send_publish(&commit.accepted[*at], target, is_paced, cluster);
+            self.send_publish(commit.accepted[*at].clone(), target, is_paced, cluster);
         }
         self.keep_together(group, first, cluster);
     }
