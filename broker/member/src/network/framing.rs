@@ -37,8 +37,12 @@ pub enum FrameError {
     Io(#[from] io::Error),
 }
 
-/// The header to send before `payload`, which the caller has checked to be at most [`MAX_PAYLOAD_BYTES`] long.
-pub fn header(payload: &Pieces) -> Bytes {
+/// The pieces of the frame for `payload`, which the caller has checked to be at most [`MAX_PAYLOAD_BYTES`] long.
+pub fn framed(payload: Pieces) -> impl Iterator<Item = Bytes> {
+    std::iter::once(header(&payload)).chain(payload)
+}
+
+fn header(payload: &Pieces) -> Bytes {
     debug_assert!(payload.len() <= MAX_PAYLOAD_BYTES);
     let length = payload.len() as u32;
     let mut out = BytesMut::with_capacity(HEADER_BYTES);

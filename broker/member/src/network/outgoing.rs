@@ -10,10 +10,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
+use holdfast_queue::codec::Pieces;
 use tokio::io::{AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::sleep;
 
+use crate::network::framing::{HEADER_BYTES, framed};
 use crate::network::shared_socket::{SharedSocket, Shortcut};
 
 /// Slices written with one system call.
@@ -28,6 +30,8 @@ const JOINED_BYTES: usize = 16 << 10;
 /// Messages from the core to a socket's writer.
 pub enum ToSocket {
     Write(Vec<Bytes>),
+    /// Write a frame for each of these payloads.
+    Frames(Vec<Pieces>),
     /// Close the socket once everything before is written.
     Close,
 }
@@ -117,6 +121,17 @@ impl Sender {
         (taken > 0).then_some(total)
     }
 
+    /// Writes a frame for each payload. The socket's thread computes the checksums, unless the bytes are few.
+    pub fn write_frames(&self, payloads: Vec<Pieces>) {
+        let len = payloads.iter().map(|payload| HEADER_BYTES + payload.len()).sum();
+        if len <= AT_ONCE_BYTES {
+            self.write_at_once(payloads.into_iter().flat_map(framed).collect());
+        } else {
+            self.level.add(len);
+            let _ = self.queue.send(ToSocket::Frames(payloads));
+        }
+    }
+
     /// Closes the socket once everything before is written.
     pub fn close(&self) {
         let _ = self.queue.send(ToSocket::Close);
@@ -179,8 +194,10 @@ impl Writer {
     }
 
     fn take(&mut self, item: ToSocket) {
+        let has_bytes = |piece: &Bytes| !piece.is_empty();
         match item {
-            ToSocket::Write(pieces) => self.pending.extend(pieces.into_iter().filter(|piece| !piece.is_empty())),
+            ToSocket::Write(pieces) => self.pending.extend(pieces.into_iter().filter(has_bytes)),
+            ToSocket::Frames(payloads) => self.pending.extend(payloads.into_iter().flat_map(framed).filter(has_bytes)),
             ToSocket::Close => self.closing = true,
         }
     }
@@ -259,6 +276,22 @@ mod tests {
         drop(near);
         assert_eq!((total, sender.queued()), (expected.len(), 0));
         assert_eq!(read.await.unwrap(), expected);
+    }
+
+    #[tokio::test]
+    async fn frames_keep_their_order_whoever_computes_their_checksums() {
+        let (sender, mut writer) = queue();
+        let (near, mut far) = tokio::io::duplex(1 << 20);
+        let mut socket = writer.share(near).await;
+        let payloads = [5, AT_ONCE_BYTES, 7, 0, 3 * AT_ONCE_BYTES].map(|len| Bytes::from(vec![len as u8; len]));
+        payloads.iter().for_each(|payload| sender.write_frames(vec![payload.clone().into()]));
+        sender.close();
+        while writer.write_some(&mut socket).await.unwrap().is_some() {}
+        assert_eq!(sender.queued(), 0);
+        let mut frames = crate::network::framing::FrameReader::default();
+        for payload in payloads {
+            assert_eq!(frames.next(&mut far).await.unwrap(), Some(payload));
+        }
     }
 
     /// The pipe holds less than most writes, and the buffer before it keeps bytes until it is flushed, as TLS does.

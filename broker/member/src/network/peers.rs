@@ -36,7 +36,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::random_u64;
 use crate::config::host_and_port;
-use crate::network::framing::{self, FrameError, FrameReader, MAX_PAYLOAD_BYTES};
+use crate::network::framing::{FrameError, FrameReader, HEADER_BYTES, MAX_PAYLOAD_BYTES};
 use crate::network::listen::accept;
 use crate::network::outgoing::{self, Sender, Writer};
 use crate::network::strangers::{Known, Strangers};
@@ -111,7 +111,7 @@ impl LinkHandle {
         if queued == 0 {
             self.progress.store(self.clock.elapsed().as_millis() as u64, Ordering::Relaxed);
         }
-        let mut pieces = Vec::with_capacity(2 * payloads.len());
+        let mut kept = Vec::with_capacity(payloads.len());
         for payload in payloads.into_iter().map(Into::<Pieces>::into) {
             let is_large = payload.len() >= LARGE_BYTES;
             if payload.len() > MAX_PAYLOAD_BYTES {
@@ -121,17 +121,15 @@ impl LinkHandle {
             if is_large && queued > self.most_queued && is_sent_again(payload.first()) {
                 continue;
             }
-            let header = framing::header(&payload);
-            let len = header.len() + payload.len();
+            let len = HEADER_BYTES + payload.len();
             queued += len;
             self.sent += len as u64;
             if is_large {
                 self.large.push_back((self.sent, len));
             }
-            pieces.push(header);
-            pieces.extend(payload);
+            kept.push(payload);
         }
-        self.out.write_at_once(pieces);
+        self.out.write_frames(kept);
         true
     }
 
