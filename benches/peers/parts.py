@@ -53,7 +53,7 @@ PARTS = {
     ),
     "ten": perf_test("ten queues", Load(queues=10, publishers=10, window=200, prefetch=500, ack_every=100), Ratio(Metric.RATE, 7)),
     "tiny": perf_test("12 bytes", Load(size=12, window=3000, prefetch=5000, ack_every=1000), Ratio(Metric.RATE, 11)),
-    "64k": perf_test("64 KiB", Load(size=64 << 10, window=100, prefetch=100, ack_every=20), Ratio(Metric.RATE, 3)),
+    "64k": perf_test("64 KiB", Load(size=64 << 10, window=100, prefetch=100, ack_every=20), Ratio(Metric.RATE, 3), peers=WITH_FLOOR),
     "single": perf_test("one at a time", Load(window=1, prefetch=1, ack_every=1), Ratio(Metric.RATE, 3), peers=WITH_FLOOR),
     "fanout": perf_test("fan-out to ten queues", Load(queues=10, fan_out=True, window=200, prefetch=500, ack_every=100), Ratio(Metric.RATE, 9.9)),
     "everyday": perf_test(
