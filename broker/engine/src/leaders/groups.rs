@@ -33,11 +33,13 @@ pub(crate) struct Leading {
     adopted: bool,
     /// The commands for the next entry. `None` if there are none, to save memory in thousands of groups.
     entry: Option<Collected>,
-    /// When the newest of them came.
-    collected_at: Instant,
+    /// See [`Situation::flowing_at`].
+    flowing_at: Option<Instant>,
     /// What the last proposed entry had, and when the group last applied one.
     last: Kinds,
     applied_at: Instant,
+    /// The index of the last proposed entry, until it is applied.
+    under_way: Option<u64>,
     /// Payloads that the replica host could not accept yet.
     refused: VecDeque<Bytes>,
     refused_bytes: usize,
@@ -75,6 +77,16 @@ struct Unswept {
 impl Leading {
     fn entry(&mut self) -> &mut Collected {
         self.entry.get_or_insert_default()
+    }
+
+    /// Lets `push` add commands to the next entry, and notes the time if there are publishes among them.
+    fn add<T>(&mut self, now: Instant, push: impl FnOnce(&mut Collected) -> T) -> T {
+        let before = self.entry().kinds().publishes;
+        let pushed = push(self.entry());
+        if self.entry().kinds().publishes > before && (self.under_way.is_some() || self.flowing_at.is_some()) {
+            self.flowing_at = Some(now);
+        }
+        pushed
     }
 }
 
@@ -132,8 +144,7 @@ impl Leaders {
 
     fn collect(&mut self, group: GroupId, batch: Batch<QueueCommand>, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
-            leading.entry().push(batch);
-            leading.collected_at = cx.now;
+            leading.add(cx.now, |entry| entry.push(batch));
             self.leaderships.dirty.push(group);
             self.bound_entry(group, cluster, cx);
         }
@@ -202,7 +213,7 @@ impl Leaders {
             is_writing: host.is_writing(group),
             has_ready: self.queue_machine(group, cluster)?.queues().any(|(_, queue)| queue.ready > 0),
             applied_at: leading.applied_at,
-            collected_at: leading.collected_at,
+            flowing_at: leading.flowing_at,
             write_time: host.usual_write_time(),
         })
     }
@@ -223,7 +234,7 @@ impl Leaders {
             if let Some(clock) = clock {
                 entry.push(Batch { origin: None, commands: vec![clock] });
             }
-            leading.last = entry.kinds();
+            (leading.last, leading.flowing_at) = (entry.kinds(), None);
             let last_adrift = self.drifts.end(group, stamp, cx).map(|last| (Collected::default(), last));
             for (entry, stamp) in last_adrift.into_iter().chain([(entry, stamp)]) {
                 let payload = entry.finish(stamp.to_bits());
@@ -240,7 +251,8 @@ impl Leaders {
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         while let Some(payload) = leading.refused.pop_front() {
             match host.propose(group, payload.clone()) {
-                Ok(_) => {
+                Ok(proposal) => {
+                    leading.under_way = Some(proposal.index);
                     leading.refused_bytes -= payload.len();
                     cx.metrics.proposals += 1;
                 }
@@ -420,12 +432,11 @@ impl Leaders {
         let pushed = if group == GroupId::META {
             CheckedBatch::of::<MetaCommand>(batch, |_| ()).map(|batch| leading.entry().push_for_metadata(batch))
         } else {
-            leading.entry().push_encoded(batch)
+            leading.add(cx.now, |entry| entry.push_encoded(batch))
         };
         if let Err(error) = pushed {
             return cx.malformed(group, from, &error);
         }
-        leading.collected_at = cx.now;
         self.leaderships.dirty.push(group);
         self.bound_entry(group, cluster, cx);
     }
@@ -446,6 +457,7 @@ impl Leaders {
         }
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
+            leading.under_way.take_if(|proposed| *proposed <= index);
         }
         self.end_late_runs(group, &effects, cluster, cx);
         if !leading {

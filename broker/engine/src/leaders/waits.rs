@@ -11,7 +11,7 @@ use crate::leaders::collected::Kinds;
 
 /// No entry waits longer. A synchronous reply waits for the acknowledgements before it, and may be late by this much.
 const LONGEST: Duration = Duration::from_millis(2);
-/// After an entry with this many publishes, more are expected at once.
+/// An entry waits for further publishes only if it or the last one has this many.
 const MANY: u32 = 32;
 
 /// What a group's next entry waits for.
@@ -33,9 +33,11 @@ pub(super) struct Situation {
     pub(super) last: Kinds,
     pub(super) is_writing: bool,
     pub(super) has_ready: bool,
-    /// When the last entry was applied, and when the newest command came.
+    /// When the last entry was applied.
     pub(super) applied_at: Instant,
-    pub(super) collected_at: Instant,
+    /// When the newest publish came. `None` unless some came before the last entry was applied: their publishers may
+    /// otherwise send no more until they have their confirms.
+    pub(super) flowing_at: Option<Instant>,
     pub(super) write_time: Duration,
 }
 
@@ -43,9 +45,9 @@ impl Situation {
     pub(super) fn wait(&self, now: Instant) -> Wait {
         let Self { next, last, .. } = self;
         let lacks_a_side = (last.acks && !next.acks) || (last.publishes > 0 && next.publishes == 0);
-        // The same number again suggests publishers that send no more until they have their confirms.
-        let keep_coming = last.publishes >= MANY && next.publishes != last.publishes;
-        let (other_side, next_publish) = (self.applied_at + self.write_time, self.collected_at + self.write_time);
+        let other_side = self.applied_at + self.write_time;
+        let may_gather = last.publishes.max(next.publishes) >= MANY && !(self.has_ready && next.acks);
+        let next_publish = self.flowing_at.map(|at| at + self.write_time).filter(|until| may_gather && now < *until);
         if self.is_writing {
             Wait::ForTheDisk
         } else if next.others {
@@ -54,10 +56,8 @@ impl Situation {
             Wait::ForCompany
         } else if self.has_ready && lacks_a_side && now < other_side {
             Wait::ForMore(other_side)
-        } else if keep_coming && !(self.has_ready && next.acks) && now < next_publish {
-            Wait::ForMore(next_publish)
         } else {
-            Wait::Nothing
+            next_publish.map_or(Wait::Nothing, Wait::ForMore)
         }
     }
 }
@@ -140,7 +140,7 @@ mod tests {
             ("31", "5", false, 5, Wait::Nothing),
             ("32", "5", false, 12, next_publish),
             ("32", "5", false, 13, Wait::Nothing),
-            ("32", "32", false, 5, Wait::Nothing),
+            ("5", "32", false, 5, next_publish),
             ("32", "a40", false, 5, next_publish),
             ("32", "40", true, 5, next_publish),
             ("32", "a40", true, 5, Wait::Nothing),
@@ -152,10 +152,12 @@ mod tests {
                 has_ready,
                 is_writing: false,
                 applied_at: Instant(0),
-                collected_at: Instant(3),
+                flowing_at: Some(Instant(3)),
                 write_time: Duration::from_micros(10),
             };
             assert_eq!(situation.wait(Instant(at_us)), expected, "{last} {next} {has_ready} {at_us}");
+            situation.flowing_at = None;
+            assert_ne!(situation.wait(Instant(at_us)), next_publish);
             situation.is_writing = true;
             assert_eq!(situation.wait(Instant(at_us)), Wait::ForTheDisk);
         }
