@@ -57,4 +57,5 @@ mod test_cluster;
 mod transactions;
 mod versions;
 mod waiting_letters;
+mod waits;
 mod walls;
