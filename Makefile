@@ -12,7 +12,9 @@ SHELL := bash
 BUILD ?= dev
 TARGET := $(shell rustc -vV 2>/dev/null | sed -n 's/^host: //p')
 COMPILE_dev := cargo build --locked --workspace --test lost_marks
-COMPILE_release := RUSTFLAGS="-C target-feature=+crt-static" cargo build --release --locked --target $(TARGET) --workspace
+# Optimising all crates together saves a tenth of the broker's CPU. It takes minutes on one core, so it is not in
+# Cargo.toml, where `cargo run --release` would get it too.
+COMPILE_release := CARGO_PROFILE_RELEASE_LTO=fat RUSTFLAGS="-C target-feature=+crt-static" cargo build --release --locked --target $(TARGET) --workspace
 BIN_dev := target/debug
 BIN_release := target/$(TARGET)/release
 COMPILE = $(or $(COMPILE_$(BUILD)),$(error BUILD is dev or release, not $(BUILD)))
