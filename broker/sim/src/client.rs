@@ -508,8 +508,13 @@ impl Client {
             Method::BasicDeliver { delivery_tag, redelivered, .. } => {
                 self.partial = Some(Partial { tag: delivery_tag, redelivered, size: None, body: Vec::new() });
             }
-            // The broker closed the channel or cancelled the consumer, or sent a method that nobody asked for. The
-            // client starts again at another member.
+            // The error may refuse a publish, and drop the later ones. A close-ok that follows does not cover them.
+            Method::ChannelClose { .. } => {
+                self.unconfirmed.clear();
+                self.gave_up = true;
+            }
+            // The broker cancelled the consumer, or sent a method that nobody asked for. The client starts again at
+            // another member.
             _ => self.gave_up = true,
         }
     }

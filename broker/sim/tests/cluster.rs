@@ -42,6 +42,12 @@ fn an_offset_of_a_stream_names_one_message() {
     }
 }
 
+/// A paused member refuses publishes without confirms. Its error reaches the client after the client's own close.
+#[test]
+fn a_close_ok_does_not_cover_publishes_that_an_error_has_refused() {
+    passes(Profile::Mixed, 464);
+}
+
 #[test]
 fn most_damage_on_running_members_is_repaired_in_place() {
     let mut repaired = 0;
