@@ -83,9 +83,9 @@ class Cluster:
             yield
         finally:
             self.pause()
-        # RabbitMQ then goes on with two replicas, which is much cheaper.
+        # If a replica cannot start, RabbitMQ goes on with the other two, which is much cheaper.
         has_crashed = self.peer is Peer.RABBITMQ and b"{ra_server_proc,post_init," in (self.folder / "log").read_bytes()
-        assert not has_crashed, "a replica of RabbitMQ could not start, so this part and all later ones would not be of three; run them again"
+        assert not has_crashed, "a replica of RabbitMQ could not start, so it has only two from here on; repeat this part and all later ones"
 
     @contextlib.contextmanager
     def queues(self, count: int, members: int = 1, kind: str = "quorum") -> Iterator[Queues]:

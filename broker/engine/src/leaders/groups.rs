@@ -79,7 +79,7 @@ impl Leading {
         self.entry.get_or_insert_default()
     }
 
-    /// Lets `push` add commands to the next entry, and notes the time if there are publishes among them.
+    /// Lets `push` add commands to the next entry, and keeps `flowing_at` up to date.
     fn add<T>(&mut self, now: Instant, push: impl FnOnce(&mut Collected) -> T) -> T {
         let before = self.entry().kinds().publishes;
         let pushed = push(self.entry());

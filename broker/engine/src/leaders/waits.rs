@@ -35,8 +35,8 @@ pub(super) struct Situation {
     pub(super) has_ready: bool,
     /// When the last entry was applied.
     pub(super) applied_at: Instant,
-    /// When the newest publish came. `None` unless some came before the last entry was applied: their publishers may
-    /// otherwise send no more until they have their confirms.
+    /// When the newest publish came. `None` if none came while the last entry was under way, which suggests that the
+    /// publishers wait for their confirms before they send more.
     pub(super) flowing_at: Option<Instant>,
     pub(super) write_time: Duration,
 }
