@@ -140,6 +140,11 @@ class Case(unittest.TestCase):
         wanted = [TopicPartition(self.name, index) for index in range(partitions)]
         return sum(max(0, it.offset) for it in self.consumer().committed(wanted, PATIENCE))
 
+    def audited(self, *words: str) -> None:
+        """Waits for a line of the audit log with all these words."""
+        logs, words = [self.cluster.log, *self.cluster.described.parent.glob("*/*.log")], ('"log":"audit"', *words)
+        brokers.until(f"a line with {words}", lambda: any(all(it in line for it in words) for log in logs for line in log.read_text().splitlines()), 20)
+
     def fails(self, code: str) -> Any:
         return self.assertRaisesRegex(KafkaException, code)
 

@@ -110,8 +110,7 @@ class Topics(Case):
     def test_a_producer_creates_its_topic(self) -> None:
         self.produce(numbered(1))
         self.assertEqual(len(self.read()), 1)
-        logs = [self.cluster.log, *self.cluster.described.parent.glob("*/*.log")]
-        until("the audit record", lambda: any("topic.create" in line and self.name in line for log in logs for line in log.read_text().splitlines()), 20)
+        self.audited("topic.create", self.name)
 
 
 class Groups(Case):

@@ -2,6 +2,8 @@
 
 import base64
 import json
+import socket
+import struct
 import subprocess
 import time
 from typing import Any
@@ -34,6 +36,13 @@ class Logins(Case):
     def test_a_wrong_password_and_scram_are_rejected(self) -> None:
         self.rejected("invalid credentials", **plain("guest", "wrong"))
         self.rejected("Unsupported SASL mechanism", **plain("guest", "guest") | {"sasl_mechanism": "SCRAM-SHA-256"})
+        self.audited("login", "denied", "mechanism is not supported")
+
+    def test_a_malformed_sasl_message_is_audited(self) -> None:
+        handshake = struct.pack(">hhihh5s", 17, 0, 1, 0, 5, b"PLAIN")
+        with socket.create_connection(("127.0.0.1", int(self.address.partition(":")[2]))) as client:
+            client.sendall(b"".join(struct.pack(">i", len(frame)) + frame for frame in (handshake, b"no separators")))
+            self.audited("login", "denied", "malformed", '"source":"none"')
 
     def test_the_user_name_selects_the_virtual_host(self) -> None:
         self.cluster.api("PUT", "vhosts", "shop", body={})
@@ -49,11 +58,14 @@ class Logins(Case):
         login = plain(self.name, "secret")
         self.user("/", read=f"^{self.name}$")
         self.assertEqual(self.read(**login), [])
+        self.produce([{"value": "x"}], enable_idempotence=False, acks=0, **login)
+        self.audited(self.name, "publish", "denied")
         with self.fails("TOPIC_AUTHORIZATION_FAILED"):
             self.produce([{"value": "x"}], **login)
         stranger = self.consumer(group_id="other", **login)
         stranger.subscribe([self.name])
         self.assertEqual(stranger.poll(brokers.PATIENCE).error().name(), "GROUP_AUTHORIZATION_FAILED")
+        self.audited(self.name, "group.access", "other", "denied")
         self.user("/", write=".*", read="^other$")
         self.produce([{"value": "x"}], **login)
         with self.fails("TOPIC_AUTHORIZATION_FAILED"):

@@ -21,6 +21,16 @@ impl Request {
             _ => false,
         }
     }
+
+    /// The groups whose denial [`events`] does not report.
+    pub fn groups_to_audit(&self) -> Vec<&String> {
+        match self {
+            Request::FindCoordinator(it) if it.key_type == 0 && it.keys.is_empty() => vec![&it.key],
+            Request::FindCoordinator(it) if it.key_type == 0 => it.keys.iter().collect(),
+            Request::DeleteGroups(_) => Vec::new(),
+            _ => crate::groups::groups_of(self).unwrap_or_default(),
+        }
+    }
 }
 
 /// Passes the action, the object and the outcome of each change and each denial to `record`. Denied groups are left out,

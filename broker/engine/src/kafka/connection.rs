@@ -307,6 +307,7 @@ impl Connection {
 
     fn start_first(&mut self, serving: &mut Serving<'_>) -> bool {
         let Some(Slot { header, bytes, state: State::Waiting(request) }) = self.slots.pop_front() else { return false };
+        serving.audit_denied_groups(&request);
         let state = self.start(&header, *request, serving);
         self.slots.push_front(Slot { header, bytes, state });
         true

@@ -98,9 +98,9 @@ impl Login {
             }
             (Step::Fresh, None, Some(user)) => (Mechanism::Anonymous, user.clone()),
             _ => {
-                return Err(
-                    "it has not logged in: give it security.protocol=SASL_PLAINTEXT or SASL_SSL, and a user".into()
-                );
+                return Err(serving.deny_login(
+                    "it has not logged in: give it security.protocol=SASL_PLAINTEXT or SASL_SSL, and a user",
+                ));
             }
         };
         let password = listener.anonymous_password.clone().unwrap_or_default().into();
@@ -119,13 +119,14 @@ impl Login {
         let asked = match request {
             Request::SaslAuthenticate(request) => return self.authenticate(Some(header), &request.message, serving),
             Request::SaslHandshake(request) if matches!(self.step, Step::Fresh | Step::Done) => &request.mechanism,
-            _ => return Err("it has sent two SASL handshakes".to_owned()),
+            _ => return Err(serving.deny_login("it has sent two SASL handshakes")),
         };
         let known = sasl::Mechanism::ALL.into_iter().find(|mechanism| mechanism.name() == asked);
         let code = if known.is_some() { Code::NONE } else { Code::UNSUPPORTED_SASL_MECHANISM };
         let mechanisms = sasl::Mechanism::ALL.map(|mechanism| mechanism.name().to_owned()).into();
         send(Response::SaslHandshake(SaslHandshakeResponse { code, mechanisms }).encode(header), serving);
-        let mechanism = known.ok_or("its SASL mechanism is not supported: use PLAIN or OAUTHBEARER")?;
+        let mechanism =
+            known.ok_or_else(|| serving.deny_login("its SASL mechanism is not supported: use PLAIN or OAUTHBEARER"))?;
         (self.step, self.until) = (Step::Agreed { mechanism, is_bare: header.version == 0 }, serving.cx.now + WITHIN);
         Ok(())
     }
@@ -136,11 +137,13 @@ impl Login {
         message: &Bytes,
         serving: &mut Serving<'_>,
     ) -> Result<(), String> {
-        let Step::Agreed { mechanism, .. } = self.step else { return Err("it has sent no SASL handshake".to_owned()) };
+        let Step::Agreed { mechanism, .. } = self.step else {
+            return Err(serving.deny_login("it has sent no SASL handshake"));
+        };
         let awaited = header.cloned().map_or(Awaited::BareFrame, Awaited::Response);
         let Some(sasl::Credentials { vhost, user, secret }) = mechanism.credentials(message) else {
             self.step = Step::UnderWay(awaited);
-            return self.refuse("Authentication failed: the SASL message is malformed", serving);
+            return self.refuse(&serving.deny_login("Authentication failed: the SASL message is malformed"), serving);
         };
         self.vhost = vhost.unwrap_or_else(|| self.client.listener.default_vhost.clone());
         let credentials =
@@ -165,7 +168,10 @@ impl Login {
             && self.may_enter(serving)
         {
             true => self.opened(Ok(()), serving),
-            false => self.refuse("Authentication failed: a connection must keep its user and virtual host", serving),
+            false => self.refuse(
+                &serving.deny_login("Authentication failed: a connection must keep its user and virtual host"),
+                serving,
+            ),
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use holdfast_access::Identity;
 use holdfast_kafka::Code;
-use holdfast_kafka::api::Response;
+use holdfast_kafka::api::{Request, Response};
 use holdfast_kafka::topics::{Catalog, View};
 use holdfast_queue::meta::Permission;
 
@@ -88,6 +88,27 @@ impl Serving<'_> {
         let record =
             self.user.audit.as_deref().cloned().map(|it| AuditRecord { action, object: object.to_owned(), ..it });
         self.clients.connections.audit.record(record, outcome, "");
+    }
+
+    pub(super) fn audit_denied_groups(&mut self, request: &Request) {
+        if self.user.audit.is_none() {
+            return;
+        }
+        for group in request.groups_to_audit() {
+            if self.viewing(|view| (view.may)(Permission::Read, group)) == Some(false) {
+                self.audit("group.access", group, Code::GROUP_AUTHORIZATION_FAILED);
+            }
+        }
+    }
+
+    /// Records a login that fails for another reason than its credentials, and returns that reason.
+    pub(super) fn deny_login(&mut self, why: &str) -> String {
+        let connections = &mut self.clients.connections;
+        let endpoint = connections.endpoint(self.conn);
+        let record = endpoint.and_then(|it| it.audit(AuditLevel::Changes, AuditRecord::LOGIN, self.cx));
+        connections.audit.record(record, AuditOutcome::Denied, why);
+        self.cx.metrics.logins_refused += 1;
+        why.to_owned()
     }
 
     pub(super) fn audit_response(&mut self, response: &Response) {

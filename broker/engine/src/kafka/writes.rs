@@ -203,8 +203,10 @@ impl Writes {
     /// Whether the request is done. As in Kafka, a producer with `acks=0` learns of an error by losing its connection.
     pub(super) fn poll_silently(&mut self, serving: &mut Serving<'_>) -> Result<bool, String> {
         let Some(topics) = self.poll(serving) else { return Ok(false) };
-        match topics.into_iter().flat_map(|topic| topic.partitions).find(|it| it.code != Code::NONE) {
-            Some(failed) => Err(format!("a batch with acks=0 has failed with error code {}", failed.code.0)),
+        let failed = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.code).find(|it| *it != Code::NONE);
+        serving.audit_response(&Response::Produce(ProduceResponse { topics, throttle_ms: 0 }));
+        match failed {
+            Some(code) => Err(format!("a batch with acks=0 has failed with error code {}", code.0)),
             None => Ok(true),
         }
     }
