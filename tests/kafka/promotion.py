@@ -55,18 +55,25 @@ class Promotion(Case):
         self.assertEqual(output.read_text().split(), ["c1", "b2", "d2", "e1"])
         client.kill()
 
-    def test_lost_batches_are_appended_once(self) -> None:
-        archive = str(self.folder / "archive")
+    def test_lost_batches_are_appended_once_and_to_a_compacted_topic_only_by_name(self) -> None:
+        archive, topics = str(self.folder / "archive"), ("compact", "delete")
         primary = self.enterContext(brokers.new_holdfast("primary", 1, ["--archive", archive, "--interval-seconds", "30"]))
         self.address = primary.members()[0]["kafka"]
-        self.produce(records("a1", "b1"))
+        self.admin = AdminClient(self.settings())
+        for self.name in topics:
+            self.create(cleanup_policy=self.name)
+            self.produce(records("a1", "b1"))
         run("archive", "backup", "first", *options_of("hand-over", primary))
-        self.produce(records("c1", "d1", "e1"), batch_num_messages=2)
+        for self.name in topics:
+            self.produce(records("c1", "d1", "e1"), batch_num_messages=2)
         standby = self.enterContext(servers.holdfast(brokers.RUN.program, 1, ["--standby-of", archive]))
         run("standby", "promote", "--failover", *options_of("promote", standby))
         assert standby.described
         self.address = json.loads(standby.described.read_text())["members"][0]["kafka"]
         append = ["restore", "lost-messages", "--archive", archive, *options_of("standby status", standby)]
         until("the primary's last point", lambda: subprocess.run([brokers.RUN.program, *append], stderr=subprocess.DEVNULL, check=False).returncode == 0)
-        run(*append)
+        self.assertIn("compact#0", json.loads(subprocess.check_output([brokers.RUN.program, *append, "--output=json"]))["streamsLeftOut"])
         self.assertEqual(b" ".join(it.value() for it in self.read()), b"a1 b1 c1 d1 e1")
+        self.assertEqual(len(self.read(name="compact")), 2)
+        run(*append, "--queue", "compact#0")
+        self.assertEqual(len(self.read(name="compact")), 5)

@@ -206,10 +206,10 @@ pub fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -
     let messages =
         status.messages.map(|messages| format!(", with {}", counted(messages, "message"))).unwrap_or_default();
     let point = status.archive.as_ref().and_then(point).unwrap_or_default();
-    if let Some((asked, list)) = restore.spec.lost_messages.as_ref().zip(status.lost_messages.as_ref()) {
-        return format!("the restore {}{point}", losses(asked, list));
-    }
     let streams = status.streams_left_out.as_ref().map(|names| format!("; these streams are left out: {names}"));
+    if let Some((asked, list)) = restore.spec.lost_messages.as_ref().zip(status.lost_messages.as_ref()) {
+        return format!("the restore {}{point}{}", losses(asked, list), streams.unwrap_or_default());
+    }
     format!("{} is restored{messages}{point}{}", restore.spec, streams.unwrap_or_default())
 }
 

@@ -157,6 +157,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     args.check_names(&failover)?;
     let dirs = [WorkDir::within(args.work_dir.as_deref())?, WorkDir::within(args.work_dir.as_deref())?];
     let lost = failover.lost([dirs[0].journal()?, dirs[1].journal()?], |info| args.wants(info)).map_err(failure)?;
+    let (compacted, lost): (Vec<_>, _) = lost.into_iter().partition(|it| it.is_compacted && args.queue.is_none());
 
     args.say(&format!("lost after {}:", point_text(promoted.point.point, promoted.point.time_ms)));
     let mut all: Vec<_> = lost.into_iter().map(|lost| Transfer { lost, progress: LostProgress::default() }).collect();
@@ -188,6 +189,7 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     });
     let mut in_words = format!("in all: {lost} lost, {appended} appended now, {pending} still to append");
     chosen.add_to(&mut result, &mut in_words);
+    add_left_out(&compacted, &mut result, &mut in_words);
     if !is_tail_whole(&head) {
         in_words += "\nthe former primary may have more: repeat this once it has archived all";
     }
@@ -198,6 +200,19 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
         eprintln!("the result cannot be written to {}: {error}", path.display());
     }
     Ok(())
+}
+
+/// In a compacted topic, a lost value would replace one that was written after the failover.
+fn add_left_out<R>(compacted: &[LostQueue<R>], result: &mut Value, in_words: &mut String) {
+    if compacted.is_empty() {
+        return;
+    }
+    let name = |it: &LostQueue<R>| format!("'{}' in vhost '{}'", it.name.escape_debug(), it.vhost.escape_debug());
+    let names: Vec<String> = compacted.iter().map(name).collect();
+    result["streamsLeftOut"] = listed(&names).into();
+    *in_words += "\nthese compacted streams are left out, since lost values would replace newer ones: ";
+    *in_words += &names.join(", ");
+    *in_words += "\nto append to one anyway, name it with --queue";
 }
 
 /// An older member would only say that it does not know the route.

@@ -43,6 +43,8 @@ pub struct LostQueue<R> {
     pub vhost: String,
     /// The name of the queue, stream or exchange.
     pub name: String,
+    /// Whether it is a partition of a compacted Kafka topic.
+    pub is_compacted: bool,
     /// For a delayed exchange, this is the queue that holds its messages.
     queue: String,
     source: u64,
@@ -207,6 +209,7 @@ impl Failover<'_> {
             kind,
             vhost: info.vhost.clone(),
             name: name.into(),
+            is_compacted: self.meta.topic_settings(id).compacts(),
             queue: info.name.clone(),
             source,
             messages,
