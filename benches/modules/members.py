@@ -33,7 +33,7 @@ class Members:
             config = yaml.safe_load(Path(member["config"]).read_text())
             del config["limits"]
             config["listeners"]["amqps"] = f"127.0.0.1:{tls_port}"
-            config["clients"] = {"tls": {"cert": f"{certificates()}/server.crt", "key": f"{certificates()}/server.key"}}
+            config["clients"] = (config.get("clients") or {}) | {"tls": {"cert": f"{certificates()}/server.crt", "key": f"{certificates()}/server.key"}}
             Path(member["config"]).write_text(yaml.safe_dump(config))
         self.addresses: list[str] = [member["amqp"] for member in self.described]
         ports = [int(address.rpartition(":")[2]) for address in self.addresses]

@@ -34,6 +34,10 @@ def resident_mib(pids: list[int]) -> float:
     return sum(int(Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids) * os.sysconf("SC_PAGESIZE") / (1 << 20)
 
 
+def peak_resident_mib(pids: list[int]) -> float:
+    return sum(int(Path(f"/proc/{pid}/status").read_text().split("VmHWM:")[1].split()[0]) for pid in pids) / 1024
+
+
 def bytes_from_disk(pids: list[int]) -> int:
     return sum(int(Path(f"/proc/{pid}/io").read_text().split("read_bytes:")[1].split()[0]) for pid in pids)
 
