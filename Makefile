@@ -170,10 +170,14 @@ test-links: ## shovels, federation and migration with real RabbitMQ at the other
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	$(CACHE)/python/bin/python tests/links/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(RABBITMQ:%=--rabbitmq %) $(if $(KEEP),--keep) $(FLAGS) $(CASE)
 
+.PHONY: kafka-client
+kafka-client:
+	tests/kafka/install python
+
 .PHONY: test-kafka
-test-kafka: ## real Kafka clients and tools (needs Java 17, Maven, Go, Node and kcat): all, or CASE="librdkafka jvm"; BROKER=program
+test-kafka: ## real Kafka clients and tools: all, or CASE="librdkafka jvm"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	tests/kafka/install $(CACHE)
+	tests/kafka/install python java node go kcat
 	$(CACHE)/python/bin/python tests/kafka/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
 
 .PHONY: test-chart
@@ -360,7 +364,7 @@ e2e-names:
 	$(E2E) list $(CHOSEN_CASES) >/dev/null
 
 .PHONY: e2e
-e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) $(if $(filter flux argo-cd others,$(or $(CASE),others)),gitops) $(if $(filter service-accounts others,$(or $(CASE),others)),token-example) cluster-images $(if $(filter canary others,$(or $(CASE),others)),bad-images) ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
+e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) $(if $(filter flux argo-cd others,$(or $(CASE),others)),gitops) $(if $(filter service-accounts others,$(or $(CASE),others)),token-example) $(if $(filter kafka others,$(or $(CASE),others)),kafka-client) cluster-images $(if $(filter canary others,$(or $(CASE),others)),bad-images) ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
 	$(RUN_CASES)
 
 .PHONY: e2e-again
@@ -411,7 +415,7 @@ drill: ## the fault list against real processes (as root): all, or FAULT=n, RUNS
 	  --dynamic target/debug/holdfast-broker --runs $(RUNS) $(if $(MESSAGES),--messages $(MESSAGES)) $(if $(filter list,$(FAULT)),--list,$(FAULT))
 
 # `make bench-SUITE PARTS=PART` is an alias of `make bench PARTS=SUITE.PART`.
-BENCH_ALIASES := $(addprefix bench-,peers streams queues features archive links restart memory)
+BENCH_ALIASES := $(addprefix bench-,peers streams kafka queues features archive links restart memory)
 BENCH_PATH := benches:benches/modules:tests/links:tests/compat
 BENCH_PARTS = $(or $(PARTS),load)
 $(BENCH_ALIASES): BENCH_PARTS = $(or $(addprefix $(@:bench-%=%).,$(PARTS)),$(@:bench-%=%))

@@ -19,6 +19,7 @@ mod failback;
 mod failover;
 mod fleet;
 mod gitops;
+mod kafka;
 mod management;
 mod operator_upgrade;
 mod plugin;
@@ -295,6 +296,12 @@ pub const CASES: &[Case] = &[
         shows: "a pod publishes with a projected token, which another cluster refuses; it is refused once its User is deleted",
         by_name_only: false,
         run: |c| Box::pin(service_accounts::run(c)),
+    },
+    Case {
+        name: "kafka",
+        shows: "Kafka clients of the Service, with SASL and TLS, lose and repeat nothing through a killed leader and a rolling restart",
+        by_name_only: false,
+        run: |c| Box::pin(kafka::run(c)),
     },
     Case {
         name: "shovel",
