@@ -19,7 +19,9 @@ from clusters import free_ports, wait_for
 from loads import Talk, talking
 
 LIBRARIES = servers.CACHE / "kafka/lib"
-JAVA = ["java", "-Duser.language=en", "-cp", f"{LIBRARIES}/*"]
+CLASS_PATH = f"{programs.BUILT}:{LIBRARIES}/*"
+# A compiler thread that ends would take its CPU time with it.
+JAVA = ["java", "-XX:-UseDynamicNumberOfCompilerThreads", "-Duser.language=en", "-cp", CLASS_PATH]
 # As Kafka's start scripts set them.
 COLLECTOR = ["-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20", "-XX:InitiatingHeapOccupancyPercent=35"]
 BROKER_HEAP, TOOL_HEAP = ["-Xms1G", "-Xmx1G"], ["-Xmx512M"]
@@ -57,6 +59,8 @@ class Usage:
     brokers_us: float
     client_us: float
     written_bytes: float
+    # The part of `brokers_us` that Java's compilers took. It is small once Kafka has warmed up.
+    compilers_us: float
 
     @property
     def client_share(self) -> float:
@@ -76,7 +80,18 @@ class Run:
 def install() -> str:
     """Returns Kafka's version."""
     subprocess.run([programs.GENERATORS.parents[1] / "tests/kafka/install", "java"], check=True)
+    source, built = programs.GENERATORS / "KafkaTools.java", programs.BUILT / "KafkaTools.class"
+    if not built.exists() or built.stat().st_mtime < source.stat().st_mtime:
+        subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", CLASS_PATH, "-d", built.parent, source], check=True)
     return next(LIBRARIES.glob("kafka-tools-[0-9]*")).stem.rpartition("-")[2]
+
+
+def compiler_seconds(pids: list[int]) -> float:
+    seconds = 0.0
+    for task in (task for pid in pids for task in Path(f"/proc/{pid}/task").iterdir()):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            seconds += meters.cpu_seconds(task) if "CompilerThre" in (task / "comm").read_text() else 0
+    return seconds
 
 
 def listens(port: int) -> bool:
@@ -100,7 +115,7 @@ def start(folder: Path, ending: contextlib.ExitStack) -> Target:
 class Tools:
     def __init__(self, folder: Path, ending: contextlib.ExitStack) -> None:
         self.folder = folder
-        self.talk: Talk = ending.enter_context(talking([*JAVA, *COLLECTOR, *TOOL_HEAP, programs.GENERATORS / "KafkaTools.java"], folder / "log"))
+        self.talk: Talk = ending.enter_context(talking([*JAVA, *COLLECTOR, *TOOL_HEAP, "KafkaTools"], folder / "log"))
 
     def call(self, *words: object) -> str:
         """Returns the last line of the output."""
@@ -108,13 +123,18 @@ class Tools:
         return ["", *iter(self.talk.hear, "ended\n")][-1]
 
     def metered(self, target: Target, records: int, *words: object) -> tuple[str, Usage]:
+        compiled = compiler_seconds(target.pids)
         before = meters.Reading.take(target.pids, self.talk.started.pid, target.folder)
         line = self.call(*words, "--bootstrap-server", target.address, "--num-records", records)
         # What Kafka has not synced must not slow the next turn.
         os.sync()
         after = meters.Reading.take(target.pids, self.talk.started.pid, target.folder)
-        brokers, client = after.members - before.members, after.client - before.client
-        return line, Usage(1e6 * brokers / records, 1e6 * client / records, (after.written_bytes - before.written_bytes) / records)
+        return line, Usage(
+            brokers_us=1e6 * (after.members - before.members) / records,
+            client_us=1e6 * (after.client - before.client) / records,
+            written_bytes=(after.written_bytes - before.written_bytes) / records,
+            compilers_us=1e6 * (compiler_seconds(target.pids) - compiled) / records,
+        )
 
     @contextlib.contextmanager
     def topic(self, target: Target) -> Iterator[str]:
@@ -126,12 +146,14 @@ class Tools:
         self.call("delete", target.address, name)
 
     def produce(self, target: Target, topic: str, records: int, size: int, settings: list[str], rate: int = -1) -> Run:
+        """At a fixed rate, a first half second does not count, since the client connects in it."""
+        skipped = max(0, rate // 2)
         # With --record-size, the tool spends most of its time on random numbers.
         if not (payloads := self.folder / str(size)).exists():
             payloads.write_text("\n".join(random.randbytes(size // 2).hex() for _ in range(1000)))
         options = ["--topic", topic, "--payload-file", payloads, "--throughput", rate, "--command-property", "acks=all", *settings]
-        line, usage = self.metered(target, records, "produce", *options)
-        found = re.match(rf"{records} records sent, (\S+) records/sec.* (\S+) ms max latency, (\d+) ms 50th.* (\d+) ms 99th", line)
+        line, usage = self.metered(target, skipped + records, "produce", "--warmup-records", skipped, *options)
+        found = re.match(rf"{records} (?:steady state )?records sent, (\S+) records/sec.* (\S+) ms max latency, (\d+) ms 50th.* (\d+) ms 99th", line)
         assert found, f"{target.name} has not acknowledged {records} records: {line}"
         return Run(float(found[1]), usage, most_ms=float(found[2]), p50_ms=float(found[3]), p99_ms=float(found[4]))
 

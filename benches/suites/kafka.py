@@ -32,6 +32,8 @@ def show_rates(part: str, runs: Runs, at_least: dict[str, float]) -> None:
     for name, found in runs.items():
         report(f"{part}, {name}: throughput", [it.rate for it in found], "records/s")
         report(f"{part}, {name}: CPU of the brokers", [it.usage.brokers_us for it in found], "µs/record")
+        if name in (KAFKA, SYNCING):
+            report(f"{part}, {name}: of that, JIT compilation", [it.usage.compilers_us for it in found], "µs/record")
         report(f"{part}, {name}: the client's share of the CPU", [it.usage.client_share for it in found], "%")
         report(f"{part}, {name}: written to disk", [it.usage.written_bytes for it in found], "bytes/record")
     for name, found in runs.items():
@@ -69,11 +71,16 @@ class Bench:
 
     def warm_up(self) -> None:
         """Small batches make many requests of few bytes, so Java compiles its code sooner."""
-        for target in self.clusters:
+        end = time.monotonic() + self.given.warm_up
+        # Java compiles again when a rare path is first taken, so these come first.
+        for target in self.targets:
             with self.tools.topic(target) as topic:
-                end = time.monotonic() + self.given.warm_up / (1 if target.name == KAFKA else 10)
-                while time.monotonic() < end:
-                    self.tools.produce(target, topic, 5 * FIRST_RECORDS, 100, ["batch.size=1024"])
+                self.tools.produce(target, topic, FIRST_RECORDS // 10, KIB, self.given.producer)
+                self.tools.consume(target, topic, FIRST_RECORDS // 10)
+        with self.tools.topic(self.targets[-1]) as topic:
+            while time.monotonic() < end:
+                run = self.tools.produce(self.targets[-1], topic, 5 * FIRST_RECORDS, 100, ["batch.size=1024"])
+                print(f"\rwarming up: {run.rate:,.0f} records/s ", end="", flush=True)
 
     def throughput(self, part: str, size: int) -> None:
         show_rates(part, self.take_turns(self.targets, lambda target, topic, last: self.flood(target, topic, last, size)), {SYNCING: 2, KAFKA: 1})
@@ -115,7 +122,7 @@ class Bench:
             for number in range(self.given.rounds):
                 leader = self.members.leader_of(f"{topic}%23{number % PARTITIONS}")
                 other = replace(self.targets[0], address=self.members.described[leader - 1]["kafka"], pids=[])
-                killer = threading.Timer(1, self.members.kill, [leader])
+                killer = threading.Timer(1.5, self.members.kill, [leader])
                 killer.start()
                 pauses.append(self.steady(other, topic, 3).most_ms)
                 killer.join()
@@ -166,7 +173,7 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
 OPTIONS = [
     Option("rounds", 3, "turns of each cluster in each part"),
     Option("seconds", 3, "of a producer's turn"),
-    Option("warm-up", 90, "seconds of load on Kafka before the first part; Holdfast gets a tenth"),
+    Option("warm-up", 300, "seconds of load before the first part, for Java's compiler"),
     Option("backlog", 600_000, "records of 1 KiB on which a consumer catches up"),
     Option("producer", "", "more settings, such as 'batch.size=131072 compression.type=lz4'", str.split),
     Option("without-kafka", None, "measure only Holdfast", None),
