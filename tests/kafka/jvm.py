@@ -6,10 +6,13 @@ import subprocess
 import urllib.request
 from typing import Any
 
+import brokers
 import servers
 from brokers import PATIENCE, until
 from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient
 from harness import HERE, JAVA, Case
+from promotion import options_of, run
 
 # Seconds, for a server on a busy machine.
 STARTS_WITHIN = 240
@@ -51,12 +54,14 @@ class Programs(Case):
         until("the counts", lambda: {it.key(): int(it.value()) for it in self.read(name=f"{self.name}.counts")} == {b"a": 2 * turn, b"b": turn})
         application.communicate(timeout=PATIENCE)
 
-    def test_connect_runs_distributed(self) -> None:
-        url, converter = f"http://127.0.0.1:{servers.free_port()}", "org.apache.kafka.connect.converters.ByteArrayConverter"
+    def start_worker(self, url: str) -> "subprocess.Popen[str]":
+        converter = "org.apache.kafka.connect.converters.ByteArrayConverter"
         settings = f"""bootstrap.servers={self.address} group.id={self.name} listeners={url} plugin.discovery=service_load
             key.converter={converter} value.converter={converter} offset.storage.partitions=2 status.storage.partitions=2
-            config.storage.topic=configs offset.storage.topic=offsets status.storage.topic=status"""
-        self.start(*JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", self.properties("worker", settings))
+            config.storage.topic=configs offset.storage.topic=offsets status.storage.topic=status scheduled.rebalance.max.delay.ms=0"""
+        return self.start(*JAVA, "org.apache.kafka.connect.cli.ConnectDistributed", self.properties("worker", settings))
+
+    def start_connector(self, url: str) -> None:
         connector = {
             "connector.class": "org.apache.kafka.connect.mirror.MirrorHeartbeatConnector",
             "source.cluster.alias": "a",
@@ -70,6 +75,28 @@ class Programs(Case):
 
         until("the connector", put, STARTS_WITHIN)
         until("its records", lambda: self.has("heartbeats") and self.read(name="heartbeats"))
+
+    def test_connect_runs_distributed(self) -> None:
+        url = f"http://127.0.0.1:{servers.free_port()}"
+        self.start_worker(url)
+        self.start_connector(url)
+
+    def test_connect_goes_on_at_a_promoted_standby(self) -> None:
+        """A worker starts only once it has read its topics up to their ends, which lie behind a gap."""
+        archive, url = str(self.folder / "archive"), f"http://127.0.0.1:{servers.free_port()}"
+        self.address = f"127.0.0.1:{servers.free_port()}"
+        environment = {"HOLDFAST_LISTENERS": json.dumps({"kafka": {"listen": self.address}})}
+        with brokers.new_holdfast("connect", 1, ["--archive", archive], environment) as primary:
+            self.admin, worker = AdminClient(self.settings()), self.start_worker(url)
+            self.start_connector(url)
+            worker.kill()
+            run("archive", "backup", "last", *options_of("hand-over", primary))
+        standby = self.enterContext(servers.holdfast(brokers.RUN.program, 1, ["--standby-of", archive], environment))
+        run("standby", "promote", "--failover", *options_of("promote", standby))
+        self.start_worker(url)
+        consumer = self.consumer(group_id="reader")
+        consumer.subscribe(["heartbeats"])
+        until("a new record", lambda: any(not it.error() and it.offset() > 1 << 32 for it in consumer.consume(100, 1)), STARTS_WITHIN)
 
     def real_kafka(self) -> str:
         address, controller = (f"127.0.0.1:{servers.free_port()}" for _ in range(2))
