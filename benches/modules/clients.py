@@ -88,11 +88,11 @@ class Channel:
             self.confirmed = self.expect(spec.Basic.Ack).delivery_tag
 
 
-def message(queue: str, size: int, expiration: str | None = None) -> bytes:
+def message(queue: str, size: int, expiration: str | None = None, *, exchange: str = "") -> bytes:
     """The frames of a persistent message. Half of its body is random, and half is zeros."""
     body = random.randbytes(size // 2).ljust(size, b"\0")
     properties = spec.BasicProperties(delivery_mode=2, expiration=expiration)
-    frames = [Method(1, spec.Basic.Publish(exchange="", routing_key=queue, mandatory=True)), Header(1, size, properties)]
+    frames = [Method(1, spec.Basic.Publish(exchange=exchange, routing_key=queue, mandatory=True)), Header(1, size, properties)]
     most = FRAME_MAX - FRAME_HEAD.size - 1
     frames += [Body(1, body[start : start + most]) for start in range(0, size, most)]
     return b"".join(frame.marshal() for frame in frames)

@@ -20,14 +20,15 @@ class Ratio:
 
     @property
     def is_rate(self) -> bool:
-        return self.metric in (Metric.RATE, Metric.DRAINED)
+        return self.metric in (Metric.RATE, Metric.CONFIRMED, Metric.DRAINED)
 
     def of(self, ours: float, theirs: float) -> float:
         return ours / theirs if self.is_rate else theirs / ours
 
     @property
     def words(self) -> str:
-        return "rate" if self.is_rate else {Metric.CPU: "less CPU", Metric.DELAYED: "less delay", Metric.MEMORY: "less memory"}[self.metric]
+        costs = {Metric.CPU: "CPU", Metric.IDLE: "CPU", Metric.DELAYED: "delay", Metric.MEMORY: "memory"}
+        return "rate" if self.is_rate else f"less {costs[self.metric]}"
 
 
 @dataclass(frozen=True)
@@ -65,20 +66,22 @@ PARTS = {
         "200 queues, 10 a second each",
         "Go; a publisher and a consumer for each, at all members",
         turns.with_go(Load(queues=200, publishers=200, rate=10, window=10, prefetch=10, ack_every=1, members=MEMBERS)),
-        [Ratio(Metric.CPU)],
+        [Ratio(Metric.CPU, 2.5)],
     ),
     "connections": Part(
         "1,000 connections",
         "Go; each publishes one at a time, to one of ten queues, at all members",
         turns.with_go(Load(queues=10, publishers=1000, window=1, prefetch=500, ack_every=100, members=MEMBERS)),
-        [Ratio(Metric.RATE)],
+        [Ratio(Metric.RATE, 5)],
     ),
     "backlog": Part(
         "a backlog drained",
         "Go, while 2,000 new ones come a second; RabbitMQ is filled only for --fill-seconds, so its backlog is shorter",
         turns.drain(Load(rate=2000)),
-        [Ratio(Metric.DRAINED)],
+        [Ratio(Metric.DRAINED, 5)],
     ),
+    "idle": Part("100 empty queues", "no client", turns.idle(100), [Ratio(Metric.IDLE, 3)]),
+    "broadcast": Part("one message to 1,000 queues", "one at a time, without consumers", turns.broadcast(1000), [Ratio(Metric.CONFIRMED, 8)]),
     "large": Part(
         "beside 100 MiB", "one such message is published and fetched; another queue gets one each 10 ms", turns.large, [Ratio(Metric.DELAYED)]
     ),

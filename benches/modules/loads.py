@@ -45,6 +45,8 @@ class Tick:
     consumed: float
     median_ms: float | None = None
     p99_ms: float | None = None
+    # The idle connections that are open now.
+    connected: float = 0
 
 
 @dataclass(frozen=True)

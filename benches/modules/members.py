@@ -13,6 +13,7 @@ import servers
 import yaml
 from brokers import certificates
 from clusters import Cluster, Peer, is_healthy, wait_for
+from meters import process_seconds
 from programs import process
 
 
@@ -40,6 +41,7 @@ class Members:
         description = f"{program}; syncs before it confirms; mutual TLS between members and default limits, as in production"
         self.cluster = Cluster(Peer.HOLDFAST, description, folder, [0] * count, ports, tls_ports)
         self.started: dict[int, subprocess.Popen[bytes]] = {}
+        self.ended_cpu_s = 0.0
         self.start()
         self.wait_until_ready()
 
@@ -54,7 +56,23 @@ class Members:
     def wait_until_ready(self) -> None:
         wait_for(self.program, lambda: all(is_healthy(f"http://{it['http']}/readyz") for it in self.described), list(self.started.values()), self.log)
 
+    @property
+    def pids(self) -> list[int]:
+        return [started.pid for started in self.started.values()]
+
+    def cpu_seconds(self) -> float:
+        """Also of the members that have ended."""
+        return self.ended_cpu_s + process_seconds(self.pids)
+
+    def stop(self, number: int) -> None:
+        """A graceful shutdown."""
+        stopping = self.started.pop(number)
+        stopping.terminate()
+        usage = os.wait4(stopping.pid, 0)[2]
+        self.ended_cpu_s += usage.ru_utime + usage.ru_stime
+
     def kill(self, *numbers: int) -> None:
+        self.ended_cpu_s += process_seconds([self.started[number].pid for number in numbers])
         servers.end([self.started.pop(number).pid for number in numbers])
 
     def leader_of(self, queue: str) -> int:

@@ -19,6 +19,11 @@ def cpu_seconds(task: Path) -> float:
     return (int(fields[11]) + int(fields[12])) / TICKS_PER_S
 
 
+def process_seconds(pids: list[int]) -> float:
+    """More exact than `cpu_seconds`. The clocks are those of clock_getcpuclockid(3)."""
+    return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
+
+
 def core_thread(pid: int) -> Path | None:
     """Only members of Holdfast have one."""
     for task in Path(f"/proc/{pid}/task").iterdir():

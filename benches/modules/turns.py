@@ -11,9 +11,9 @@ from pathlib import Path
 
 import loads
 from clients import Channel, Publisher, message, ticking
-from clusters import Cluster, Peer
+from clusters import MEMBERS, Cluster, Peer
 from loads import Client, Load, PerfTest, Running, Tick
-from meters import Reading, resident_mib
+from meters import Reading, process_seconds, resident_mib
 from pika import spec
 
 LARGE_BYTES = 100 << 20
@@ -25,9 +25,11 @@ FLOOR_WARM_UP_S, FLOOR_S = 1, 2
 
 class Metric(enum.Enum):
     RATE = "messages confirmed and consumed", "a second"
+    CONFIRMED = "messages confirmed", "a second"
     DRAINED = "messages consumed", "a second"
     BACKLOG = "backlog at the start", "messages"
     CPU = "CPU of all members for a message", "µs"
+    IDLE = "CPU of all members", "% of a core"
     CORE = "CPU of the busiest core thread for a message", "µs"
     NEXT_CORE = "the same of the second busiest", "µs"
     CLIENT = "the client's share of their CPU and its own", "%"
@@ -182,6 +184,33 @@ def large(_: Bench, cluster: Cluster) -> Sample:
         Metric.LARGE: 1000 * (confirmed - began),
         Metric.MEMORY: resident_mib(cluster.pids),
     }
+
+
+def idle(queues: int) -> Turn:
+    def turn(bench: Bench, cluster: Cluster) -> Sample:
+        with cluster.queues(queues, MEMBERS):
+            time.sleep(2 * bench.warm_up)
+            before = process_seconds(cluster.pids)
+            time.sleep(bench.seconds)
+            return {Metric.IDLE: 100 * (process_seconds(cluster.pids) - before) / bench.seconds}
+
+    return turn
+
+
+def broadcast(count: int) -> Turn:
+    def turn(bench: Bench, cluster: Cluster) -> Sample:
+        with cluster.queues(count, MEMBERS) as queues, Channel(cluster.address) as channel:
+            for name in queues.names:
+                channel.send(spec.Queue.Bind(queue=name, exchange="amq.fanout")).expect(spec.Queue.BindOk)
+            frames = message("", 1024, exchange="amq.fanout")
+            channel.publish(frames)
+            began, before, sent = time.monotonic(), process_seconds(cluster.pids), 0
+            while (seconds := time.monotonic() - began) < bench.seconds:
+                channel.publish(frames)
+                sent += 1
+            return {Metric.CONFIRMED: sent / seconds, Metric.CPU: 1e6 * (process_seconds(cluster.pids) - before) / sent}
+
+    return turn
 
 
 def memory(_: Bench, cluster: Cluster) -> Sample:

@@ -106,6 +106,9 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
             bars.extend(show(name, PARTS[name], take_turns(PARTS[name], bench, [started[peer] for peer in players[name]], given.rounds)))
 
         yield measure
+    cpu = {figure.what: figure.value for figure in FIGURES}
+    if (many := cpu.get("queues.holdfast.cpu")) and (one := cpu.get("everyday.holdfast.cpu")):
+        report("queues: CPU for a message, compared with the one queue of everyday", [many / one], "times", 1.25)
     CHART.unlink(missing_ok=True)
     if bars:
         CHART.write_text(chart.svg(bars))

@@ -107,6 +107,7 @@ func tell() {
 		confirms.waits = nil
 		confirms.Unlock()
 		tick := map[string]any{"seconds": now.Sub(last).Seconds(), "confirmed": len(waits), "consumed": consumed.Swap(0)}
+		tick["connected"] = connected.Load()
 		slices.Sort(waits)
 		if len(waits) > 0 {
 			tick["median_ms"], tick["p99_ms"] = waits[len(waits)/2].Seconds()*1000, waits[len(waits)*99/100].Seconds()*1000
@@ -132,7 +133,7 @@ func openAll(count int, open func(number int)) {
 
 func main() {
 	flag.Parse()
-	urls, names := strings.Split(*members, ","), strings.Split(*queues, ",")
+	urls, names := strings.Split(*members, ","), strings.Fields(strings.ReplaceAll(*queues, ",", " "))
 	var broker broker = amqpBroker(urls)
 	if strings.HasPrefix(*members, "nats:") {
 		broker = newJetStream(urls, names)
@@ -142,6 +143,9 @@ func main() {
 	openAll(len(names), func(number int) { broker.consume(number, names[number]) })
 	for number, send := range sends {
 		go publish(number, send)
+	}
+	for number := range *idle {
+		go stayConnected(urls, number)
 	}
 	go tell()
 	must(io.Copy(io.Discard, os.Stdin))
