@@ -998,7 +998,7 @@ spec:
                 nullable: true
                 properties:
                   connections:
-                    description: "Client connections of each member. More are rejected. Default: 20000."
+                    description: "Client connections of each member. More are rejected. Default: 30000."
                     format: int32
                     maximum: 10000000.0
                     minimum: 1.0

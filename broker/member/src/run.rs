@@ -401,7 +401,11 @@ impl Process<'_> {
         let (settings, secret) = (self.config.authentication.clone().unwrap_or_default(), random("secret")?);
         let runtime = self.runtimes.logins.handle().clone();
         let providers = Providers::start(settings, self.data_dir.path(), &self.metrics.providers, secret, runtime);
-        Ok(Authenticator::new(Passwords::new(secret), providers, inbox.clone()))
+        Ok(Authenticator::new(
+            Passwords::new(secret).for_connections(self.config.limits.connections),
+            providers,
+            inbox.clone(),
+        ))
     }
 
     fn high_watermark_bytes(&self) -> u64 {

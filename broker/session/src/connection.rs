@@ -26,7 +26,8 @@ pub struct Connection {
     pub(crate) decoder: FrameDecoder,
     /// Present if the client speaks another protocol.
     pub(crate) driver: Option<Box<Driver>>,
-    pub(crate) channels: BTreeMap<u16, Channel>,
+    /// Boxed, because a map allocates room for eleven values at once.
+    pub(crate) channels: BTreeMap<u16, Box<Channel>>,
     pub(crate) generations: u32,
     /// The channel of the last frame. Only its incomplete message may still refer to a receive buffer.
     pub(crate) last_channel: u16,
@@ -299,7 +300,7 @@ impl Connection {
     fn close_failed_channel(&mut self, id: ChannelId, reply: &Reply) -> bool {
         let failed =
             |channel: &Channel| channel.id == id && channel.is_closed_by_client && channel.stage == Stage::Failed;
-        let is_done = *reply == Reply::Done && self.channels.get(&id.number).is_some_and(failed);
+        let is_done = *reply == Reply::Done && self.channels.get(&id.number).is_some_and(|channel| failed(channel));
         if is_done {
             self.channels.remove(&id.number);
             self.shared.out.method(id.number, &Method::ChannelCloseOk {});
@@ -470,7 +471,11 @@ impl Connection {
     /// The queues of this channel's deliveries that are unsettled, or settled only in an open transaction. A queue can
     /// occur several times.
     pub fn unsettled(&self, channel: ChannelId) -> impl Iterator<Item = u64> {
-        self.channels.get(&channel.number).filter(|known| known.id == channel).into_iter().flat_map(Channel::unsettled)
+        self.channels
+            .get(&channel.number)
+            .filter(|known| known.id == channel)
+            .into_iter()
+            .flat_map(|known| known.unsettled())
     }
 
     /// The number of records that a channel keeps of its unacknowledged deliveries. Consecutive ones share a record.
@@ -496,8 +501,8 @@ impl Connection {
 }
 
 /// The channel with this id, unless it no longer exists or has failed.
-fn live(channels: &mut BTreeMap<u16, Channel>, id: ChannelId) -> Option<&mut Channel> {
-    channels.get_mut(&id.number).filter(|channel| channel.id == id && channel.stage != Stage::Failed)
+fn live(channels: &mut BTreeMap<u16, Box<Channel>>, id: ChannelId) -> Option<&mut Channel> {
+    channels.get_mut(&id.number).map(Box::as_mut).filter(|channel| channel.id == id && channel.stage != Stage::Failed)
 }
 
 impl Connection {

@@ -41,7 +41,7 @@ impl Connection {
         self.shared.out.has_requests()
             || self.undecoded_bytes() > 0
             || self.dialect().is_some_and(Dialect::has_pending_writes)
-            || self.channels.values().any(Channel::has_pending_writes)
+            || self.channels.values().map(Box::as_ref).any(Channel::has_pending_writes)
     }
 
     /// Bytes that will be decoded once the session wants input again.

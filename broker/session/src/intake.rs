@@ -120,7 +120,7 @@ impl Connection {
     /// Passes the client's `connection.close` on to the engine once no channel waits for a reply.
     pub(crate) fn finish_draining(&mut self) {
         let waits = |channel: &Channel| channel.waiting.is_some() && channel.stage == Stage::Open;
-        if self.phase == Phase::Draining && !self.channels.values().any(waits) {
+        if self.phase == Phase::Draining && !self.channels.values().map(Box::as_ref).any(waits) {
             self.phase = Phase::ClientClosing;
             self.shared.out.request(Request::CloseConnection);
         }
@@ -165,7 +165,9 @@ impl Connection {
     /// not help then, because only further frames can complete the bodies.
     pub(crate) fn check_held(&self, number: u16) -> Result<(), AmqpError> {
         let backlog = |channel: &Channel| !channel.backlog.is_empty();
-        if self.shared.held_bytes < self.shared.config.assembly_max_bytes || self.channels.values().any(backlog) {
+        if self.shared.held_bytes < self.shared.config.assembly_max_bytes
+            || self.channels.values().map(Box::as_ref).any(backlog)
+        {
             return Ok(());
         }
         let text = format!(
@@ -203,7 +205,7 @@ impl Connection {
         }
         self.generations += 1;
         let id = ChannelId { number, generation: self.generations };
-        self.channels.insert(number, Channel::new(id));
+        self.channels.insert(number, Channel::new(id).into());
         self.shared.out.request(Request::OpenChannel { channel: id });
         self.shared.out.method(number, &Method::ChannelOpenOk {});
         Ok(())

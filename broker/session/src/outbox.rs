@@ -14,8 +14,6 @@ use crate::{ChannelId, Config, Request, Settle};
 const COPY_LIMIT_BYTES: usize = 16 << 10;
 /// The size of the buffers for the client's bytes while many wait.
 const BUFFER_BYTES: usize = 128 << 10;
-/// The room for requests and for buffers that an idle connection keeps.
-const KEPT_ITEMS: usize = 8;
 /// Room for a usual method with its names.
 const METHOD_BYTES: usize = 128;
 
@@ -256,9 +254,9 @@ impl Outbox {
     }
 
     pub fn shrink(&mut self) {
-        self.requests.shrink_to(KEPT_ITEMS);
-        self.ready.shrink_to(KEPT_ITEMS);
-        self.events.iter_mut().for_each(|events| events.shrink_to(KEPT_ITEMS));
+        self.requests.shrink_to_fit();
+        self.ready.shrink_to_fit();
+        self.events.iter_mut().for_each(|events| events.shrink_to_fit());
     }
 
     /// Drops the pending settlements. The connection has ended, and the engine returns all deliveries to their queues.

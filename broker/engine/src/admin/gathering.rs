@@ -80,9 +80,9 @@ pub(crate) enum Wanted {
     Reach {
         request: AdminRequestId,
     },
-    /// To find out whether a client exceeds the limits of its user or virtual host.
+    /// To find out whether clients exceed the limits of their users or virtual hosts.
     Uses {
-        conn: ConnId,
+        conns: Vec<ConnId>,
     },
 }
 
@@ -142,7 +142,7 @@ pub(crate) struct Gatherings {
     open: BTreeMap<u64, Gathering>,
     known: LastKnown,
     /// Clients that can be admitted or refused now, each with the counts of all members.
-    counted: Vec<(ConnId, Vec<Uses>)>,
+    counted: Vec<(Vec<ConnId>, Vec<Uses>)>,
 }
 
 impl Gatherings {
@@ -254,12 +254,14 @@ impl Member {
     pub(crate) fn limit_uses(&mut self) -> bool {
         let to_count = self.clients.logins.take_to_count();
         let mut any = !to_count.is_empty();
-        for conn in to_count {
-            self.gather(Question::Uses, Wanted::Uses { conn });
+        if any {
+            self.gather(Question::Uses, Wanted::Uses { conns: to_count });
         }
-        for (conn, uses) in std::mem::take(&mut self.admin.gatherings.counted) {
+        for (conns, uses) in std::mem::take(&mut self.admin.gatherings.counted) {
             any = true;
-            self.clients.connections.uses_counted(conn, &uses, &self.cluster, &self.cx);
+            for conn in conns {
+                self.clients.connections.uses_counted(conn, &uses, &self.cluster, &self.cx);
+            }
         }
         any
     }
@@ -321,8 +323,8 @@ impl AdminState {
                 readers: &gathering.readers,
             };
             let (request, reply) = match &gathering.wanted {
-                Wanted::Uses { conn } => {
-                    self.gatherings.counted.push((*conn, gathering.uses));
+                Wanted::Uses { conns } => {
+                    self.gatherings.counted.push((conns.clone(), gathering.uses));
                     continue;
                 }
                 Wanted::Queues { request, vhosts, name } => {

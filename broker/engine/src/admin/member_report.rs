@@ -79,7 +79,7 @@ impl Member {
             }
             Question::Paths(end) => parts[0].paths = vec![self.message_paths(end)],
             Question::History(queue) => parts[0].history = self.leaders.history_of(*queue, &self.cluster, &self.cx),
-            Question::Uses => parts[0].uses = self.clients.connections.uses(),
+            Question::Uses => parts[0].uses = self.clients.connections.uses(&self.cluster),
             Question::Member => {
                 let (figures, risks) = self.member_figures();
                 (parts[0].members, parts[0].repairs) = (vec![figures], self.repairs());

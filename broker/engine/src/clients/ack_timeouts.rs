@@ -145,8 +145,8 @@ impl Consumers {
         consumer.timeout.get_or_insert_default().limit_ms = limit_ms;
         match limit_ms {
             0 => self.timed.remove(id),
-            _ => self.timed.insert(*id),
-        };
+            _ => self.timed.set(*id, Instant(0)),
+        }
     }
 
     /// Sets all time limits again after a change of the policies.
@@ -222,7 +222,7 @@ impl Consumers {
             !is_over && !timeout.sent.is_empty()
         });
         late.iter().for_each(|(id, limit_ms)| acknowledged_too_late(id, *limit_ms, connections, cx));
-        for id in self.timed.iter().copied().collect::<Vec<_>>() {
+        for id in self.timed.take_due(cx.now) {
             let (conn, channel) = place_of(&id);
             let Some(client) = connections.connected.get_mut(&conn).filter(|_| id.boot() == cluster.boot) else {
                 continue;
@@ -230,7 +230,10 @@ impl Consumers {
             let consumer = client.channels.get_mut(&channel).and_then(|open| open.consumers.get_mut(&id.number));
             let Some(timeout) = consumer.and_then(|consumer| consumer.timeout.as_mut()) else { continue };
             let session = &client.session;
-            if timeout.is_over(cx.now, || session.oldest_unacked(channel, id.number)) {
+            let is_over = timeout.is_over(cx.now, || session.oldest_unacked(channel, id.number));
+            let oldest = timeout.sent.front().map_or(cx.now, |sent| sent.last_at);
+            self.timed.set(id, Instant(oldest.0.saturating_add(timeout.limit_ms.saturating_mul(1000))));
+            if is_over {
                 let limit_ms = timeout.limit_ms;
                 acknowledged_too_late(&id, limit_ms, connections, cx);
             }

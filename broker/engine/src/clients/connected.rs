@@ -1,65 +1,62 @@
-//! The sessions of a member. A member may have thousands of idle links, so their sessions *rest*: ticks do not visit them.
-//! Whatever can change a session wakes it.
+//! The sessions of a member. It may have tens of thousands of idle ones, which *rest*: ticks do not visit them.
+//! Whatever can change a session wakes it, and so does its next deadline.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
+use holdfast_queue::time::Instant;
+
+use crate::clients::agenda::Agenda;
 use crate::clients::sessions::{Channel, Client};
 use crate::seam::ConnId;
 
-/// After so many ticks, the inner sessions that have nothing to do begin to rest, and all sessions give unused
-/// memory back.
-const TICKS_TO_REST: u32 = 20;
+/// After so many ticks, the sessions that have nothing to do begin to rest, and all give unused memory back.
+const TICKS_TO_REST: u32 = 5;
 
 #[derive(Default)]
 pub(crate) struct Connected {
-    awake: BTreeMap<ConnId, Client>,
-    resting: BTreeMap<ConnId, Client>,
+    awake: BTreeMap<ConnId, Box<Client>>,
+    resting: BTreeMap<ConnId, Box<Client>>,
+    /// Those of resting sessions, and of some that have woken since.
+    deadlines: Agenda<ConnId>,
     ticks: u32,
 }
 
 impl Client {
-    /// Whether no tick has anything to do or to count for this session, until something changes it.
+    /// Whether no tick has anything to do or to count for this session, until it changes or reaches its deadline.
     fn can_rest(&self) -> bool {
         let session = &self.session;
         let bytes = session.assembling_bytes() + session.waiting_bytes() + session.held_delivery_bytes();
         let waits = self.paused || self.starved || self.waits_for.is_some() || self.answer_close_by.is_some();
         let is_shared = |(channel, open): (_, &Channel)| self.is_full(channel) || !open.sharing.is_idle();
         session.is_open()
-            && session.poll_timeout().is_none()
             && bytes == 0
             && self.backlog() == 0
             && !waits
             && self.held.is_empty()
             && self.gets_waiting.is_empty()
-            && !self.channels.iter().map(|(channel, open)| (*channel, open)).any(is_shared)
+            && !self.channels.iter().map(|(channel, open)| (*channel, &**open)).any(is_shared)
     }
 }
 
 impl Connected {
     pub(super) fn get(&self, conn: &ConnId) -> Option<&Client> {
-        self.awake.get(conn).or_else(|| self.resting.get(conn))
+        self.awake.get(conn).or_else(|| self.resting.get(conn)).map(Box::as_ref)
     }
 
     pub(super) fn get_mut(&mut self, conn: &ConnId) -> Option<&mut Client> {
-        if conn.is_inner() {
-            self.wake(conn);
-        }
-        self.awake.get_mut(conn)
-    }
-
-    /// Not inlined, because a session is large: room for it on the stack would make each look-up slower.
-    #[inline(never)]
-    fn wake(&mut self, conn: &ConnId) {
-        if let Some(client) = self.resting.remove(conn) {
-            self.awake.insert(*conn, client);
-        }
+        Some(match self.awake.entry(*conn) {
+            Entry::Occupied(awake) => &mut **awake.into_mut(),
+            Entry::Vacant(place) => &mut **place.insert(self.resting.remove(conn)?),
+        })
     }
 
     pub(super) fn insert(&mut self, conn: ConnId, client: Client) {
-        self.awake.insert(conn, client);
+        self.awake.insert(conn, client.into());
     }
 
-    pub(super) fn remove(&mut self, conn: &ConnId) -> Option<Client> {
+    pub(super) fn remove(&mut self, conn: &ConnId) -> Option<Box<Client>> {
+        self.deadlines.remove(conn);
         self.awake.remove(conn).or_else(|| self.resting.remove(conn))
     }
 
@@ -71,8 +68,13 @@ impl Connected {
         self.len() == 0
     }
 
+    /// In the order of their ids.
     pub(super) fn iter(&self) -> impl Iterator<Item = (&ConnId, &Client)> {
-        self.awake.iter().chain(&self.resting)
+        let (mut awake, mut resting) = (self.awake.iter().peekable(), self.resting.iter().peekable());
+        std::iter::from_fn(move || {
+            let next = awake.next_if(|(conn, _)| resting.peek().is_none_or(|(other, _)| conn < other));
+            next.or_else(|| resting.next()).map(|(conn, client)| (conn, &**client))
+        })
     }
 
     pub(super) fn values(&self) -> impl Iterator<Item = &Client> {
@@ -82,23 +84,30 @@ impl Connected {
     /// Wakes all sessions.
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = (&ConnId, &mut Client)> {
         self.awake.extend(std::mem::take(&mut self.resting));
-        self.awake.iter_mut()
+        self.awake_mut()
     }
 
     /// The sessions that a tick must visit.
-    pub(super) fn awake(&self) -> &BTreeMap<ConnId, Client> {
+    pub(super) fn awake(&self) -> &BTreeMap<ConnId, Box<Client>> {
         &self.awake
     }
 
     pub(super) fn awake_mut(&mut self) -> impl Iterator<Item = (&ConnId, &mut Client)> {
-        self.awake.iter_mut()
+        self.awake.iter_mut().map(|(conn, client)| (conn, &mut **client))
     }
 
-    pub(super) fn tick(&mut self) {
+    /// Afterwards, all sessions whose deadline has come are awake.
+    pub(super) fn tick(&mut self, now: Instant) {
         self.ticks = (self.ticks + 1) % TICKS_TO_REST;
         if self.ticks == 0 {
             self.awake.values_mut().for_each(|client| client.session.shrink());
-            self.resting.extend(self.awake.extract_if(ConnId::inner(0).., |_, client| client.can_rest()));
+            for (conn, client) in self.awake.extract_if(.., |_, client| client.can_rest()) {
+                if let Some(due_us) = client.session.poll_timeout() {
+                    self.deadlines.set(conn, Instant(due_us));
+                }
+                self.resting.insert(conn, client);
+            }
         }
+        self.awake.extend(self.deadlines.take_due(now).iter().filter_map(|conn| self.resting.remove_entry(conn)));
     }
 }

@@ -9,6 +9,7 @@ use crate::clients::endpoint::Endpoint;
 use crate::clients::flow::Flow;
 use crate::clients::sessionless::Sessionless;
 use crate::clients::sessions::Client;
+use crate::clients::use_sums::UseSums;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::figures::SocketDetails;
@@ -22,6 +23,10 @@ pub(crate) struct Connections {
     pub(super) inner_outputs: Vec<Output>,
     pub(super) touched: BTreeSet<ConnId>,
     pub(super) barriers: BTreeSet<ConnId>,
+    /// The endpoints with `has_entered`.
+    pub(super) entered: usize,
+    /// Those of the sessions. `sessionless` has its own.
+    pub(super) sums: UseSums,
     pub(crate) flow: Flow,
     pub(crate) audit: Audit,
     /// Present while the cluster serves no clients.

@@ -15,6 +15,7 @@ use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 
 use crate::amqp::messages::detached;
 use crate::clients::ack_timeouts::{AckTimeout, Holders};
+use crate::clients::agenda::Agenda;
 use crate::clients::forwarding::Marking;
 use crate::clients::sessions::{Channel, Client};
 use crate::clients::{Clients, Commands, Connections};
@@ -149,11 +150,11 @@ pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> 
 pub(crate) struct Consumers {
     pub(super) holders: Holders,
     by_queue: BTreeMap<QueueId, Vec<ConsumerId>>,
-    in_group: BTreeMap<GroupId, usize>,
+    in_group: BTreeMap<GroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
-    /// Consumers that must acknowledge in time.
-    pub(super) timed: BTreeSet<ConsumerId>,
+    /// Consumers that must acknowledge in time, by the earliest time at which they can be late.
+    pub(super) timed: Agenda<ConsumerId>,
 }
 
 impl Consumers {
@@ -173,7 +174,7 @@ impl Consumers {
         open.consumers.insert(number, consumer);
         self.set_timeout(&id, connections, cluster);
         self.by_queue.entry(queue).or_default().push(id);
-        *self.in_group.entry(group).or_default() += 1;
+        self.in_group.entry(group).or_default().insert(id);
         cx.metrics.consumers += 1;
         connections.takes_from(conn, channel, queue, group, cluster);
     }
@@ -507,9 +508,9 @@ impl Clients {
         }
         self.consumers.timed.remove(&id);
         self.streams.reader_cancelled(id, &mut self.connections, cx);
-        if let Some(count) = self.consumers.in_group.get_mut(&consumer.group) {
-            *count -= 1;
-            if *count == 0 {
+        if let Some(ids) = self.consumers.in_group.get_mut(&consumer.group) {
+            ids.remove(&id);
+            if ids.is_empty() {
                 self.consumers.in_group.remove(&consumer.group);
             }
         }
@@ -539,18 +540,10 @@ impl Clients {
 
     /// Ends the consumers with `x-cancel-on-ha-failover`, because their queue has a new leader.
     pub(crate) fn leader_replaced(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        if !self.consumers.consumes_from(group) {
-            return;
-        }
-        let consumers = self.connections.connected.values().flat_map(|client| {
-            let of = move |(channel, open): (&ChannelId, &Channel)| {
-                let ends = open.consumers.iter().filter(|(_, it)| it.group == group && it.ends_with_leader);
-                ends.map(|(number, _)| client.consumer_id(*channel, *number)).collect::<Vec<_>>()
-            };
-            client.channels.iter().flat_map(of).collect::<Vec<_>>()
-        });
-        for consumer in consumers.collect::<Vec<_>>() {
-            self.end_consumer(consumer, cluster, cx);
+        for id in self.consumers.in_group.get(&group).cloned().unwrap_or_default() {
+            if self.connections.consumer_mut(&id, cluster).is_some_and(|consumer| consumer.ends_with_leader) {
+                self.end_consumer(id, cluster, cx);
+            }
         }
     }
 
@@ -598,7 +591,7 @@ impl Connections {
         let (conn, channel) = place_of(id);
         let Some(client) = self.connected.get(&conn) else { return true };
         let is_open = |open: &Channel| !open.closing && client.session.takes_deliveries(channel);
-        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(is_open)
+        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(|open| is_open(open))
     }
 }
 

@@ -27,6 +27,10 @@ pub(crate) struct Endpoint {
     /// How many bytes were sent to the client. The kernel has accepted `written` of them.
     pub(super) sent: u64,
     pub(super) written: u64,
+    /// It has asked for a virtual host, and counts for the member's limit of connections.
+    pub(super) has_entered: bool,
+    /// What the sums of its user and virtual host have of it.
+    pub(super) counted_channels: Option<u64>,
     is_paused: bool,
 }
 

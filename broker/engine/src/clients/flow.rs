@@ -336,8 +336,9 @@ impl Clients {
             if self.connections.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
         self.connections.flow.crowded = self.connections.flow.waiting_bytes > enough;
         let kept = |client: &Client| client.backlog() + client.session.held_delivery_bytes() as u64;
-        let others = self.connections.sessionless.values().map(|it| it.endpoint.backlog());
-        let kept: Vec<u64> = awake.values().map(kept).chain(others).filter(|bytes| *bytes > 0).collect();
+        let others = self.connections.sessionless.backlogs();
+        let kept: Vec<u64> =
+            awake.values().map(|client| kept(client)).chain(others).filter(|bytes| *bytes > 0).collect();
         self.connections.flow.backlog_bytes = kept.iter().sum();
         self.connections.flow.counted_backlog_bytes = budgets.counted_backlog(kept);
         if self.connections.flow.over && self.connections.flow.unconfirmed_bytes <= budgets.unconfirmed_bytes / 2 {
@@ -368,8 +369,14 @@ impl Connections {
     fn close_who_waits_for_itself(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &mut Cx) {
         let own = cluster.transient_group();
         let waits = |(_, client): &(&ConnId, &Client)| client.waits_for == Some(own) && client.has_exclusive_queues;
-        let waiting: BTreeMap<SessionId, ConnId> =
-            self.connected.iter().filter(waits).map(|(conn, client)| (client.id, *conn)).collect();
+        let waiting: BTreeMap<SessionId, ConnId> = self
+            .connected
+            .awake()
+            .iter()
+            .map(|(conn, client)| (conn, &**client))
+            .filter(waits)
+            .map(|(conn, client)| (client.id, *conn))
+            .collect();
         let Some(meta) = cluster.metadata().filter(|_| !waiting.is_empty()) else { return };
         let mut unread: BTreeMap<ConnId, u64> = BTreeMap::new();
         for (queue, stats) in transient.queues().filter(|(_, stats)| stats.consumers == 0) {

@@ -119,9 +119,7 @@ impl Logins {
         }
         let most = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their room.
-        let logged_in =
-            || connections.endpoints().filter(|(conn, it)| !it.vhost.is_empty() && !conn.is_inner()).count();
-        let is_full = !conn.is_inner() && connections.len() > most && logged_in() >= most;
+        let is_full = !conn.is_inner() && connections.len() > most && connections.entered >= most;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let user = &endpoint.identity;
         let result = match cluster.metadata() {
@@ -135,6 +133,9 @@ impl Logins {
         };
         let is_impersonator = cluster.metadata().is_some_and(|meta| user.has_tag(meta, "impersonator"));
         endpoint.vhost = vhost.to_owned();
+        if !conn.is_inner() && !std::mem::replace(&mut endpoint.has_entered, true) {
+            connections.entered += 1;
+        }
         if let Some(client) = connections.connected.get_mut(&conn) {
             client.note_forwarder();
             if is_impersonator || client.moves_messages_of_others() {

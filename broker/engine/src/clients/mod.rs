@@ -9,6 +9,7 @@
 //! | `tokens` | renewal and expiry of a connection's token |
 //! | `sessions`, `held`, `in_flight` | requests and answers in order; requests that wait for fresh metadata |
 //! | `connected`, `inner` | all sessions, and those that ticks visit; the sessions of links, which have no socket |
+//! | `agenda` | the deadlines of resting sessions and of consumers |
 //! | `refused_log_ins` | the log lines about refused log-ins |
 //! | `calls`, `queue_limits` | synchronous methods: declare, bind, delete, get, consume |
 //! | `publishing`, `transactions` | routes, `basic.return`, confirms |
@@ -21,7 +22,7 @@
 //! | `forwarding` | the marks by which links between Holdfast clusters avoid duplicates |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 //! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
-//! | `use_limits` | how many connections and channels a user or a virtual host may have |
+//! | `use_limits`, `use_sums` | how many connections and channels a user or a virtual host may have, and has |
 //! | `dialects`, `mqtt` | STOMP and MQTT connections; client ids, wills and retained messages |
 //! | `audit` | the records of the audit log |
 //! | `firehose` | copies of messages, for message tracing |
@@ -34,6 +35,7 @@
 //! | `short_lived` | the limit for a connection's consumers, and its queues, exchanges and bindings that end by themselves |
 
 pub(crate) mod ack_timeouts;
+mod agenda;
 mod audit;
 pub(crate) mod busiest;
 mod calls;
@@ -76,6 +78,7 @@ mod tokens;
 pub(crate) mod traffic;
 mod transactions;
 pub(crate) mod use_limits;
+mod use_sums;
 
 pub(crate) use connections::Connections;
 use consuming::Consumers;

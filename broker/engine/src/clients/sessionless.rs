@@ -1,12 +1,13 @@
 //! Connections whose protocol does not use the AMQP session. The part that speaks the protocol gets their bytes, logs
 //! them in through [`super::Logins`], and reads [`Notice`]s. Limits, lists and closing treat them like all others.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_session::Refusal;
 
 use crate::clients::endpoint::Endpoint;
+use crate::clients::use_sums::UseSums;
 use crate::cx::Cx;
 use crate::seam::{ConnId, Output};
 
@@ -53,6 +54,9 @@ impl RawConnection {
 pub(crate) struct Sessionless {
     all: BTreeMap<ConnId, RawConnection>,
     notices: VecDeque<(ConnId, Notice)>,
+    /// Those that may have a backlog.
+    sending: BTreeSet<ConnId>,
+    pub(super) sums: UseSums,
 }
 
 impl Sessionless {
@@ -78,7 +82,14 @@ impl Sessionless {
     }
 
     pub(crate) fn get_mut(&mut self, conn: ConnId) -> Option<&mut RawConnection> {
+        self.sending.insert(conn);
         self.all.get_mut(&conn)
+    }
+
+    /// The backlogs that are not empty.
+    pub(super) fn backlogs(&mut self) -> impl Iterator<Item = u64> {
+        self.sending.retain(|conn| self.all.get(conn).is_some_and(|raw| raw.endpoint.backlog() > 0));
+        self.sending.iter().map(|conn| self.all[conn].endpoint.backlog())
     }
 
     pub(crate) fn values(&self) -> impl Iterator<Item = &RawConnection> {
@@ -96,6 +107,8 @@ impl Sessionless {
             Notice::Close(_) => raw.phase = Phase::Closing,
             _ => {}
         }
+        let channels = raw.is_open().then_some(0);
+        self.sums.count(conn, &mut raw.endpoint, channels);
         self.notices.push_back((conn, notice));
     }
 
@@ -110,7 +123,8 @@ impl Sessionless {
     }
 
     pub(super) fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
-        if self.all.remove(&conn).is_some() {
+        if let Some(mut raw) = self.all.remove(&conn) {
+            self.sums.count(conn, &mut raw.endpoint, None);
             cx.metrics.connections_closed += 1;
             self.notices.push_back((conn, Notice::Closed));
         }

@@ -98,7 +98,8 @@ pub(crate) struct Client {
     pub(crate) session: Connection,
     pub(crate) id: SessionId,
     pub(crate) endpoint: Endpoint,
-    pub(crate) channels: BTreeMap<ChannelId, Channel>,
+    /// Boxed, because a map allocates room for eleven values at once.
+    pub(crate) channels: BTreeMap<ChannelId, Box<Channel>>,
     /// Channels that failed while publishes or settlements were under way.
     pub(crate) failed: BTreeMap<ChannelId, Failed>,
 
@@ -290,7 +291,7 @@ impl Connections {
         for conn in overdue {
             self.answer_close(conn);
         }
-        self.connected.tick();
+        self.connected.tick(cx.now);
         for (conn, client) in self.connected.awake_mut() {
             if client.session.poll_timeout().is_some_and(|due| due <= now) {
                 if matches!(client.held.front(), Some(Request::Authenticate(_) | Request::OpenVhost { .. })) {
@@ -321,11 +322,15 @@ impl Clients {
     pub(crate) fn client_closed(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_session(conn, cluster, cx);
         self.hang_ups.forget(conn);
-        let Connections { connected, sessionless, audit, .. } = &mut self.connections;
+        let Connections { connected, sessionless, audit, entered, sums, .. } = &mut self.connections;
         if let Some(endpoint) =
             connected.get(&conn).map(|it| &it.endpoint).or(sessionless.get(conn).map(|it| &it.endpoint))
         {
             audit.connection_closed(endpoint, cx);
+            *entered -= usize::from(endpoint.has_entered);
+        }
+        if let Some(client) = connected.get_mut(&conn) {
+            sums.count(conn, &mut client.endpoint, None);
         }
         self.connections.sessionless.closed(conn, cx);
         let closed = self.connections.connected.remove(&conn);
@@ -370,6 +375,8 @@ impl Clients {
         self.consumers.raise_credits(conn, &mut self.connections, &mut self.commands, cluster, cx);
         self.go_on_with_gets(conn, cluster, cx);
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+        let channels = client.session.is_open().then_some(client.channels.len() as u64);
+        self.connections.sums.count(conn, &mut client.endpoint, channels);
         if client.session.has_hung_up() {
             if !client.has_pending_writes() {
                 self.client_closed(conn, cluster, cx);
@@ -419,7 +426,7 @@ impl Clients {
             Request::OpenChannel { channel } => {
                 let opened = cx.now;
                 if let Some(client) = self.connections.connected.get_mut(&conn) {
-                    client.channels.insert(channel, Channel { opened, ..Channel::default() });
+                    client.channels.insert(channel, Channel { opened, ..Channel::default() }.into());
                     cx.metrics.channels_opened += 1;
                     self.logins.count_channels(conn, &self.connections, cluster);
                 }
@@ -493,7 +500,7 @@ impl Clients {
             .filter(|(_, channel)| channel.closing && quiet(channel))
             .map(|(id, _)| *id)
             .collect();
-        let settled = client.channels.values().all(quiet);
+        let settled = client.channels.values().all(|channel| quiet(channel));
         let all_quiet = client.closing && settled && client.failed.is_empty() && client.unfinished == 0;
         for (channel, what) in ready {
             match what {

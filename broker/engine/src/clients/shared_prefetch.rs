@@ -122,7 +122,8 @@ impl Commands {
             let conn = *conn;
             client.channels.keys().map(move |channel| (conn, *channel)).collect::<Vec<_>>()
         };
-        let channels: Vec<_> = connections.connected.iter().flat_map(of_client).collect();
+        let channels: Vec<_> =
+            connections.connected.awake().iter().flat_map(|(conn, client)| of_client((conn, client))).collect();
         for (group, command) in
             channels.into_iter().flat_map(|(conn, channel)| connections.take_held(conn, channel)).collect::<Vec<_>>()
         {

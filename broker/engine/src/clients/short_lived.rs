@@ -42,7 +42,7 @@ pub(super) enum Object {
 }
 
 impl Object {
-    fn exists(&self, meta: &MetaMachine, vhost: &str, channels: &BTreeMap<ChannelId, Channel>) -> bool {
+    fn exists(&self, meta: &MetaMachine, vhost: &str, channels: &BTreeMap<ChannelId, Box<Channel>>) -> bool {
         match self {
             Object::Consumer { channel, number } => {
                 channels.get(channel).is_some_and(|open| open.consumers.contains_key(number))

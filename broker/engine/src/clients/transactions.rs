@@ -322,7 +322,7 @@ impl Commands {
 
 impl Connections {
     fn channel_mut(&mut self, conn: ConnId, channel: ChannelId) -> Option<&mut Channel> {
-        self.connected.get_mut(&conn)?.channels.get_mut(&channel)
+        self.connected.get_mut(&conn)?.channels.get_mut(&channel).map(Box::as_mut)
     }
 }
 

@@ -2,8 +2,6 @@
 //! connects or opens a channel, this member asks the others. Clients that do so at the same moment may exceed the
 //! limit.
 
-use std::collections::BTreeMap;
-
 use holdfast_session::Refusal;
 use holdfast_wire::ReplyCode;
 
@@ -18,24 +16,13 @@ fn sum(uses: &[Uses], is_meant: impl Fn(&Uses) -> bool, of: impl Fn(&Uses) -> u6
     uses.iter().filter(|uses| is_meant(uses)).map(of).sum()
 }
 
-fn is_limited(conn: ConnId, endpoint: &Endpoint) -> bool {
+pub(super) fn is_limited(conn: ConnId, endpoint: &Endpoint) -> bool {
     endpoint.peer != INTERNAL_PEER && !conn.is_inner()
 }
 
 impl Connections {
-    pub(crate) fn uses(&self) -> Vec<Uses> {
-        let mut all: BTreeMap<(&str, &str), (u64, u64)> = BTreeMap::new();
-        for (conn, endpoint) in self.open_endpoints().filter(|(conn, endpoint)| is_limited(*conn, endpoint)) {
-            let uses = all.entry((&endpoint.vhost, &endpoint.identity.name)).or_default();
-            *uses = (uses.0 + 1, uses.1 + self.connected.get(&conn).map_or(0, |it| it.channels.len() as u64));
-        }
-        let named = |((vhost, user), (connections, channels)): ((&str, &str), (u64, u64))| Uses {
-            vhost: vhost.to_owned(),
-            user: user.to_owned(),
-            connections,
-            channels,
-        };
-        all.into_iter().map(named).collect()
+    pub(crate) fn uses(&self, cluster: &Cluster) -> Vec<Uses> {
+        [&self.sums, &self.sessionless.sums].into_iter().flat_map(|sums| sums.report(cluster.metadata())).collect()
     }
 
     /// Called with the counts that were requested for a client. If the client waits for its virtual host, lets it

@@ -108,7 +108,8 @@ pub struct ConsumerReport {
     pub activity: Option<ConsumerActivity>,
 }
 
-/// How many connections and channels a user has open in a virtual host on a member.
+/// How many connections and channels a user has open in a virtual host on a member. With an empty name, it is the sum
+/// over all users or over all virtual hosts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Uses {
     pub(crate) vhost: String,

@@ -132,6 +132,10 @@ impl Connection {
         !self.slots.is_empty() || self.frames.has_frame()
     }
 
+    pub(super) fn can_rest(&self) -> bool {
+        self.login.is_done() && !self.has_work() && self.frames.buffered_bytes() == 0
+    }
+
     /// Whether a time limit may have passed.
     pub(super) fn is_due(&self, now: Instant) -> bool {
         match self.slots.front().map(|slot| &slot.state) {

@@ -53,6 +53,8 @@ pub(crate) struct Kafka {
     connections: BTreeMap<ConnId, Connection>,
     /// The connections that may be able to go on.
     touched: BTreeSet<ConnId>,
+    /// Those that ticks visit. The others have logged in, and have no request.
+    awake: BTreeSet<ConnId>,
     /// Those whose sockets are gone. They stay until their logins end, since with `acks=0` a client awaits nothing.
     hung_up: BTreeSet<ConnId>,
     shared: Shared,
@@ -65,6 +67,7 @@ impl Kafka {
     pub(crate) fn connected(&mut self, conn: ConnId, client: ListenerClient, clients: &mut Clients, cx: &mut Cx) {
         clients.connections.sessionless.connect(conn, client.peer.clone(), client.plain_port, "Kafka", cx);
         self.connections.insert(conn, Connection::new(client, cx.now));
+        self.awake.insert(conn);
     }
 
     pub(crate) fn has(&self, conn: ConnId) -> bool {
@@ -148,6 +151,7 @@ impl Kafka {
                 },
             };
             let Some(connection) = self.connections.get_mut(&conn) else { continue };
+            self.awake.insert(conn);
             let user = connection.user();
             connection.pump(notice, &mut Serving { conn, user, shared: &mut self.shared, clients, cluster, cx });
             if !connection.is_logging_in() && self.hung_up.remove(&conn) {
@@ -169,7 +173,8 @@ impl Kafka {
         self.lags.tick(cx.now);
         self.shared.sent.tick(clients, cluster, cx.now);
         self.touched.extend(self.shared.questions.tick(cluster, cx));
-        self.touched.extend(self.connections.iter().filter(|(_, it)| it.is_due(cx.now)).map(|(conn, _)| *conn));
+        self.awake.retain(|conn| self.connections.get(conn).is_some_and(|it| !it.can_rest()));
+        self.touched.extend(self.awake.iter().filter(|conn| self.connections[conn].is_due(cx.now)));
         if is_fresh(cluster, cx) || self.connections.is_empty() {
             self.fresh_at = cx.now;
         } else if cx.now.since(self.fresh_at) >= CUT_OFF_AFTER {
@@ -182,13 +187,13 @@ impl Kafka {
 
     fn close_largest_uploads(&self, clients: &mut Clients, cx: &Cx) {
         let most = cx.config.budgets.assembling_bytes;
-        let mut total: usize = self.connections.values().map(Connection::waiting_bytes).sum();
+        let mut total: usize = self.awake.iter().map(|conn| self.connections[conn].waiting_bytes()).sum();
         let mut all: Vec<_> = self.connections.iter().take_while(|_| total > most).collect();
         all.sort_by_key(|(_, connection)| connection.waiting_bytes());
         while total > most
             && let Some((conn, connection)) = all.pop()
         {
-            total -= connection.waiting_bytes();
+            total = total.saturating_sub(connection.waiting_bytes());
             let why = format!("the waiting requests of all clients exceed {} MiB: send smaller ones", most >> 20);
             clients.connections.close_client(*conn, &why, cx);
         }

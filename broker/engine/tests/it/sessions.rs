@@ -420,7 +420,9 @@ fn missed_heartbeats_close_a_client_and_requeue_its_messages() {
     silent.open_channel(&mut cluster, 1);
     silent.consume(&mut cluster, "q", "c", false);
     assert_eq!(silent.receive(&mut cluster).body, "one");
-    cluster.run(Duration::from_millis(1_500));
+    cluster.run(Duration::from_millis(400));
+    assert_eq!(cluster.member(1).awake_sessions(), 0);
+    cluster.run(Duration::from_millis(1_100));
     assert!(!silent.is_closed(&cluster));
     cluster.run(Duration::from_secs(1));
     assert!(silent.is_closed(&cluster));

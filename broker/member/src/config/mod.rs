@@ -361,7 +361,7 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            connections: 20_000,
+            connections: 30_000,
             queues: None,
             lock_wait_seconds: 60,
             shutdown_seconds: 10,

@@ -134,7 +134,8 @@ impl Clients {
                 match (clients.client_behind(from, &mut stream, &stranger).await, tls) {
                     (None, _) => {}
                     (Some(from), None) => clients.plain(stream, from, stranger).await,
-                    (Some(from), Some(acceptor)) => clients.encrypted(acceptor, stream, from, stranger).await,
+                    // Boxed, or the task of each plain connection would have room for TLS.
+                    (Some(from), Some(acceptor)) => Box::pin(clients.encrypted(acceptor, stream, from, stranger)).await,
                 }
                 clients.metrics.connections_closed.inc();
             });

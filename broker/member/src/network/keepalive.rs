@@ -11,8 +11,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use holdfast_queue::codec::Pieces;
 use tokio::io::AsyncRead;
-use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at, sleep};
+use tokio::time::{Interval, MissedTickBehavior, interval_at, sleep_until};
 
+use crate::network::beat::beat_within;
 use crate::network::framing::{FrameError, FrameReader};
 use crate::network::outgoing::Sender;
 
@@ -54,7 +55,7 @@ impl FrameSender {
 
     pub async fn keep_alive(&self) -> Infallible {
         loop {
-            sleep(EVERY).await;
+            sleep_until(beat_within(EVERY)).await;
             self.write_keepalive();
         }
     }
@@ -71,7 +72,7 @@ pub struct WatchedReader<S> {
 
 impl<S: AsyncRead + Unpin> WatchedReader<S> {
     pub fn new(stream: S) -> Self {
-        let mut checks = interval_at(Instant::now() + EVERY, EVERY);
+        let mut checks = interval_at(beat_within(EVERY), EVERY);
         checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self { stream, frames: FrameReader::default(), checks, gets_keepalives: None }
     }
@@ -115,7 +116,7 @@ mod tests {
         tokio::spawn(async move {
             far.write_all(&frame(first)).await?;
             for byte in frame(b"last") {
-                sleep(pause).await;
+                tokio::time::sleep(pause).await;
                 far.write_u8(byte).await?;
             }
             io::Result::Ok(())

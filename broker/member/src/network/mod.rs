@@ -1,6 +1,7 @@
 //! Sockets: listeners, AMQP clients, links between members, connections to other brokers and HTTP, with the limits that
 //! all of them share.
 
+mod beat;
 pub mod clients;
 pub mod descriptors;
 mod framing;

@@ -9,7 +9,9 @@
 use std::os::fd::RawFd;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep_until};
+
+use crate::network::beat::beat_within;
 
 /// Number of checks within the `patience` of [`until_unanswered`].
 const LOOKS: u32 = 8;
@@ -19,7 +21,7 @@ const LOOKS: u32 = 8;
 pub async fn until_unanswered(socket: RawFd, patience: Duration) {
     let mut since = None;
     loop {
-        sleep(patience / LOOKS).await;
+        sleep_until(beat_within(patience / LOOKS)).await;
         let now = Instant::now();
         since = match attempts(socket) {
             Some(Attempts { failed: true, last_packet }) => {

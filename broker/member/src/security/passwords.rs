@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until, timeout};
 pub use crate::security::password_turns::Door;
 use crate::security::password_turns::Turns;
 
-/// Number of users whose log-ins are remembered, and for how long after the last one.
+/// The least number of users whose log-ins are remembered, and for how long after the last one.
 const REMEMBERED: usize = 1024;
 const REMEMBERED_FOR: Duration = Duration::from_secs(300);
 /// Every refusal takes this long, which is longer than a hash. Its time then does not tell whether the user exists.
@@ -46,6 +46,7 @@ pub struct Passwords {
     checked: Arc<Mutex<HashMap<String, Checked>>>,
     /// Key for the remembered digests, so that they are useless outside this process.
     secret: [u8; 16],
+    most_remembered: usize,
 }
 
 /// The right password for a hash or, while that is not known, the last wrong one.
@@ -58,7 +59,18 @@ struct Checked {
 impl Passwords {
     /// `secret` must be random.
     pub fn new(secret: u128) -> Self {
-        Self { turns: Arc::default(), checked: Arc::default(), secret: secret.to_be_bytes() }
+        Self {
+            turns: Arc::default(),
+            checked: Arc::default(),
+            secret: secret.to_be_bytes(),
+            most_remembered: REMEMBERED,
+        }
+    }
+
+    /// Remembers a user for each of so many connections.
+    #[must_use]
+    pub fn for_connections(self, connections: usize) -> Self {
+        Self { most_remembered: connections.max(REMEMBERED), ..self }
     }
 
     /// Whether `password` matches `hash`, a PHC string. An invalid hash matches nothing, such as the empty one that
@@ -107,17 +119,14 @@ impl Passwords {
         sha.finalize().into()
     }
 
-    /// Forgets what is too old.
     fn checked(&self) -> MutexGuard<'_, HashMap<String, Checked>> {
-        let (now, mut checked) = (Instant::now(), self.checked.lock().unwrap_or_else(PoisonError::into_inner));
-        checked.retain(|_, checked| checked.until > now);
-        checked
+        self.checked.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Whether the password is right, if that is known. Once the right one is known, all others are wrong.
     fn remembers(&self, hash: &str, digest: &[u8; 32]) -> Option<bool> {
         let mut all = self.checked();
-        let checked = all.get_mut(hash)?;
+        let checked = all.get_mut(hash).filter(|checked| checked.until > Instant::now())?;
         if checked.digest != *digest {
             return checked.is_right.then_some(false);
         }
@@ -126,12 +135,14 @@ impl Passwords {
     }
 
     fn remember(&self, hash: String, digest: [u8; 32], is_right: bool) {
-        let mut all = self.checked();
+        let (now, mut all) = (Instant::now(), self.checked());
+        // This takes far less time than the hash before it.
+        all.retain(|_, checked| checked.until > now);
         if all.get(&hash).is_some_and(|checked| checked.is_right) {
             return;
         }
         all.insert(hash, Checked { digest, is_right, until: Instant::now() + REMEMBERED_FOR });
-        if all.len() > REMEMBERED {
+        if all.len() > self.most_remembered {
             let least_useful = all.iter().min_by_key(|(_, checked)| (checked.is_right, checked.until));
             if let Some(hash) = least_useful.map(|(hash, _)| hash.clone()) {
                 all.remove(&hash);

@@ -193,6 +193,10 @@ impl MetaMachine {
         self.tenants.user_limits.get(user).copied().unwrap_or_default()
     }
 
+    pub fn users_with_limits(&self) -> impl Iterator<Item = &str> {
+        self.tenants.user_limits.keys().map(String::as_str)
+    }
+
     /// The details of a virtual host; empty if none were set.
     pub fn vhost_details(&self, vhost: &str) -> VhostDetails {
         self.tenants.vhosts.get(vhost).cloned().unwrap_or_default()
