@@ -284,7 +284,9 @@ impl Clients {
     ) -> io::Result<ClosedBy> {
         let mut incoming = Reader::new(pause);
         loop {
-            broken.run_until_cancelled(incoming.until_resumed()).await;
+            if !incoming.is_resumed() {
+                broken.run_until_cancelled(incoming.until_resumed()).await;
+            }
             let Some(bytes) = incoming.read_now(reader).await? else { break };
             let count = bytes.len();
             self.inbox.clients.send(Arrival::Input(Input::ClientBytes { conn, bytes }), count).await.map_err(gone)?;

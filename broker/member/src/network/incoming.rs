@@ -18,19 +18,24 @@ pub struct Reader {
     size: usize,
     buffer: BytesMut,
     is_large: bool,
+    last_count: usize,
     /// True while the engine does not want the socket to be read.
     paused: watch::Receiver<bool>,
 }
 
 impl Reader {
     pub fn new(paused: watch::Receiver<bool>) -> Self {
-        Self { size: READ_MIN_BYTES, buffer: BytesMut::new(), is_large: false, paused }
+        Self { size: READ_MIN_BYTES, buffer: BytesMut::new(), is_large: false, last_count: 0, paused }
     }
 
     /// Waits for bytes. Returns `None` if the other side has closed the connection.
     pub async fn read_some(&mut self, socket: &mut (impl AsyncRead + Unpin)) -> io::Result<Option<Bytes>> {
         self.until_resumed().await;
         self.read_now(socket).await
+    }
+
+    pub fn is_resumed(&self) -> bool {
+        !*self.paused.borrow()
     }
 
     pub async fn until_resumed(&mut self) {
@@ -45,7 +50,8 @@ impl Reader {
         // Even a small message keeps the whole buffer that it was read into in memory. The free part of a buffer is
         // therefore filled before a new one is allocated.
         let (room, count) = loop {
-            if self.buffer.capacity() < self.size / 8 {
+            // A message like the last one should not take two reads.
+            if self.buffer.capacity() <= self.last_count.clamp(self.size / 8, self.size / 2) {
                 self.buffer.reserve(self.size);
                 self.is_large = self.buffer.capacity() > READ_MIN_BYTES;
             }
@@ -55,6 +61,7 @@ impl Reader {
                 Err(_) => (self.buffer, self.size) = (BytesMut::new(), READ_MIN_BYTES),
             }
         };
+        self.last_count = count;
         self.size = if count == room { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, READ_MAX_BYTES);
         Ok((count > 0).then(|| self.buffer.split().freeze()))
     }
