@@ -411,7 +411,7 @@ drill: ## the fault list against real processes (as root): all, or FAULT=n, RUNS
 	  --dynamic target/debug/holdfast-broker --runs $(RUNS) $(if $(MESSAGES),--messages $(MESSAGES)) $(if $(filter list,$(FAULT)),--list,$(FAULT))
 
 # `make bench-SUITE PARTS=PART` is an alias of `make bench PARTS=SUITE.PART`.
-BENCH_ALIASES := $(addprefix bench-,peers streams queues features archive links restart memory)
+BENCH_ALIASES := $(addprefix bench-,peers streams queues scale features archive links restart memory)
 BENCH_PATH := benches:benches/modules:tests/links:tests/compat
 BENCH_PARTS = $(or $(PARTS),load)
 $(BENCH_ALIASES): BENCH_PARTS = $(or $(addprefix $(@:bench-%=%).,$(PARTS)),$(@:bench-%=%))
