@@ -24,7 +24,7 @@ const SHAPES: [(&str, Shape, u64); 8] = [
     ("batched", Shape::BATCHED, 200_000),
     (
         "tiny",
-        Shape { body_bytes: 12, batch: 300, unconfirmed: 3000, prefetch: 5000, ack_every: 1000, gateway: 0 },
+        Shape { body_bytes: 12, batch: 300, unconfirmed: 3000, prefetch: 5000, ack_every: 1000, ..Shape::BATCHED },
         300_000,
     ),
     ("large", Shape::LARGE, 5_000),

@@ -238,6 +238,7 @@ impl Member {
             any |= self.safekeeping.archive.flush(&mut self.cluster, &mut self.cx);
             any |= self.cluster.release_visible(&mut self.cx);
             any |= self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
+            any |= self.leaders.attach_proven(&mut self.cluster, &mut self.cx);
             any |= self.leaders.release_copied(&mut self.cluster, &mut self.cx);
             self.cluster.report_applied(&mut self.cx);
             any |= self.leaders.tell_stream_ends(&mut self.cluster, &mut self.cx);

@@ -2,6 +2,7 @@
 
 use holdfast_queue::ids::{BootId, ConsumerId, GroupId, MemberId, QueueId};
 use holdfast_queue::queue::{Delivery, Outstanding, QueueEffect};
+use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
@@ -15,6 +16,16 @@ use crate::leaders::reads::Asked;
 /// The first delivery is always sent.
 const OUTSTANDING_LIMIT: usize = 256;
 const OUTSTANDING_BYTES: usize = MAX_BATCH_BYTES;
+/// How long an attach waits for the leader's lease. The gateway asks again soon after.
+const PROVEN_WITHIN: Duration = Duration::from_millis(250);
+
+/// An attach that waits until the leader has heard a majority, usually because it has just woken the group.
+pub(super) struct UnprovenAttach {
+    group: GroupId,
+    boot: BootId,
+    from: MemberId,
+    until: Instant,
+}
 
 impl Cluster {
     /// Answers a gateway that has asked the wrong member about a group. The replica here may already know the new
@@ -46,7 +57,7 @@ impl Leaders {
         }
         let now = cx.now;
         if !cluster.host.as_ref().is_some_and(|host| host.may_emit(group, now)) {
-            return; // The gateway asks again. By then, this leader has heard a majority, or there is another leader.
+            return self.unproven.push(UnprovenAttach { group, boot, from, until: now + PROVEN_WITHIN });
         }
         if group == GroupId::META {
             cluster.owe_metadata(boot, cx);
@@ -54,6 +65,15 @@ impl Leaders {
             self.owe(group, boot, cluster, cx);
         }
         cluster.send_or_take(from, PeerMessage::Attached { group, term }, cx);
+    }
+
+    /// Handles the attaches whose groups have a lease now. Returns true if there were any.
+    pub(crate) fn attach_proven(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        let Some(host) = cluster.host.as_ref().filter(|_| !self.unproven.is_empty()) else { return false };
+        self.unproven.retain(|attach| cx.now < attach.until);
+        let proven: Vec<_> = self.unproven.extract_if(.., |attach| host.may_emit(attach.group, cx.now)).collect();
+        proven.iter().for_each(|it| self.attach(it.group, it.boot, it.from, cluster, cx));
+        !proven.is_empty()
     }
 
     pub(super) fn owe(&mut self, group: GroupId, boot: BootId, cluster: &mut Cluster, cx: &mut Cx) {

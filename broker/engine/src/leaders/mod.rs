@@ -4,7 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
-//! | `waits` | entries that wait for more commands |
+//! | `waits`, `scatter` | entries that wait for more commands |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
@@ -39,6 +39,7 @@ mod pushed;
 mod queues;
 pub(crate) mod reads;
 mod retained;
+mod scatter;
 mod stamps;
 mod stream_ends;
 mod streams;
@@ -68,6 +69,7 @@ use waits::Waits;
 pub(crate) struct Leaders {
     leaderships: Leaderships,
     waits: Waits,
+    unproven: Vec<gateways::UnprovenAttach>,
     copies: Copies,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,

@@ -8,11 +8,14 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::leaders::collected::Kinds;
+use crate::leaders::scatter::Scatter;
 
 /// No entry waits longer. A synchronous reply waits for the acknowledgements before it, and may be late by this much.
 const LONGEST: Duration = Duration::from_millis(2);
 /// An entry waits for further publishes only if it or the last one has this many.
 const MANY: u32 = 32;
+/// A group that has applied nothing for this long has no publisher that only waited for its confirm.
+const QUIET: Duration = Duration::from_millis(10);
 
 /// What a group's next entry waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,6 +28,8 @@ pub(super) enum Wait {
     /// More commands are expected until this time: many publishes, or the next command of a publisher or a consumer
     /// whom the last entry has answered. If they came just after this entry, they would have to wait for a whole write.
     ForMore(Instant),
+    /// A few publishes for a quiet group. While there are many such groups, they share a write; see [`Scatter`].
+    ForOtherQueues,
 }
 
 /// What decides whether an entry waits.
@@ -56,6 +61,8 @@ impl Situation {
             Wait::ForCompany
         } else if self.has_ready && lacks_a_side && now < other_side {
             Wait::ForMore(other_side)
+        } else if (1..MANY).contains(&next.publishes) && now.since(self.applied_at) >= QUIET && next_publish.is_none() {
+            Wait::ForOtherQueues
         } else {
             next_publish.map_or(Wait::Nothing, Wait::ForMore)
         }
@@ -69,6 +76,7 @@ pub(super) struct Waits {
     /// All that wait are proposed at this time at the latest.
     limit: Option<Instant>,
     until: Option<Instant>,
+    scatter: Scatter,
 }
 
 impl Waits {
@@ -78,9 +86,17 @@ impl Waits {
 
     /// Adds groups with new commands, and returns those whose entry is to be proposed now, in ascending order.
     pub(super) fn due(&mut self, new: Vec<GroupId>, now: Instant, wait_of: impl Fn(GroupId) -> Wait) -> Vec<GroupId> {
+        if new.iter().any(|group| wait_of(*group) == Wait::ForOtherQueues) {
+            self.scatter.arrived(now);
+        }
         self.groups.extend(new);
+        let gathers = self.scatter.is_gathered() && self.groups.len() < MANY as usize;
+        let is_urgent = |wait| wait == Wait::Nothing || (wait == Wait::ForOtherQueues && !gathers);
         let limit = self.limit.unwrap_or(now + LONGEST);
-        let has_company = self.groups.iter().any(|group| wait_of(*group) == Wait::Nothing);
+        let has_company = self.groups.iter().any(|group| is_urgent(wait_of(*group)));
+        if has_company || limit <= now {
+            self.scatter.proposed();
+        }
         let mut until = limit;
         let is_due = |group: &GroupId| match wait_of(*group) {
             _ if limit <= now => true,
@@ -89,7 +105,7 @@ impl Waits {
                 until = until.min(expected);
                 false
             }
-            Wait::Nothing | Wait::ForCompany | Wait::ForMore(_) => has_company,
+            Wait::Nothing | Wait::ForCompany | Wait::ForMore(_) | Wait::ForOtherQueues => has_company,
         };
         let due = self.groups.extract_if(.., is_due).collect();
         (self.limit, self.until) = (!self.groups.is_empty()).then_some((limit, until)).unzip();
@@ -131,6 +147,7 @@ mod tests {
             ("1", "a", false, 5, Wait::ForCompany),
             ("1", "ao", false, 5, Wait::Nothing),
             ("a1", "1", false, 5, Wait::Nothing),
+            ("a", "1", false, 10_000, Wait::ForOtherQueues),
             ("a", "a", true, 5, Wait::Nothing),
             ("1", "1", true, 5, Wait::Nothing),
             ("1", "a", true, 5, other_side),

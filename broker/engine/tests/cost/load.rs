@@ -1,4 +1,4 @@
-//! A publisher that waits for confirms and a consumer that acknowledges, on one durable queue that member 0 leads.
+//! A publisher that waits for confirms and a consumer that acknowledges, on durable queues. Member 0 leads the first.
 
 use bytes::{Bytes, BytesMut};
 use holdfast_engine::{ConnId, Input};
@@ -24,20 +24,34 @@ pub struct Shape {
     pub ack_every: u64,
     /// The member of both clients.
     pub gateway: usize,
+    /// They get the batches in turn.
+    pub queues: usize,
+    /// The steps of 250 µs from one batch to the next, at least.
+    pub steps: u64,
 }
 
 impl Shape {
     /// As PerfTest with `-s 1024 -c 1000 -q 2000 -A 500`.
-    pub const BATCHED: Shape =
-        Shape { body_bytes: 1024, batch: 100, unconfirmed: 1000, prefetch: 2000, ack_every: 500, gateway: 0 };
+    pub const BATCHED: Shape = Shape {
+        body_bytes: 1024,
+        batch: 100,
+        unconfirmed: 1000,
+        prefetch: 2000,
+        ack_every: 500,
+        gateway: 0,
+        queues: 1,
+        steps: 1,
+    };
     /// Each message has rounds and entries of its own, as at a low rate.
     pub const SINGLE: Shape = Shape { batch: 1, unconfirmed: 1, prefetch: 200, ack_every: 1, ..Shape::BATCHED };
     /// As PerfTest with `-s 65536 -c 100 -q 100 -A 20`.
     pub const LARGE: Shape =
-        Shape { body_bytes: 64 << 10, batch: 10, unconfirmed: 100, prefetch: 100, ack_every: 20, gateway: 0 };
+        Shape { body_bytes: 64 << 10, batch: 10, unconfirmed: 100, prefetch: 100, ack_every: 20, ..Shape::BATCHED };
+    /// 2,000 messages a second, each to another queue than the last.
+    pub const MANY_QUEUES: Shape = Shape { queues: 50, steps: 2, unconfirmed: 100, prefetch: 10, ..Shape::SINGLE };
 }
 
-struct Client {
+pub struct Client {
     conn: ConnId,
     at: usize,
     decoder: FrameDecoder,
@@ -46,7 +60,7 @@ struct Client {
 }
 
 impl Client {
-    fn logged_in(trio: &mut Trio, conn: ConnId, at: usize) -> Client {
+    pub fn logged_in(trio: &mut Trio, conn: ConnId, at: usize) -> Client {
         let mut client = Client { conn, at, decoder: FrameDecoder::new(), last_tag: 0 };
         trio.input(at, Input::ClientConnected { conn, peer: "client".into(), tls_subject: None, plain_port: true });
         client.send(trio, &holdfast_wire::PROTOCOL_HEADER);
@@ -65,7 +79,11 @@ impl Client {
     }
 
     fn call(&mut self, trio: &mut Trio, channel: u16, method: Method) {
-        self.send(trio, &method.to_frame(channel));
+        self.call_all(trio, channel, [method]);
+    }
+
+    fn call_all(&mut self, trio: &mut Trio, channel: u16, methods: impl IntoIterator<Item = Method>) {
+        methods.into_iter().for_each(|method| self.send(trio, &method.to_frame(channel)));
         trio.pass(Duration::from_millis(300));
         self.read(trio);
     }
@@ -75,7 +93,7 @@ impl Client {
         while let Some(frame) = self.decoder.next_frame(FRAME_MAX).expect("whole frames") {
             match (frame.kind == FrameKind::Method).then(|| Method::decode(frame.payload).expect("a method")) {
                 Some(Method::BasicAck { delivery_tag, .. } | Method::BasicDeliver { delivery_tag, .. }) => {
-                    self.last_tag = delivery_tag;
+                    self.last_tag = self.last_tag.max(delivery_tag);
                 }
                 Some(
                     bad @ (Method::BasicNack { .. } | Method::ChannelClose { .. } | Method::ConnectionClose { .. }),
@@ -93,8 +111,8 @@ pub struct Load {
     shape: Shape,
     publisher: Client,
     consumer: Client,
-    /// The frames of one batch.
-    frames: Vec<u8>,
+    /// The frames of one batch for each queue.
+    frames: Vec<Vec<u8>>,
     published: u64,
     acknowledged: u64,
 }
@@ -102,8 +120,8 @@ pub struct Load {
 impl Load {
     pub fn new(shape: Shape) -> Load {
         let mut trio = Trio::ready();
-        let queue = ShortStr::from_static("measured");
-        let declare = Method::QueueDeclare {
+        let queues: Vec<_> = (0..shape.queues).map(|number| ShortStr::truncated(&format!("queue-{number}"))).collect();
+        let declare = |queue: &ShortStr| Method::QueueDeclare {
             queue: queue.clone(),
             passive: false,
             durable: true,
@@ -112,12 +130,16 @@ impl Load {
             no_wait: false,
             arguments: FieldTable::from_entries([("x-queue-type", FieldValue::text("quorum"))]).expect("a short name"),
         };
-        let (exchange, routing_key, arguments) =
-            (ShortStr::from_static(EXCHANGE), queue.clone(), FieldTable::default());
-        let bind = Method::QueueBind { queue: queue.clone(), exchange, routing_key, no_wait: false, arguments };
+        let bind = |queue: &ShortStr| Method::QueueBind {
+            queue: queue.clone(),
+            exchange: ShortStr::from_static(EXCHANGE),
+            routing_key: queue.clone(),
+            no_wait: false,
+            arguments: FieldTable::default(),
+        };
         let mut founder = Client::logged_in(&mut trio, ConnId(1), 0);
-        founder.call(&mut trio, 1, declare);
-        founder.call(&mut trio, 1, bind);
+        founder.call_all(&mut trio, 1, queues.iter().map(declare));
+        founder.call_all(&mut trio, 1, queues.iter().map(bind));
         assert!(trio.members[0].host().is_some_and(|host| host.is_leading(GroupId(1))));
         let mut publisher = Client::logged_in(&mut trio, ConnId(2), shape.gateway);
         publisher.call(&mut trio, 1, Method::ConfirmSelect { no_wait: false });
@@ -127,7 +149,7 @@ impl Load {
             1,
             Method::BasicQos { prefetch_size: 0, prefetch_count: shape.prefetch, global: false },
         );
-        let consume = Method::BasicConsume {
+        let consume = |queue: &ShortStr| Method::BasicConsume {
             queue: queue.clone(),
             consumer_tag: ShortStr::EMPTY,
             no_local: false,
@@ -136,8 +158,9 @@ impl Load {
             no_wait: false,
             arguments: FieldTable::default(),
         };
-        consumer.call(&mut trio, 1, consume);
-        let frames = message(queue, shape.body_bytes).repeat(shape.batch as usize);
+        consumer.call_all(&mut trio, 1, queues.iter().map(consume));
+        let frames =
+            queues.into_iter().map(|queue| message(queue, shape.body_bytes).repeat(shape.batch as usize)).collect();
         Load { trio, shape, publisher, consumer, frames, published: 0, acknowledged: 0 }
     }
 
@@ -145,12 +168,13 @@ impl Load {
     pub fn run(&mut self, messages: u64, gauge: Gauge<'_>) {
         let Load { trio, shape, publisher, consumer, .. } = self;
         let goal = self.published + messages;
-        for _ in 0..100 * messages + 1000 {
+        for step in 0..100 * messages + 1000 {
             if publisher.last_tag.min(consumer.last_tag) >= goal {
                 return;
             }
-            if self.published < goal && self.published + shape.batch <= publisher.last_tag + shape.unconfirmed {
-                publisher.send(trio, &self.frames);
+            let is_due = step % shape.steps == 0 && self.published < goal;
+            if is_due && self.published + shape.batch <= publisher.last_tag + shape.unconfirmed {
+                publisher.send(trio, &self.frames[(self.published / shape.batch) as usize % shape.queues]);
                 self.published += shape.batch;
             }
             trio.step(Duration::from_micros(250), gauge);

@@ -6,8 +6,9 @@
 mod load;
 mod trio;
 
+use holdfast_engine::ConnId;
 use holdfast_queue::time::Duration;
-use load::{Load, Shape};
+use load::{Client, Load, Shape};
 
 /// For one message, on the queue's leader and on the two other members.
 #[derive(Debug)]
@@ -20,6 +21,7 @@ const BATCHED: Cost = Cost { allocations: [0.81, 0.44, 0.44], bytes: [4383.9, 94
 const SINGLE: Cost = Cost { allocations: [65.56, 35.29, 35.29], bytes: [18976.4, 8414.7, 8414.2] };
 const LARGE: Cost = Cost { allocations: [11.64, 5.01, 5.01], bytes: [101087.1, 1392.9, 1408.2] };
 const LARGE_APART: Cost = Cost { allocations: [8.18, 10.13, 5.01], bytes: [67611.6, 100701.5, 1408.2] };
+const MANY_QUEUES: Cost = Cost { allocations: [80.83, 47.82, 47.81], bytes: [27729.4, 12300.9, 12300.7] };
 
 fn check(name: &str, recorded: &Cost, shape: Shape, messages: u64) {
     let mut load = Load::new(shape);
@@ -49,6 +51,43 @@ fn messages_in_batches_cost_what_was_recorded() {
 #[test]
 fn single_messages_cost_what_was_recorded() {
     check("SINGLE", &SINGLE, Shape::SINGLE, 1_000);
+}
+
+#[test]
+fn messages_to_many_queues_cost_what_was_recorded() {
+    check("MANY_QUEUES", &MANY_QUEUES, Shape::MANY_QUEUES, 1_000);
+}
+
+#[test]
+fn quiet_queues_share_writes_unless_their_publisher_awaits_each_confirm() {
+    let per_message = |shape| {
+        let mut load = Load::new(shape);
+        load.run(600, &mut |_, round| round());
+        let (writes, began) = (load.trio.writes, load.trio.now);
+        load.run(400, &mut |_, round| round());
+        ((load.trio.writes - writes) as f64 / 400.0, load.trio.now.since(began) / 400)
+    };
+    let (writes, _) = per_message(Shape::MANY_QUEUES);
+    let (alone, time) = per_message(Shape { unconfirmed: 1, steps: 1, ..Shape::MANY_QUEUES });
+    println!("{writes} writes for a message; one at a time, {alone} writes and {time:?}");
+    assert!(writes < alone / 2.0 && time < Duration::from_millis(2));
+}
+
+/// Regression: each took over half a second, because the leader dropped the attach that woke the group.
+#[test]
+fn consumers_of_quiesced_queues_subscribe_at_once() {
+    let load = Load::new(Shape::MANY_QUEUES);
+    let counters = load.trio.members[0].counters();
+    assert_eq!((counters.consumers, counters.resent), (Shape::MANY_QUEUES.queues as u64, 0));
+}
+
+#[test]
+fn idle_sessions_are_small_and_no_tick_visits_them() {
+    let mut trio = trio::Trio::ready();
+    let counted =
+        allocation_counter::measure(|| (0..50).for_each(|conn| drop(Client::logged_in(&mut trio, ConnId(conn), 0))));
+    assert!(counted.bytes_current / 50 < 5 << 10, "{counted:?}");
+    assert_eq!(trio.members[0].awake_sessions(), 0);
 }
 
 #[test]

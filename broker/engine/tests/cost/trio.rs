@@ -27,10 +27,12 @@ impl EntryReader for NoDisk {
 
 pub struct Trio {
     pub members: [Member; 3],
-    now: Instant,
+    pub now: Instant,
     inputs: [Vec<Input>; 3],
     outputs: Vec<Output>,
     records: u32,
+    /// The batches of all journals.
+    pub writes: u64,
     /// For each client, how many bytes it has got, and those that it has not read yet.
     clients: BTreeMap<ConnId, (u64, Vec<Bytes>)>,
 }
@@ -52,7 +54,7 @@ impl Trio {
             Member::new(config, start).expect("a blank disk")
         };
         let (members, inputs, clients) = ([0, 1, 2].map(member), Default::default(), BTreeMap::new());
-        let mut trio = Trio { members, now, inputs, outputs: Vec::with_capacity(4096), records: 0, clients };
+        let mut trio = Trio { members, now, inputs, outputs: Vec::with_capacity(4096), records: 0, writes: 0, clients };
         let expected = |at: u8| ExpectedMember { name: format!("m{at}"), address: at.to_string(), zone: String::new() };
         trio.pass(Duration::from_millis(100));
         trio.admin(AdminAction::Bootstrap {
@@ -155,6 +157,7 @@ impl Trio {
 
     fn write(&mut self, at: usize, batch: Batch) {
         let mut written = Written { batch: batch.id, ..Written::default() };
+        self.writes += 1;
         let mut upkeep = Upkeep::default();
         for op in batch.ops {
             match op {
