@@ -17,8 +17,11 @@ def on_config(config: dict[str, Any]) -> None:
         config["nav"].append({section.splitlines()[0]: [{title: page} for title, page in LINK.findall(section)]})
 
 
-def on_page_markdown(markdown: str, **_: object) -> str:
+def on_page_markdown(markdown: str, page: Any, **_: object) -> str:
     """Replaces links to source files and directories, which the site does not have, with their paths."""
+    # In search results, the users' pages come first.
+    if page.parent and page.parent.title == "Contribute":
+        page.meta["search"] = {"boost": 0.1}
 
     def replace(link: re.Match[str]) -> str:
         target = (DOCS / link[2]).resolve()
