@@ -26,7 +26,7 @@ impl Identity {
             _ => {
                 let tags = scopes.as_ref().map(|scopes| scopes.tags().to_vec()).unwrap_or_default();
                 let rights = scopes.map_or(Rights::Stored, |scopes| Rights::Scopes(scopes.into()));
-                return Ok(Self { name: name.to_owned(), source, tags, expires_ms: None, rights });
+                return Ok(Self { name: name.to_owned(), source, tags, rights, ..Self::default() });
             }
         };
         Err(format!("the name {} {problem}", excerpt(&name.into())))

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use holdfast_queue::meta::{CANARY_VHOST, ExchangeKind, MetaMachine, Permission};
+use holdfast_queue::meta::{CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission};
 
 use crate::Scopes;
 
@@ -16,6 +16,8 @@ pub struct Identity {
     /// When its connections are closed, in milliseconds since 1970.
     pub expires_ms: Option<u64>,
     pub rights: Rights,
+    /// Only MQTT clients have one.
+    pub client_id: Option<Arc<ClientIdInKeys>>,
 }
 
 /// Who vouches for an identity.
@@ -75,7 +77,7 @@ pub enum Rights {
 
 impl Identity {
     pub fn stored(name: &str, tags: &[String]) -> Self {
-        Self { name: name.into(), source: Source::Stored, tags: tags.into(), expires_ms: None, rights: Rights::Stored }
+        Self { name: name.into(), source: Source::Stored, tags: tags.into(), rights: Rights::Stored, ..Self::default() }
     }
 
     pub fn admin_certificate() -> Self {
@@ -142,7 +144,9 @@ impl Identity {
     ) -> bool {
         match &self.rights {
             Rights::None => false,
-            Rights::Stored => meta.may_use_topic(&self.name, vhost, permission, exchange, key),
+            Rights::Stored => {
+                meta.may_use_topic(&self.name, vhost, permission, exchange, key, self.client_id.as_deref())
+            }
             Rights::OneQueue { queue, .. } => key == queue.as_bytes(),
             Rights::Scopes(scopes) => {
                 // A missing exchange is reported as such.

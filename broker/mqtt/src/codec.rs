@@ -8,6 +8,7 @@ use rmqtt_codec::v3;
 use rmqtt_codec::v5::{self, ConnectAckReason, Packet, PublishAck, PublishAck2, QoS, SubscriptionOptions};
 use tokio_util::codec::{Decoder, Encoder};
 
+use crate::fixups::{fix_connect, fix_message};
 use crate::reason::{Fault, Reason};
 
 /// The limit for all packets but `PUBLISH`. A token and a will fit.
@@ -23,7 +24,7 @@ pub(crate) struct Codec {
 }
 
 /// A variable byte integer and its size, or `None` if it is incomplete.
-fn varint(bytes: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
+pub(crate) fn varint(bytes: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
     match bytes.iter().take(4).position(|byte| byte & 0x80 == 0) {
         Some(last) => {
             Ok(Some((bytes[..=last].iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)), last + 1)))
@@ -34,7 +35,7 @@ fn varint(bytes: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
 }
 
 /// What follows a string at the start of `bytes`.
-fn after_string(bytes: &[u8]) -> &[u8] {
+pub(crate) fn after_string(bytes: &[u8]) -> &[u8] {
     bytes
         .split_first_chunk()
         .and_then(|(length, rest)| rest.get(usize::from(u16::from_be_bytes(*length))..))
@@ -57,17 +58,22 @@ impl Codec {
         if length as u64 > most {
             return Err(Reason::TooLarge.because(format!("a packet has {length} bytes, and the limit is {most}")));
         }
-        let Some(content) = input[1 + length_bytes..].get(..length) else { return Ok(None) };
+        let Some(content) = input[1 + length_bytes..].get_mut(..length) else { return Ok(None) };
         if kind == CONNECT {
             self.level = after_string(content).first().copied().unwrap_or_default();
             if !(3..=5).contains(&self.level) {
                 return Err(Reason::UnsupportedVersion.because("the supported versions are 3.1, 3.1.1 and 5"));
+            }
+            if self.is_v5() {
+                fix_connect(content);
             }
         } else if kind == PUBLISH && self.is_v5() {
             let properties = after_string(content).get(if first & QOS_BITS == 0 { 0 } else { 2 }..).unwrap_or_default();
             if varint(properties)?.is_some_and(|(bytes, _)| bytes > MOST_HEADER_BYTES) {
                 return Err(crate::message::large_properties());
             }
+            let at = length - properties.len();
+            fix_message(&mut content[at..]);
         }
         let mut whole = input.split_to(1 + length_bytes + length);
         let decoded = match self.is_v5() {
@@ -179,4 +185,39 @@ fn to_v3(packet: Packet) -> Option<v3::Packet> {
         Packet::PingResponse => v3::Packet::PingResponse,
         _ => return None,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_damaged_packet_causes_a_panic() {
+        let packets: [(u8, u8, &[u8]); 12] = [
+            (0, 0x10, b"\0\x04MQTT\x05\xc4\0\0\x03\x21\0\x05\0\0\x07\x01\x01\x02\0\0\0\0\0\x01w\0\x01x\0\x01u\0\x01p"),
+            (0, 0x10, b"\0\x04MQTT\x04\xc6\0\0\0\x01c\0\x01w\0\x01x\0\x01u\0\x01p"),
+            (0, 0x10, b"\0\x06MQIsdp\x03\x02\0\0\0\x01c"),
+            (4, 0x32, b"\0\x01t\0\x01x"),
+            (4, 0x82, b"\0\x01\0\x01t\x01"),
+            (4, 0xa2, b"\0\x01\0\x01t"),
+            (5, 0x35, b"\0\x01t\0\x02\x0f\x23\0\x01\x26\0\x01a\0\x01b\x02\0\0\0\0x"),
+            (5, 0x50, b"\0\x01\x80\x04\x1f\0\x01r"),
+            (5, 0x82, b"\0\x01\x02\x0b\x01\0\x03t/#\x02"),
+            (5, 0xa2, b"\0\x03\0\0\x03t/#"),
+            (5, 0xe0, b"\x04\x05\x11\0\0\0\x01"),
+            (5, 0xf0, b"\x18\x04\x15\0\x01m"),
+        ];
+        for (level, first, content) in packets {
+            let decode = |bytes: &[u8]| Codec { level }.decode(&mut bytes.into(), 1 << 20);
+            let cut = |length: usize| [&[first, length as u8], &content[..length]].concat();
+            assert!(matches!(decode(&cut(content.len())), Ok(Some(_))), "{content:?}");
+            for short in (0..=content.len()).map(cut) {
+                for (at, byte) in (0..short.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                    let mut damaged = short.clone();
+                    damaged[at] = byte;
+                    let _ = decode(&damaged);
+                }
+            }
+        }
+    }
 }

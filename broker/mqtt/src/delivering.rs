@@ -146,8 +146,8 @@ impl Mqtt {
             && let Some((source, message)) = self.deliveries.next_message(session)
         {
             self.deliveries.bytes -= message.size_bytes();
-            let sent =
-                from_message(message, self.wall_ms(session)).and_then(|stored| self.send(stored, source, id, session));
+            let sent = from_message(message, self.codec.is_v5(), self.wall_ms(session))
+                .and_then(|stored| self.send(stored, source, id, session));
             if sent.is_none_or(|qos| qos == QoS::AtMostOnce) {
                 settle(source, session);
             }

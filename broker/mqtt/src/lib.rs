@@ -3,7 +3,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `codec`, `reason` | packets of all versions as those of version 5; reason codes |
+//! | `codec`, `fixups`, `reason` | packets of all versions as those of version 5; reason codes |
 //! | `topic`, `message` | topics as routing keys; `PUBLISH` as a stored message |
 //! | `connection`, `login` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
 //! | `publishing` | messages from the client |
@@ -13,6 +13,7 @@
 mod codec;
 mod connection;
 mod delivering;
+mod fixups;
 mod gate;
 mod login;
 mod message;
@@ -22,3 +23,4 @@ mod subscriptions;
 mod topic;
 
 pub use connection::Mqtt;
+pub use topic::swap;

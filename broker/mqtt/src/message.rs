@@ -49,7 +49,7 @@ pub(crate) fn to_message(publish: Publish, sender: Option<i64>, now_ms: Option<u
     let correlation_id = given.correlation_data.as_ref().and_then(short);
     let ttl_ms = given.message_expiry_interval.map(|seconds| u64::from(seconds.get().min(MOST_EXPIRY_S)) * 1000);
     let own = [
-        (QOS, Some(FieldValue::I8(publish.qos as i8))),
+        (QOS, (publish.qos != QoS::AtLeastOnce).then_some(FieldValue::I8(publish.qos as i8))),
         (RETAIN, publish.retain.then_some(FieldValue::Bool(true))),
         (IS_UTF8, given.is_utf8_payload.then_some(FieldValue::Bool(true))),
         (SENDER, sender.map(FieldValue::I64)),
@@ -63,7 +63,7 @@ pub(crate) fn to_message(publish: Publish, sender: Option<i64>, now_ms: Option<u
     let properties = BasicProperties {
         content_type,
         correlation_id,
-        headers: FieldTable::from_entries(headers).ok(),
+        headers: FieldTable::from_entries(headers).ok().filter(|headers| !headers.is_empty()),
         delivery_mode: Some(if publish.qos == QoS::AtMostOnce { 1 } else { 2 }),
         expiration: ttl_ms.map(|ttl_ms| ShortStr::truncated(&ttl_ms.to_string())),
         ..BasicProperties::default()
@@ -76,13 +76,15 @@ pub(crate) fn to_message(publish: Publish, sender: Option<i64>, now_ms: Option<u
     Ok(Message { exchange: ShortStr::from_static(EXCHANGE), routing_key, properties, body: publish.payload })
 }
 
+/// Such a header is no user property.
+fn is_reserved(name: &str) -> bool {
+    name.starts_with("x-mqtt-")
+        || name.starts_with("x-holdfast-")
+        || ["CC", "BCC", "x-delivery-count", RESPONSE_TOPIC, CORRELATION].contains(&name)
+}
+
 fn headers_of(properties: &UserProperties) -> Vec<(&str, FieldValue)> {
     let mut taken = BTreeSet::new();
-    let is_reserved = |name: &str| {
-        name.starts_with("x-mqtt-")
-            || name.starts_with("x-holdfast-")
-            || ["CC", "BCC", RESPONSE_TOPIC, CORRELATION].contains(&name)
-    };
     let all = properties.iter().map(|(name, value)| (&**name, FieldValue::text(value)));
     let mut headers: Vec<_> =
         all.filter(|(name, _)| name.len() <= 255 && !is_reserved(name) && taken.insert(*name)).collect();
@@ -94,28 +96,30 @@ fn headers_of(properties: &UserProperties) -> Vec<(&str, FieldValue)> {
 }
 
 /// `None` if the routing key is no topic. Any publisher can set any header, so all are checked.
-pub(crate) fn from_message(message: Message, now_ms: u64) -> Option<Stored> {
+pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64) -> Option<Stored> {
     let topic = Some(swap(message.routing_key.as_text()?)).filter(|topic| is_topic(topic))?;
     let view = message.properties.view().unwrap_or_default();
     let headers = view.headers.unwrap_or_default();
     let (text, number) = (|name| headers.get(name)?.to_plain_text(), |name| headers.get(name)?.as_i64());
     let is_set = |name| headers.get(name) == Some(FieldValue::Bool(true));
-    let left_ms = number(EXPIRES_AT).map(|at_ms| at_ms.cast_unsigned().saturating_sub(now_ms));
-    let left_ms: Option<u64> = view.expiration.and_then(|ttl_ms| left_ms.or(ttl_ms.as_str().parse().ok()));
-    let content_type = text(CONTENT_TYPE).or(view.content_type.map(|text| text.to_string()));
-    let properties = PublishProperties {
-        correlation_data: match headers.get(CORRELATION) {
-            Some(FieldValue::LongStr(data)) if data.len() <= usize::from(u16::MAX) => Some(data),
-            _ => view.correlation_id.map(ShortStr::into_bytes),
-        },
-        message_expiry_interval: left_ms
-            .and_then(|ms| NonZeroU32::new(ms.div_ceil(1000).clamp(1, MOST_EXPIRY_S.into()) as u32)),
-        content_type: content_type.filter(|text| is_clean(text)).map(Into::into),
-        user_properties: user_properties_of(&headers),
-        is_utf8_payload: is_set(IS_UTF8),
-        response_topic: text(RESPONSE_TOPIC).map(|key| swap(&key)).filter(|topic| is_topic(topic)).map(Into::into),
-        ..PublishProperties::default()
-    };
+    let properties = with_properties.then(|| {
+        let left_ms = number(EXPIRES_AT).map(|at_ms| at_ms.cast_unsigned().saturating_sub(now_ms));
+        let left_ms: Option<u64> = view.expiration.and_then(|ttl_ms| left_ms.or(ttl_ms.as_str().parse().ok()));
+        let content_type = text(CONTENT_TYPE).or(view.content_type.map(|text| text.to_string()));
+        PublishProperties {
+            correlation_data: match headers.get(CORRELATION) {
+                Some(FieldValue::LongStr(data)) if data.len() <= usize::from(u16::MAX) => Some(data),
+                _ => view.correlation_id.map(ShortStr::into_bytes),
+            },
+            message_expiry_interval: left_ms
+                .and_then(|ms| NonZeroU32::new(ms.div_ceil(1000).clamp(1, MOST_EXPIRY_S.into()) as u32)),
+            content_type: content_type.filter(|text| is_clean(text)).map(Into::into),
+            user_properties: user_properties_of(&headers),
+            is_utf8_payload: is_set(IS_UTF8) && std::str::from_utf8(&message.body).is_ok(),
+            response_topic: text(RESPONSE_TOPIC).map(|key| swap(&key)).filter(|topic| is_topic(topic)).map(Into::into),
+            ..PublishProperties::default()
+        }
+    });
     let publish = Publish {
         dup: false,
         retain: is_set(RETAIN),
@@ -124,7 +128,7 @@ pub(crate) fn from_message(message: Message, now_ms: u64) -> Option<Stored> {
         topic: topic.into(),
         packet_id: None,
         payload: message.body,
-        properties: Some(properties),
+        properties,
     };
     let place = text(PLACE_HEADER).and_then(|text| {
         let mut numbers = text.split(' ');
@@ -144,7 +148,7 @@ fn user_properties_of(headers: &FieldTable) -> UserProperties {
             std::iter::from_fn(|| texts.next().zip(texts.next())).collect()
         }
         _ => {
-            let plain = headers.iter().filter(|(name, _)| !name.as_str().starts_with("x-"));
+            let plain = headers.iter().filter(|(name, _)| !is_reserved(name.as_str()));
             plain.filter_map(|(name, value)| Some((name.to_string(), value.to_plain_text()?))).collect()
         }
     };

@@ -22,6 +22,8 @@ const MOST_SUBSCRIPTIONS: usize = 1000;
 /// The queue of a clean session drops its oldest messages beyond these, so that a slow client blocks no publisher.
 const CLEAN_LIMITS: [(&str, i64); 2] = [("x-max-length-bytes", 8 << 20), ("x-max-length", 50_000)];
 const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
+/// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
+const DURABLE_PREFETCH: u16 = 1024;
 const SHARED_PREFETCH: u16 = 32;
 const MOST_SUBSCRIPTION_ID: u32 = (1 << 28) - 1;
 /// RabbitMQ's argument of a binding.
@@ -135,7 +137,7 @@ impl Mqtt {
 
     pub(crate) fn consume_own_queue(&mut self, session: &mut Session) {
         (self.has_queue, self.awaited) = (true, Some(QUEUE_CHANNEL));
-        session.set_prefetch(QUEUE_CHANNEL, MOST_IN_FLIGHT);
+        session.set_prefetch(QUEUE_CHANNEL, if self.gate.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
         session.send(QUEUE_CHANNEL, consume(self.queue.clone(), true));
     }
 

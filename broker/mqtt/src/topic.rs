@@ -5,7 +5,7 @@ use holdfast_wire::ShortStr;
 const MOST_BYTES: usize = 255;
 
 /// Turns a topic into its routing key, and back.
-pub(crate) fn swap(text: &str) -> String {
+pub fn swap(text: &str) -> String {
     text.chars()
         .map(|sign| match sign {
             '/' => '.',

@@ -175,3 +175,31 @@ impl Parser {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_frames_are_read_alike_in_any_pieces() {
+        let frames = b"\nSEND\r\na:\\c\\n\ncontent-length:2\n\n\0x\0\r\nACK\nid:1\n\nbody\0";
+        let read = |bytes: &[u8], piece_bytes, version| {
+            let (mut parser, mut input, mut found) = (Parser::default(), BytesMut::new(), Vec::new());
+            for piece in bytes.chunks(piece_bytes) {
+                input.extend_from_slice(piece);
+                while let Some(frame) = parser.next_frame(&mut input, version, 100).ok()? {
+                    found.push(frame.encode(version));
+                }
+            }
+            Some(found)
+        };
+        for version in [Version::V10, Version::V11, Version::V12] {
+            assert_eq!(read(frames, 1, version).map(|found| found.len()), Some(2));
+            for (at, byte) in (0..frames.len()).flat_map(|at| (0..=u8::MAX).map(move |byte| (at, byte))) {
+                let mut damaged = *frames;
+                damaged[at] = byte;
+                assert_eq!(read(&damaged, 1, version), read(&damaged, frames.len(), version), "{damaged:?}");
+            }
+        }
+    }
+}

@@ -4,6 +4,7 @@
 //! patterns of any size, so that those in old logs and snapshots keep their meaning.
 
 mod backtracking;
+mod client_id;
 mod plain;
 
 use super::command::MetaCommand;
@@ -11,6 +12,7 @@ use super::effect::Refusal;
 use super::federation::UPSTREAM_PATTERN;
 use crate::arguments::Value;
 use backtracking::Backtracking;
+pub use client_id::ClientIdInKeys;
 use plain::Plain;
 
 const ANYTHING: &str = ".*";

@@ -4,7 +4,7 @@
 use super::access::Permission;
 use super::effect::{Change, MetaReply, Refusal};
 use super::machine::{MetaMachine, Outcome};
-use super::pattern::Pattern;
+use super::pattern::{ClientIdInKeys, Pattern};
 use super::queue_types::QueueType;
 use super::state::{ExchangeKind, QueueInfo};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
@@ -38,7 +38,7 @@ pub struct TopicPermission {
     pub user: String,
     pub exchange: String,
     /// A regular expression for the keys of publishes. `{username}` and `{vhost}` stand for the names of the user and
-    /// the virtual host.
+    /// the virtual host, and `{client_id}` for the id of an MQTT client.
     pub write: String,
     /// As `write`, for the keys of bindings.
     pub read: String,
@@ -165,14 +165,23 @@ fn set_limits(all: &mut BTreeMap<String, Limits>, name: &str, limits: Limits) {
 impl MetaMachine {
     /// Whether a user may publish with this routing key ([`Permission::Write`]), or bind with it. As in RabbitMQ, topic
     /// permissions limit only exchanges of the type `topic`.
-    pub fn may_use_topic(&self, user: &str, vhost: &str, permission: Permission, exchange: &str, key: &[u8]) -> bool {
+    pub fn may_use_topic(
+        &self,
+        user: &str,
+        vhost: &str,
+        permission: Permission,
+        exchange: &str,
+        key: &[u8],
+        client_id: Option<&ClientIdInKeys>,
+    ) -> bool {
         let users = if self.tenants.topics.is_empty() { None } else { self.tenants.topics.get(vhost) };
         let Some(grant) = users.and_then(|users| users.get(user)?.get(exchange)) else { return true };
         if self.exchange(vhost, exchange).is_ok_and(|exchange| exchange.kind != ExchangeKind::Topic) {
             return true;
         }
         let pattern = if permission == Permission::Write { &grant.write } else { &grant.read };
-        std::str::from_utf8(key).is_ok_and(|key| pattern.matches(key))
+        std::str::from_utf8(key)
+            .is_ok_and(|key| client_id.map_or_else(|| pattern.matches(key), |id| id.matches(pattern, key)))
     }
 
     /// All topic permissions, ordered by virtual host, user and exchange.

@@ -230,7 +230,7 @@ fn topic_permissions_and_vhost_limits_are_enforced() {
     let permission = TopicPermission { vhost: vhost.clone(), user: user.clone(), exchange, write, read };
     ask(&mut group, MetaCommand::SetTopicPermission { permission: permission.clone() });
     let may = |group: &Group<MetaMachine>, permission, exchange: &str, key: &[u8]| {
-        group.machine.may_use_topic("ann", "/", permission, exchange, key)
+        group.machine.may_use_topic("ann", "/", permission, exchange, key, None)
     };
     assert!(
         may(&group, Permission::Write, "amq.topic", b"ann.1") && !may(&group, Permission::Write, "amq.topic", b"bob.1")

@@ -11,10 +11,11 @@ mod claims;
 mod conversions;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use holdfast_queue::ids::{QueueId, SessionId};
 use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
-use holdfast_queue::meta::{MetaCommand, MetaMachine, Permission};
+use holdfast_queue::meta::{ClientIdInKeys, MetaCommand, MetaMachine, Permission};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::queue::mqtt::{MqttRequest, Search};
 use holdfast_session::mqtt::{MqttCall, MqttReply};
@@ -79,6 +80,10 @@ impl MqttSessions {
         cx: &Cx,
     ) {
         let Some(client) = connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) else { return };
+        if let MqttCall::Claim(wish) = &call {
+            let id = ClientIdInKeys::new(&holdfast_mqtt::swap(wish.client_id.as_str()));
+            Arc::make_mut(&mut client.endpoint.identity).client_id = id.map(Arc::new);
+        }
         if let MqttCall::Release { keeps_will, expiry_s } = call {
             self.release(client.id, keeps_will, expiry_s, cluster);
         }

@@ -36,6 +36,11 @@ impl Plain {
         Some(Plain { needed: needed_text(text), regex, automaton })
     }
 
+    /// For a pattern of which each connection has its own.
+    pub(super) fn without_automaton(text: &str) -> Option<Plain> {
+        Some(Plain { needed: needed_text(text), regex: Regex::new(text).ok()?, automaton: None })
+    }
+
     pub(super) fn matches(&self, name: &str) -> bool {
         if !name.contains(&self.needed) {
             return false;

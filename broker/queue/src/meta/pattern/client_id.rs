@@ -1,0 +1,50 @@
+//! `{client_id}` in topic permissions.
+
+use std::sync::{Mutex, PoisonError};
+
+use super::{Matcher, Pattern, Plain};
+
+const VARIABLE: &str = "{client_id}";
+
+/// The id of an MQTT client, as it appears in routing keys.
+#[derive(Debug)]
+pub struct ClientIdInKeys {
+    escaped: String,
+    last: Mutex<Option<Expanded>>,
+}
+
+#[derive(Debug)]
+struct Expanded {
+    template: String,
+    /// `None` if the text is no regular expression with this id.
+    pattern: Option<Pattern>,
+}
+
+impl ClientIdInKeys {
+    /// `None` for an id with a wildcard: as a binding key, it would match the topics of all other clients.
+    pub fn new(id: &str) -> Option<Self> {
+        (!id.contains(['*', '#'])).then(|| Self { escaped: fancy_regex::escape(id).into(), last: Mutex::default() })
+    }
+
+    pub fn matches(&self, template: &Pattern, key: &str) -> bool {
+        if !template.text.contains(VARIABLE) {
+            return template.matches(key);
+        }
+        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        last.take_if(|last| last.template != template.text);
+        let expanded = last.get_or_insert_with(|| {
+            let text = template.text.replace(VARIABLE, &format!("(?:{})", self.escaped));
+            let matcher = Plain::without_automaton(&text).map(Matcher::Plain).or_else(|| Matcher::new(&text).ok());
+            Expanded { template: template.text.clone(), pattern: matcher.map(|matcher| Pattern { text, matcher }) }
+        });
+        expanded.pattern.as_ref().is_some_and(|pattern| pattern.matches(key))
+    }
+}
+
+impl PartialEq for ClientIdInKeys {
+    fn eq(&self, other: &Self) -> bool {
+        self.escaped == other.escaped
+    }
+}
+
+impl Eq for ClientIdInKeys {}
