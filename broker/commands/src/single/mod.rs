@@ -26,6 +26,7 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, value_parser};
 use holdfast_member::config::audit::AuditConfig;
+use holdfast_member::config::listeners::ListenerConfig;
 use holdfast_member::config::shovels::ShovelsConfig;
 use holdfast_member::config::{
     Advertise, Config, Limits, Listen, Listeners, ManagementConfig, MemberConfig, authentication,
@@ -106,7 +107,11 @@ pub fn single(args: &SingleArgs, management: StartManagement) -> Result<(), Fail
         ..config(args, &settings, &volume)
     };
     args.kafka.add_to(&mut config, &settings.account);
-    plugins::add_listeners(&mut config, &settings);
+    for plugin in &settings.plugins {
+        let ip = args.listen.or(plugin.at.ip).or(settings.amqp.ip).unwrap_or(Ipv6Addr::UNSPECIFIED.into());
+        let listen = Some(Listen::At(SocketAddr::new(ip, plugin.at.port)));
+        config.set_listener(plugin.kind, ListenerConfig { listen, ..plugin.config.clone() });
+    }
     config.add_clients_of(&environment)?;
     let prepare = || {
         volume.prepare(&config)?;

@@ -1,24 +1,75 @@
-//! The listeners that stand for RabbitMQ's protocol plugins.
+//! The listeners that stand for RabbitMQ's protocol plugins, and their keys in `rabbitmq.conf`.
 
-use std::net::SocketAddr;
+use holdfast_member::config::listeners::{KINDS, ListenerConfig, ListenerKind};
+use holdfast_member::failure::Failure;
 
-use holdfast_member::config::listeners::{KINDS, ListenerConfig};
-use holdfast_member::config::{Config, Listen};
-
-use super::settings::Settings;
+use super::conf_files::Conf;
+use super::settings::{Account, GUEST, Listener, http, name, switch, tcp};
 use crate::rabbitmqctl::plugins::listeners_of;
 
-/// Clients without credentials get in only while `guest` has the password that everybody knows.
-pub(super) fn add_listeners(config: &mut Config, Settings { plugins, account, .. }: &Settings) {
-    let Some(amqp) = config.listeners.amqp.address() else { return };
-    for kind in KINDS.iter().filter(|kind| plugins.iter().any(|it| listeners_of(it).contains(&kind.key))) {
-        let listener = ListenerConfig {
-            listen: Some(Listen::At(SocketAddr::new(amqp.ip(), kind.port))),
-            default_vhost: Some(account.vhost.clone()),
-            anonymous_user: account.is_guest().then(|| account.user.clone()),
-            anonymous_password: account.is_guest().then(|| account.password.clone()),
+pub(super) struct PluginListener {
+    pub(super) kind: &'static ListenerKind,
+    pub(super) at: Listener,
+    pub(super) config: ListenerConfig,
+}
+
+/// The login of clients without credentials. They get in only while the user has this password.
+#[derive(Clone)]
+struct Anonymous {
+    user: String,
+    password: String,
+}
+
+impl Anonymous {
+    fn take(conf: &mut Conf, prefix: &str, default: Option<Self>) -> Result<Option<Self>, Failure> {
+        let Some(user) = name(conf, &format!("{prefix}_user"), &[])? else { return Ok(default) };
+        let password = name(conf, &format!("{prefix}_pass"), &[])?.unwrap_or_else(|| GUEST.into());
+        Ok((user != "none").then_some(Self { user, password }))
+    }
+}
+
+/// The keys of plugins that are not enabled stay in `conf`.
+pub(super) fn listeners(conf: &mut Conf, account: &Account) -> Result<Vec<PluginListener>, Failure> {
+    let (plugins, mut all) = (std::mem::take(&mut conf.plugins), Vec::new());
+    let enabled =
+        |key| KINDS.iter().find(|it| it.key == key && plugins.iter().any(|it| listeners_of(it).contains(&key)));
+    let mut anonymous = account.is_guest().then(|| Anonymous { user: GUEST.into(), password: GUEST.into() });
+    for (plugin, web_key) in [("mqtt", "webMqtt"), ("stomp", "webStomp")] {
+        let Some(kind) = enabled(plugin) else { continue };
+        anonymous = Anonymous::take(conf, "anonymous_login", anonymous)?;
+        let login = Anonymous::take(conf, &format!("{plugin}.default"), anonymous.clone())?;
+        let is_allowed = switch(conf, &format!("{plugin}.allow_anonymous"))? != Some(false);
+        let (anonymous_user, anonymous_password) =
+            login.filter(|_| is_allowed).map(|it| (it.user, it.password)).unzip();
+        let vhost = name(conf, if plugin == "mqtt" { "mqtt.vhost" } else { "stomp.default_vhost" }, &[])?;
+        let config = ListenerConfig {
+            default_vhost: vhost.or_else(|| Some(account.vhost.clone())),
+            anonymous_user,
+            anonymous_password,
+            max_session_expiry_seconds: if plugin == "mqtt" { session_expiry_s(conf)? } else { None },
             ..ListenerConfig::default()
         };
-        config.set_listener(kind, listener);
+        if let Some(kind) = enabled(web_key) {
+            // Every path is served.
+            name(conf, &format!("web_{plugin}.ws_path"), &[])?;
+            let at = http(conf, &format!("web_{plugin}"), kind.port)?;
+            all.push(PluginListener { kind, at, config: config.clone() });
+        }
+        let key = format!("{plugin}.listeners.tcp");
+        if conf.take(&[&key], "none", |it| (it == "none").then_some(()))?.is_none() {
+            all.push(PluginListener { kind, at: tcp(conf, &key, kind.port)?, config });
+        }
     }
+    Ok(all)
+}
+
+/// Before RabbitMQ 3.13, the key had another name and unit.
+fn session_expiry_s(conf: &mut Conf) -> Result<Option<u32>, Failure> {
+    let mut take = |key, per_second: u64| {
+        conf.take(&[key], "a number, or infinity", |text| match text {
+            "infinity" | "undefined" => Some(u32::MAX),
+            _ => Some(u32::try_from(text.parse::<u64>().ok()? / per_second).unwrap_or(u32::MAX)),
+        })
+    };
+    Ok(take("mqtt.max_session_expiry_interval_seconds", 1)?.or(take("mqtt.subscription_ttl", 1000)?))
 }

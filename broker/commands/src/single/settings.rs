@@ -9,17 +9,19 @@ use holdfast_member::failure::Failure;
 use holdfast_queue::meta::Pattern;
 
 use super::conf_files::{Conf, LOAD_DEFINITIONS};
+use super::plugins::{self, PluginListener};
 use super::variables::{MOST_BYTES, ROUTES, Variables};
 use crate::rabbitmqctl::changes::size_bytes;
 
-const GUEST: &str = "guest";
+pub(super) const GUEST: &str = "guest";
 /// Keys with the value that describes what a single member does anyway.
-const ALREADY_SO: [(&str, &str); 5] = [
+const ALREADY_SO: [(&str, &str); 6] = [
     ("definitions.import_backend", "local_filesystem"),
     ("log.console", "true"),
     ("loopback_users", "none"),
     ("loopback_users.guest", "false"),
     ("management.listener.ssl", "false"),
+    ("mqtt.exchange", "amq.topic"),
 ];
 
 /// The first user and virtual host.
@@ -52,7 +54,7 @@ pub(super) struct Settings {
     pub(super) amqp: Listener,
     pub(super) management: Listener,
     pub(super) metrics: Listener,
-    pub(super) plugins: Vec<String>,
+    pub(super) plugins: Vec<PluginListener>,
     pub(super) definitions: Vec<PathBuf>,
     pub(super) cluster_name: Option<String>,
     pub(super) memory_high_watermark_bytes: Option<u64>,
@@ -69,16 +71,17 @@ impl Settings {
             definitions.extend(conf.take(&[key], "a path", |path| Some(PathBuf::from(path.trim_matches('"'))))?);
         }
         definitions.dedup();
-        let amqp = amqp(&mut conf)?;
+        let amqp = tcp(&mut conf, "listeners.tcp", 5672)?;
         if !conf.keys_with("listeners.ssl.").is_empty() {
             variables.warnings.push("rabbitmq.conf asks for TLS, but a single member serves only without TLS".into());
         }
+        let account = account(&mut variables, &mut conf)?;
         Ok(Self {
-            account: account(&mut variables, &mut conf)?,
             amqp: Listener { port: variables.port.unwrap_or(amqp.port), ..amqp },
             management: http(&mut conf, "management", 15672)?,
             metrics: http(&mut conf, "prometheus", 15692)?,
-            plugins: std::mem::take(&mut conf.plugins),
+            plugins: plugins::listeners(&mut conf, &account)?,
+            account,
             definitions,
             cluster_name: name(&mut conf, "cluster_name", &[])?,
             memory_high_watermark_bytes: size(&mut conf, "vm_memory_high_watermark", memory_bytes)?,
@@ -99,7 +102,7 @@ fn account(variables: &mut Variables, conf: &mut Conf) -> Result<Account, Failur
     let (prefix, mut tags) = ("default_user_tags.", BTreeSet::new());
     let keys = conf.keys_with(prefix);
     for key in &keys {
-        if conf.take(&[key], "true or false", |it| it.to_ascii_lowercase().parse().ok())? == Some(true) {
+        if switch(conf, key)? == Some(true) {
             tags.insert(key[prefix.len()..].to_owned());
         }
     }
@@ -118,7 +121,11 @@ fn account(variables: &mut Variables, conf: &mut Conf) -> Result<Account, Failur
     })
 }
 
-fn name(conf: &mut Conf, key: &str, reserved: &[&str]) -> Result<Option<String>, Failure> {
+pub(super) fn switch(conf: &mut Conf, key: &str) -> Result<Option<bool>, Failure> {
+    conf.take(&[key], "true or false", |it| it.to_ascii_lowercase().parse().ok())
+}
+
+pub(super) fn name(conf: &mut Conf, key: &str, reserved: &[&str]) -> Result<Option<String>, Failure> {
     let is_valid =
         |text: &str| text.len() <= MOST_BYTES && !text.contains(char::is_control) && !reserved.contains(&text);
     conf.take(&[key], &format!("another text, of 1 to {MOST_BYTES} bytes"), |it| is_valid(it).then(|| it.to_owned()))
@@ -128,20 +135,20 @@ fn port(text: &str) -> Option<u16> {
     text.parse().ok().map(NonZero::<u16>::get)
 }
 
-/// A member has one AMQP listener: that named `default`, or else the first.
-fn amqp(conf: &mut Conf) -> Result<Listener, Failure> {
-    let first = conf.keys_with("listeners.tcp.").into_iter().next().unwrap_or_default();
+/// A member has one listener for a protocol: that named `default`, or else the first.
+pub(super) fn tcp(conf: &mut Conf, key: &str, default: u16) -> Result<Listener, Failure> {
+    let first = conf.keys_with(&format!("{key}.")).into_iter().next().unwrap_or_default();
     let parse = |text: &str| match text.rsplit_once(':') {
         Some((ip, number)) => {
             Some(Listener { ip: Some(ip.trim_matches(['[', ']']).parse().ok()?), port: port(number)? })
         }
         None => Some(Listener { ip: None, port: port(text)? }),
     };
-    let found = conf.take(&["listeners.tcp.default", &first], "a port, or IP:PORT", parse)?;
-    Ok(found.unwrap_or(Listener { ip: None, port: 5672 }))
+    let found = conf.take(&[&format!("{key}.default"), &first], "a port, or IP:PORT", parse)?;
+    Ok(found.unwrap_or(Listener { ip: None, port: default }))
 }
 
-fn http(conf: &mut Conf, plugin: &str, default: u16) -> Result<Listener, Failure> {
+pub(super) fn http(conf: &mut Conf, plugin: &str, default: u16) -> Result<Listener, Failure> {
     let key = |rest: &str| format!("{plugin}.{rest}");
     Ok(Listener {
         ip: conf.take(&[&key("tcp.ip"), &key("listener.ip")], "an IP address", |it| it.parse().ok())?,

@@ -149,9 +149,6 @@ fn accept(bytes: &[u8], subprotocols: &[&str], origins: &[String], shared: &mut 
         named.flat_map(|header| std::str::from_utf8(header.value).unwrap_or_default().split(',')).map(str::trim)
     };
     let has = |name, wanted: &str| values(name).any(|value| value.eq_ignore_ascii_case(wanted));
-    if !matches!(request.path.and_then(|path| path.split('?').next()), Some("/ws" | "/ws/" | "/mqtt")) {
-        return Err(Rejection { status: "404 Not Found", why: "the path must be /ws" });
-    }
     let is_upgrade = has("upgrade", "websocket") && has("sec-websocket-version", "13");
     let key = values("sec-websocket-key").next().filter(|_| is_upgrade).ok_or(NO_UPGRADE)?;
     if let Some(origin) = values("origin").next() {
