@@ -142,11 +142,11 @@ cluster_formation.peer_discovery_backend = classic_config
 
 
 @contextlib.contextmanager
-def rabbitmq(folder: Path) -> Iterator[Cluster]:
+def rabbitmq(folder: Path, plugin: str = "", node_settings: Sequence[str] = ("",) * MEMBERS) -> Iterator[Cluster]:
     home, log = servers.install("4.2"), folder / "log"
     nodes, ports, tls_ports = [f"peer-{number}@localhost" for number in range(MEMBERS)], free_ports(), free_ports()
     discovery = "".join(f"cluster_formation.classic_config.nodes.{number + 1} = {node}\n" for number, node in enumerate(nodes))
-    (folder / "plugins").write_text("[].")
+    (folder / "plugins").write_text(f"[{plugin}].")
     shared = {
         "PATH": f"{home}/bin:{os.environ['PATH']}",
         "HOME": str(folder),
@@ -166,9 +166,9 @@ def rabbitmq(folder: Path) -> Iterator[Cluster]:
     with contextlib.ExitStack() as ending:
         ending.enter_context(process([home / "bin/epmd"], log, env=shared))
         started = []
-        for node, port, tls_port in zip(nodes, ports, tls_ports, strict=True):
+        for node, port, tls_port, settings in zip(nodes, ports, tls_ports, node_settings, strict=True):
             file = folder / f"{node}.conf"
-            file.write_text(RABBITMQ_SETTINGS.format(port=port, tls_port=tls_port, tls=certificates()) + discovery)
+            file.write_text(RABBITMQ_SETTINGS.format(port=port, tls_port=tls_port, tls=certificates()) + discovery + settings)
             own = {"RABBITMQ_NODENAME": node, "RABBITMQ_DIST_PORT": str(servers.free_port()), "RABBITMQ_CONFIG_FILE": str(file)}
             started.append(ending.enter_context(process([home / "lib/rabbitmq/sbin/rabbitmq-server"], log, env=shared | own, cwd=folder)))
         wait_for("RabbitMQ", lambda: all(map(servers.answers, ports)), started, log)

@@ -6,7 +6,7 @@ import os
 import subprocess
 import urllib.request
 from base64 import b64encode
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import servers
@@ -17,11 +17,11 @@ from programs import process
 
 
 class Members:
-    def __init__(self, program: str, folder: Path, count: int, ending: contextlib.ExitStack) -> None:
+    def __init__(self, program: str, folder: Path, count: int, ending: contextlib.ExitStack, dev_options: Sequence[str] = ()) -> None:
         """`dev` founds the cluster. Its members then start again with a listener for TLS and the limits of production."""
         self.program, self.log, self.ending = program, folder / "log", ending
         described = folder / "data/dev.json"
-        with process([program, "dev", "--members", str(count), "--port", "0", "--data-dir", described.parent], self.log) as dev:
+        with process([program, "dev", "--members", str(count), "--port", "0", "--data-dir", described.parent, *dev_options], self.log) as dev:
             try:
                 wait_for(program, described.exists, [dev], self.log)
                 self.described = json.loads(described.read_text())["members"]
