@@ -159,10 +159,9 @@ test-fleet: ## the operator's memory and health checks with 500 clusters and 5,0
 	cargo test --locked --workspace --test mock_api -- --ignored --nocapture hundreds_of_clusters
 
 .PHONY: test-dialects
-test-dialects: ## real STOMP and MQTT clients, and HAProxy: all, or CASE="mqtt_cases transports"; BROKER=program
-	@command -v mosquitto_pub haproxy | wc -l | grep -qx 2 || { echo "install the packages mosquitto-clients and haproxy"; exit 2; }
+test-dialects: ## real STOMP and MQTT clients, a browser, Spring and HAProxy: all, or CASE="mqtt_cases transports"; BROKER=program
+	.ci/install dialects
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python -m pip install --quiet --disable-pip-version-check --upgrade --target $(CACHE)/dialects --requirement tests/dialects/requirements.txt
 	$(CACHE)/python/bin/python tests/dialects/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
 
 .PHONY: test-links

@@ -1,6 +1,7 @@
 """Paho and Mosquitto's clients. That a message does not arrive is shown by the arrival of a later one."""
 
 import subprocess
+import time
 
 from brokers import until
 from harness import HOST, PATIENCE, Case, properties
@@ -168,6 +169,9 @@ class Sessions(Case):
         self.assertFalse(self.mqtt("c", 2).is_resumed)
         until("the queue to go", lambda: not self.queues(), PATIENCE)
 
+    def test_version_5_needs_no_client_id_for_a_persistent_session(self) -> None:
+        self.assertEqual(self.mqtt(expiry=99).code, 0)
+
     def test_a_session_expires(self) -> None:
         client = self.mqtt("c", expiry=1)
         client.subscribe("t")
@@ -224,3 +228,38 @@ class Sessions(Case):
         owner.publish("other", "allowed")
         self.assertEqual(owner.bodies(1), ["allowed"])
         self.assertEqual(self.mqtt("c", user=user, expiry=99).code, 0x87)
+
+    def test_the_client_id_in_topic_permissions_is_literal_text(self) -> None:
+        own = r"^d\.{client_id}\."
+        self.cluster.api("PUT", "topic-permissions", self.host, "guest", body={"exchange": "amq.topic", "write": own, "read": own})
+        for name, topic, code in ("v1.2(", "d/v1.2(/#", 1), ("a|b", "d/a/x", 0x87), ("*", "d/+/x", 0x87), ("+", "d/+/x", 0x87):
+            self.assertEqual(self.mqtt(name).subscribe(topic), code, name)
+        self.assertEqual([self.mqtt(name, will={"topic": "d/a/x"}).code for name in "ab"], [0, 0x87])
+
+
+class Limits(Case):
+    def test_expired_messages_are_not_delivered(self) -> None:
+        self.assertEqual(self.mqtt(will={"topic": "w", "properties": properties("WILLMESSAGE", MessageExpiryInterval=0)}).code, 0)
+        first, writer = self.mqtt("c", expiry=99), self.mqtt()
+        first.subscribe("t/+")
+        first.leave()
+        for topic, seconds in ("a", 99), ("b", 0), ("c", 1), ("d", 99):
+            writer.publish(f"t/{topic}", topic, retain=True, properties=properties("PUBLISH", PayloadFormatIndicator=1, MessageExpiryInterval=seconds))
+        time.sleep(3)
+        writer.subscribe("t/+")
+        self.assertEqual(writer.bodies(2) + self.mqtt("c", expiry=99).bodies(2), list("adad"))
+
+    def test_a_clean_session_gets_a_message_above_its_limit(self) -> None:
+        client = self.mqtt()
+        client.subscribe("t")
+        client.publish("t", bytes(9 << 20))
+        self.assertEqual(len(client.next().payload), 9 << 20)
+
+    def test_a_subscriber_that_does_not_read_blocks_no_publisher(self) -> None:
+        slow, writer = self.mqtt("slow"), self.mqtt()
+        slow.subscribe("t", 0)
+        slow.paho.loop_stop()
+        for _ in range(400):
+            writer.publish("t", bytes(1 << 20))
+        held = self.cluster.api("GET", "queues", self.host, "mqtt-subscription-slowqos1")["message_bytes"]
+        self.assertLess(held, 100 << 20)

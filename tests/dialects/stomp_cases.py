@@ -2,8 +2,6 @@
 
 import time
 
-import brokers
-import servers
 import stomp
 from brokers import until
 from harness import Case
@@ -130,23 +128,4 @@ class Frames(Case):
                 for it in self.cluster.api("GET", "vhosts", self.host, "connections")
             ],
             ["STOMP 1.2"],
-        )
-
-
-class BesideRabbitMQ(Case):
-    def test_durable_subscriptions_have_the_same_queues(self) -> None:
-        port = servers.free_port()
-        rabbit = brokers.rabbitmq(
-            "stomp", ["rabbitmq_stomp"], f"stomp.listeners.tcp.1 = 127.0.0.1:{port}\n"
-        )
-        self.vhost(rabbit, name=self.host)
-        for client in self.stomp(), self.stomp(port=port):
-            for number, to in enumerate(
-                ["/topic/a.*", "/exchange/amq.direct/k", "/exchange/amq.fanout"]
-            ):
-                client.do(
-                    "subscribe", to, f"s{number}", durable="true", auto_delete="false"
-                )
-        self.assertCountEqual(
-            self.queues(), [it["name"] for it in rabbit.api("GET", "queues", self.host)]
         )

@@ -12,6 +12,7 @@ import websocket
 from brokers import until
 from harness import HOST, PATIENCE, PROXY, Case
 
+HAPROXY = servers.CACHE / "haproxy/usr"
 CONNECT = "CONNECT\naccept-version:1.2\n\n\0"
 
 
@@ -84,7 +85,10 @@ class Transports(Case):
                     )
                 file.flush()
                 haproxy = self.enterContext(
-                    subprocess.Popen(["haproxy", "-q", "-f", file.name])
+                    subprocess.Popen(
+                        [HAPROXY / "sbin/haproxy", "-q", "-f", file.name],
+                        env={"LD_LIBRARY_PATH": ":".join(map(str, HAPROXY.glob("lib/*")))},
+                    )
                 )
                 self.addCleanup(haproxy.kill)
                 until("HAProxy", functools.partial(servers.answers, amqp), PATIENCE)

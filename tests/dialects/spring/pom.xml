@@ -1,0 +1,11 @@
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev.holdfast</groupId>
+  <artifactId>relay-test</artifactId>
+  <version>1</version>
+  <properties><boot>3.5.7</boot></properties>
+  <dependencies>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-websocket</artifactId><version>${boot}</version></dependency>
+    <dependency><groupId>org.springframework.boot</groupId><artifactId>spring-boot-starter-reactor-netty</artifactId><version>${boot}</version></dependency>
+  </dependencies>
+</project>
