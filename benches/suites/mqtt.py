@@ -111,11 +111,12 @@ def fanout(given: Given, folder: Path) -> None:
             time.sleep(given.seconds)
             report(f"{broker.name}: CPU while they are idle", [broker.idle_percent(given.seconds)], "% of a core")
             report(f"{broker.name}: memory for each", [(broker.kib() - empty) / given.subscribers], "KiB")
-            samples = []
+            samples, before = [], broker.cpu_seconds()
             for _ in range(FANOUT_MESSAGES):
                 samples.append(1000 * subscribers.ask("publish"))
                 time.sleep(0.3)
             report(f"{broker.name}: fan-out", samples, "ms")
+            report(f"{broker.name}: CPU for a delivery", [1e6 * (broker.cpu_seconds() - before) / len(samples) / given.subscribers], "µs")
             medians[broker.name] = statistics.median(samples)
             ending.close()
     if "RabbitMQ" in medians:

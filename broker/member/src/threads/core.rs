@@ -34,6 +34,7 @@ use crate::threads::encoder::Encoder;
 use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND, waker_of_this_thread};
 use crate::threads::pace::{Pacer, Traffic};
 use crate::threads::readers::Readers;
+use crate::threads::runtimes::threads_for_traffic;
 
 /// A long admin request begins when the one before has its answer, or has waited for other members for this long. Their
 /// work for it, and that on their reports, therefore does not pile up in one round.
@@ -52,6 +53,10 @@ const ROUND_EVERY: Duration = Duration::from_secs(1);
 const COUNTERS_EVERY: Duration = Duration::from_millis(100);
 /// In each round, the core itself writes to at most this many clients. Other threads write to the rest meanwhile.
 const CLIENTS_AT_ONCE: usize = 4;
+/// A round with bytes for this many clients is a fan-out. If all sockets share one thread, waking it for each client
+/// gains nothing, so the core writes to up to [`FAN_OUT_AT_ONCE`] of them.
+const FAN_OUT_CLIENTS: usize = 512;
+const FAN_OUT_AT_ONCE: usize = 4096;
 /// A round that takes this long is logged: other members begin to suspect a member that is silent for longer.
 const SLOW_ROUND: Duration = Duration::from_millis(300);
 
@@ -360,13 +365,15 @@ impl Core {
                 tracing::warn!("cut a link to another member, which does not take what it is sent");
             }
         }
+        let writes_fan_out = self.touched_clients.len() >= FAN_OUT_CLIENTS && threads_for_traffic() == 1;
+        let at_once = if writes_fan_out { FAN_OUT_AT_ONCE } else { CLIENTS_AT_ONCE };
         while let Some(conn) = self.touched_clients.pop() {
             let Some(client) = self.clients.get_mut(&conn).filter(|client| !client.pending.is_empty()) else {
                 continue;
             };
             client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
             let pieces = std::mem::take(&mut client.pending);
-            if self.touched_clients.len() >= CLIENTS_AT_ONCE {
+            if self.touched_clients.len() >= at_once {
                 client.handle.out.write(pieces);
             } else if let Some(total) = client.handle.out.write_at_once(pieces) {
                 arrivals.push(Arrival::Input(Input::ClientWritten { conn, total }).into());

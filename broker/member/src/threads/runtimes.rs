@@ -12,7 +12,7 @@ const THREADS: usize = 2;
 
 /// Threads for clients, and for links: one for every two processor cores, at most four. The threads of a runtime wake
 /// each other, which is wasted if no core is free.
-fn threads_for_traffic() -> usize {
+pub(super) fn threads_for_traffic() -> usize {
     (std::thread::available_parallelism().map_or(1, usize::from) / 2).clamp(1, 4)
 }
 
