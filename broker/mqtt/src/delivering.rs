@@ -152,6 +152,9 @@ impl Mqtt {
                 settle(source, session);
             }
         }
+        if self.deliveries.live.is_empty() {
+            self.deliveries.live.shrink_to(4);
+        }
     }
 
     /// The subscriptions for which the client gets this message.
