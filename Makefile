@@ -80,8 +80,9 @@ install-console: ## make install, and what checks the console and the alerts
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/authentication tests/compat tests/console tests/dialects tests/kafka tests/links benches
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/amqp1 tests/authentication tests/compat tests/console tests/dialects tests/kafka tests/links benches
 	MYPYPATH=$(BENCH_PATH) $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --disable-error-code import-untyped --no-incremental benches/measure
+	cd tests/amqp1 && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/authentication && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/dialects && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
@@ -119,7 +120,7 @@ test: ## what CI runs
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes about 90 minutes more than make test."
-	@tests/stages test sim test-console docs test-tutorials test-dashboards test-authentication test-csi test-image test-store "test-fleet CLUSTERS=100" test-links test-kafka test-dialects "sim PROFILE=dialects" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=diverged SEEDS=20" "e2e CASE=others" test-release mutants
+	@tests/stages test sim test-console docs test-tutorials test-dashboards test-authentication test-csi test-image test-store "test-fleet CLUSTERS=100" test-links test-kafka test-dialects "sim PROFILE=dialects" test-amqp1 "sim PROFILE=amqp1" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=diverged SEEDS=20" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
 compile:
@@ -179,6 +180,12 @@ test-kafka: ## real Kafka clients and tools: all, or CASE="librdkafka jvm"; BROK
 	tests/kafka/install python java node go kcat
 	$(CACHE)/python/bin/python tests/kafka/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
 
+.PHONY: test-amqp1
+test-amqp1: ## real AMQP 1.0 and JMS clients (needs Java 17, Maven, Go and Node): all, or CASE="libraries failover"; BROKER=program
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	tests/amqp1/install $(CACHE)
+	$(CACHE)/python/bin/python tests/amqp1/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
+
 .PHONY: test-chart
 test-chart: ## helm lint, charts/install.yaml against what the chart renders, the chart's options and alerts, the check for Argo CD, and docs/reference.md
 	tests/cluster/build helm
@@ -235,7 +242,7 @@ test-image: shell-image ## the broker's image without arguments, under a contain
 	$(CACHE)/python/bin/python tests/single-member $(IMAGES)/broker-shell.tar
 
 .PHONY: sim
-sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, diverged, backups, archive, shovels, streams, kafka, dialects or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
+sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller with MINIMIZE=x; PROFILE=small, mixed, clients, rot, storm, replicas, membership, growth, halves, diverged, backups, archive, shovels, streams, kafka, dialects, amqp1 or policies, or FAULT=n of the fault list; AT_LEAST=n seeds a minute, or it fails
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --seeds $(SEEDS) $(if $(AT_LEAST),--at-least-per-minute $(AT_LEAST)) $(if $(SEED),--seed $(SEED)) $(if $(MINIMIZE),--minimize $(MINIMIZE)) $(if $(PROFILE),--profile $(PROFILE)) $(if $(FAULT),--fault $(FAULT))
 

@@ -124,14 +124,14 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange"
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
                   rule: "false"
               destApplicationProperties:
                 description: "Rejected: AMQP 1.0 only."
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange"
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
                   rule: "false"
               destExchange:
                 description: "The exchange to publish to, instead of a queue. Default: that of each message."
@@ -148,7 +148,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange"
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
                   rule: "false"
               destPredeclared:
                 description: Wait for that queue if it is missing, instead of declaring it.
@@ -159,7 +159,7 @@ spec:
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
                 x-kubernetes-validations:
-                - message: "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange"
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
                   rule: "false"
               destProtocol:
                 description: The protocol of the destination.
@@ -222,7 +222,7 @@ spec:
                 nullable: true
                 type: string
                 x-kubernetes-validations:
-                - message: "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange"
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
                   rule: "false"
               srcConsumerArgs:
                 description: The arguments of the shovel's consumer.

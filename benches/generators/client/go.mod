@@ -5,6 +5,7 @@ go 1.26.0
 tool github.com/nats-io/nats-server/v2
 
 require (
+	github.com/Azure/go-amqp v1.7.0
 	github.com/nats-io/nats.go v1.56.0
 	github.com/rabbitmq/amqp091-go v1.17.0
 )

@@ -67,6 +67,7 @@ pub use cx::config::{ArchiveSettings, MaxBacklog, MemberConfig};
 pub use cx::metrics::{Metrics, Sizes};
 pub use holdfast_kafka::topics::Address;
 pub use holdfast_replica::{Encoded, Encoding, is_guarded};
+pub use holdfast_session::origin::ORIGIN_HEADER;
 pub use member::lease_facts::{LeaseMessage, Overheard, overhear};
 pub use member::{Member, Start};
 pub use safekeeping::{backup, queue_recovery};

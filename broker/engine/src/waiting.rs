@@ -150,6 +150,10 @@ pub(crate) enum Then {
         name: String,
         consumer: u32,
     },
+    /// No call waits for it.
+    Drain {
+        consumer: u32,
+    },
     Cancel {
         consumer: u32,
     },
@@ -177,6 +181,7 @@ impl Then {
             | Self::Mqtt
             | Self::Done
             | Self::Deleted { .. }
+            | Self::Drain { .. }
             | Self::Cancel { .. } => "",
         }
     }

@@ -220,7 +220,11 @@ impl Dialect for Mqtt {
             }
             Event::ChannelFailed { channel, refusal } => self.call_failed(channel, refusal, session)?,
             Event::Failed(refusal) => self.write_error(self.reason.unwrap_or(Reason::of(&refusal)), refusal, session),
-            Event::Cancelled { .. } | Event::Declared { .. } | Event::Heartbeat | Event::Closed => {}
+            Event::Cancelled { .. }
+            | Event::Declared { .. }
+            | Event::Heartbeat
+            | Event::Closed
+            | Event::Link { .. } => {}
         }
         Ok(())
     }

@@ -49,6 +49,8 @@ pub enum Mutant {
     PacketIdsForgotten,
     /// A STOMP client gets its receipt before a queue has stored the message.
     ReceiptTooEarly,
+    /// A drain ends before its deliveries have reached the client.
+    DrainedTooEarly,
     /// A message that returned to its queue never expires.
     ReturnNeverExpires,
     /// A full queue accepts one more message.

@@ -80,6 +80,8 @@ impl MachineVersion {
     pub const PAUSED_TIMERS: MachineVersion = MachineVersion(10);
     /// Adds [`crate::queue::QueueCommand::AppendLost`], whose progress is in the snapshots of queues.
     pub const LOST_MESSAGES: MachineVersion = MachineVersion(10);
+    /// Clients may speak AMQP 1.0. Adds [`crate::queue::QueueCommand::Drain`].
+    pub const AMQP_1: MachineVersion = MachineVersion(10);
     /// Leaders send samples of their logs, and a member's identity lists its diverged replicas.
     pub const DIVERGED_REPLICAS: MachineVersion = MachineVersion(10);
     /// The newest version that this build supports.

@@ -11,6 +11,7 @@ pub(crate) enum Input {
     Method(Method),
     Publish(Content),
     Mqtt(Box<crate::mqtt::MqttCall>),
+    Link(crate::dialect::links::LinkInput),
 }
 
 #[derive(Debug)]
@@ -66,7 +67,7 @@ impl Input {
         match self {
             Input::Method(method) => OVERHEAD_BYTES + method.to_frame(0).len(),
             Input::Publish(content) => content.size_bytes(),
-            Input::Mqtt(_) => OVERHEAD_BYTES,
+            Input::Mqtt(_) | Input::Link(_) => OVERHEAD_BYTES,
         }
     }
 }

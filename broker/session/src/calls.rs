@@ -292,6 +292,7 @@ impl Channel {
                 return Err(AmqpError::new(code, text, method));
             }
             (Answer::Plain(ok), Reply::Done) => Some(ok),
+            (Answer::Link, _) => None,
             (Answer::Mqtt, Reply::Mqtt(reply)) => {
                 shared.out.event(crate::dialect::Event::Mqtt(reply));
                 None

@@ -6,6 +6,8 @@ use holdfast_wire::{BasicProperties, ContentHeader, Method, MethodId, Properties
 
 use crate::assembly::{Assembly, Content, Input, PUBLISH};
 use crate::confirms::Confirms;
+use crate::dialect::links::{LinkEvent, LinkInput};
+use crate::origin::without_origin;
 use crate::outbox::Shared;
 use crate::shortening::fitting;
 use crate::unacked::{Handle, Run, Unacked, ranges, settle_all};
@@ -41,6 +43,7 @@ pub(crate) enum Answer {
     QueueDeclare,
     QueuePurge,
     Mqtt,
+    Link,
     /// `cancelled`: tags of consumers that the broker has cancelled in the meantime, including those of the deleted
     /// queue.
     QueueDelete {
@@ -225,7 +228,8 @@ impl Channel {
                 // These methods affect only ready messages. So unsettled deliveries must not return to their queue
                 // before them.
                 Input::Method(Method::QueuePurge { .. } | Method::QueueDelete { .. }) => has_settled = false,
-                Input::Method(_) | Input::Mqtt(_) => {}
+                Input::Link(LinkInput::Release { .. }) => has_settled = false,
+                Input::Method(_) | Input::Mqtt(_) | Input::Link(_) => {}
             }
             self.backlog.push_back(input);
         }
@@ -236,6 +240,7 @@ impl Channel {
         match input {
             Input::Publish(content) => self.publish(content, shared),
             Input::Method(method) => self.method(method, shared),
+            Input::Link(input) => self.link_input(input, shared),
             Input::Mqtt(call) => {
                 self.call(Call::Mqtt(call), Answer::Mqtt, false, MethodId::NONE, shared);
                 Ok(())
@@ -371,6 +376,7 @@ impl Channel {
     /// limit therefore removes a message that no consumer can take.
     fn send(&mut self, consumer: u32, delivery: Delivery, shared: &mut Shared) -> Result<(), AmqpError> {
         let Some(known) = self.consumers.get(&consumer) else { return Ok(()) };
+        let delivery = as_client_sees(delivery, shared);
         let fitting = fitting(&delivery.properties, shared.out.frame_max);
         let properties = fitting.ok_or_else(|| too_large(&delivery, MethodId::NONE, shared))?;
         let handle = Handle { consumer, queue: delivery.queue, number: delivery.number, is_got: false };
@@ -393,6 +399,7 @@ impl Channel {
         asked: MethodId,
         shared: &mut Shared,
     ) -> Result<(), AmqpError> {
+        let delivery = as_client_sees(delivery, shared);
         let fitting = fitting(&delivery.properties, shared.out.frame_max);
         let properties = fitting.ok_or_else(|| too_large(&delivery, asked, shared))?;
         let handle = Handle { consumer, queue: delivery.queue, number: delivery.number, is_got: true };
@@ -477,6 +484,9 @@ impl Channel {
     pub fn resolve(&mut self, seq: u64, accepted: bool, shared: &mut Shared) -> bool {
         let Some(confirms) = &mut self.confirms else { return false };
         let is_awaited = confirms.resolve(seq, accepted);
+        if is_awaited && shared.client.has_links {
+            shared.tell_link(self.id.number, LinkEvent::Resolved { number: seq, is_stored: accepted });
+        }
         if is_awaited && confirms.unsent() == 1 {
             shared.out.confirming.push(self.id.number);
         }
@@ -487,6 +497,15 @@ impl Channel {
         if let Some(confirms) = &mut self.confirms {
             confirms.flush(self.id.number, &mut shared.out);
         }
+    }
+}
+
+#[inline]
+fn as_client_sees(delivery: Delivery, shared: &Shared) -> Delivery {
+    if shared.client.reads_origin {
+        delivery
+    } else {
+        Delivery { properties: without_origin(delivery.properties), ..delivery }
     }
 }
 

@@ -6,6 +6,7 @@ use holdfast_wire::{FieldTable, FrameDecoder, Method, MethodId, Properties, Repl
 use crate::assembly::PUBLISH;
 use crate::channel::{Channel, Stage};
 use crate::dialect::driver::Driver;
+use crate::dialect::links::LinkEvent;
 use crate::heartbeat::Heartbeat;
 use crate::outbox::{Client, Outbox, Shared};
 use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, Request, Settle};
@@ -250,6 +251,7 @@ impl Connection {
             return;
         }
         match result {
+            Ok(()) if self.has_links() => self.shared.tell_link(0, LinkEvent::SecretUpdated),
             Ok(()) => self.shared.out.method(0, &Method::ConnectionUpdateSecretOk {}),
             Err(Refusal { code, text }) => {
                 // The client has just sent the request, so the time of its last input can stand for the present time.
@@ -276,6 +278,7 @@ impl Connection {
             return;
         }
         let Some(known) = live(&mut self.channels, channel) else { return };
+        let for_link = (self.shared.client.has_links && known.waiting.is_some()).then(|| reply.clone());
         let result = match known.reply(reply, &mut self.shared) {
             Ok(true) => {
                 known.abandon(&mut self.shared);
@@ -290,6 +293,9 @@ impl Connection {
         }
         if let Err(error) = self.check_held(channel.number) {
             self.fail(channel.number, error, now_us);
+        }
+        if let Some(reply) = for_link {
+            self.link_replied(channel.number, reply);
         }
         self.finish_draining();
         self.process(now_us);
@@ -358,6 +364,9 @@ impl Connection {
     ) {
         if live(&mut self.channels, channel).is_none() {
             return;
+        }
+        if self.has_links() {
+            return self.shared.tell_link(channel.number, LinkEvent::Returned);
         }
         let method = Method::BasicReturn {
             reply_code: code.number(),
@@ -447,6 +456,10 @@ impl Connection {
             return;
         }
         self.blocked = reason.is_some();
+        if self.has_links() {
+            self.shared.tell_link(0, LinkEvent::Blocked(self.blocked));
+            self.drive();
+        }
         if self.shared.client.reads_blocked {
             let method = match reason {
                 Some(reason) => Method::ConnectionBlocked { reason: ShortStr::truncated(reason) },
@@ -511,7 +524,7 @@ impl Connection {
         if matches!(self.phase, Phase::Closing { .. } | Phase::Closed) {
             return;
         }
-        let is_hard = error.code.is_hard() || number == 0;
+        let is_hard = (error.code.is_hard() && !self.has_links()) || number == 0;
         if self.phase == Phase::ClientClosing && !is_hard {
             return;
         }

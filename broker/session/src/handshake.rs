@@ -126,6 +126,11 @@ impl Connection {
         self.shared.client.user = Some(user);
     }
 
+    /// For a client that passes messages on: see [`crate::origin`].
+    pub fn deliver_origins(&mut self) {
+        self.shared.client.reads_origin = true;
+    }
+
     /// Allows the client to publish with any `user_id`, as users with the tag `impersonator` may in RabbitMQ.
     pub fn allow_impersonation(&mut self) {
         self.shared.client.is_impersonator = true;

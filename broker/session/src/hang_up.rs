@@ -12,6 +12,7 @@ impl Channel {
         use Method::{BasicAck, BasicNack, BasicReject, TxCommit};
         let is_write = |input: &Input| match input {
             Input::Publish(_) | Input::Mqtt(_) => true,
+            Input::Link(_) => false,
             Input::Method(method) => {
                 matches!(method, BasicAck { .. } | BasicNack { .. } | BasicReject { .. } | TxCommit {})
             }

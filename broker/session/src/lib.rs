@@ -19,6 +19,7 @@ mod hang_up;
 mod heartbeat;
 mod intake;
 pub mod mqtt;
+pub mod origin;
 mod outbox;
 mod request;
 mod sasl;

@@ -55,6 +55,10 @@ pub(crate) struct Client {
     pub reads_authentication_failure: bool,
     pub reads_cancel: bool,
     pub reads_blocked: bool,
+    /// See [`crate::origin`].
+    pub reads_origin: bool,
+    /// See [`crate::dialect::links`].
+    pub has_links: bool,
 }
 
 impl Client {

@@ -2,6 +2,7 @@ use bytes::Bytes;
 use holdfast_wire::{FieldTable, Properties, ReplyCode, ShortStr};
 
 use crate::AmqpError;
+use crate::dialect::links::{Bound, Credit, LinkCall, QueueFacts};
 
 /// Identifies one opening of a channel number. When the number is opened again, it gets a new generation. Late replies
 /// for the old channel can then be recognised and dropped.
@@ -57,6 +58,8 @@ pub enum Request {
     Publish(Publish),
     /// Deliveries are acknowledged or returned.
     Settle(Settle),
+    /// Only from a connection with links.
+    Credit { channel: ChannelId, consumer: u32, credit: Credit },
     /// A synchronous method on a channel. Answered with [`crate::Connection::reply`].
     Call { channel: ChannelId, call: Call },
 }
@@ -68,6 +71,7 @@ impl Request {
             Request::Publish(publish) => publish.channel == id,
             Request::Settle(settle) => settle.channel == id,
             Request::Call { channel, .. }
+            | Request::Credit { channel, .. }
             | Request::CloseChannel { channel }
             | Request::StopConsuming { channel, .. } => *channel == id,
             _ => false,
@@ -262,6 +266,8 @@ pub enum Call {
     SelectTx,
     /// → [`Reply::Mqtt`].
     Mqtt(Box<crate::mqtt::MqttCall>),
+    /// See [`LinkCall`].
+    Link(LinkCall),
     /// All publishes and settlements since the last commit. → [`Reply::Done`] once they are durable.
     CommitTx { publishes: Vec<Publish>, settles: Vec<Settle> },
 }
@@ -310,6 +316,9 @@ pub enum Reply {
     /// No message for `basic.get`.
     Empty,
     Mqtt(crate::mqtt::MqttReply),
+    /// `None` if the queue does not exist.
+    Queue(Option<Box<QueueFacts>>),
+    Bindings(Vec<Bound>),
     /// The call was refused. A soft code closes the channel, a hard one the connection.
     Failed(Refusal),
 }

@@ -13,7 +13,8 @@ const KEYS: &str = "routing-keys";
 /// Removes a part of the headers. The second argument is the number of bytes by which the headers are too large.
 type Cut = fn(&FieldTable, usize) -> FieldTable;
 
-const CUTS: [Cut; 6] = [
+const CUTS: [Cut; 7] = [
+    |headers, _| headers.without(crate::origin::ORIGIN_HEADER),
     without_oldest_deaths,
     without_copied_keys,
     |headers, _| without(headers, |name| name.starts_with("x-first-death-") || name.starts_with("x-last-death-")),

@@ -130,6 +130,7 @@ impl Campaign {
         let outcome = self.play(|seed| Run { seed, ..run.clone() }.play(None), true);
         let name = match run.profile {
             Profile::Dialects => "sim PROFILE=dialects",
+            Profile::Amqp1 => "sim PROFILE=amqp1",
             Profile::Clients => "sim-clients",
             Profile::Archive => "sim-archive",
             Profile::Shovels => "sim-shovels",

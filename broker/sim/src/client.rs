@@ -3,6 +3,7 @@
 //! The client exchanges real AMQP frames through `holdfast-wire`. When its connection ends, or a reply takes too long,
 //! the client reports that, and the world connects it to the next member.
 
+mod amqp1;
 mod churner;
 mod dialects;
 mod mortal;
@@ -26,6 +27,7 @@ use crate::exact::{Exact, Program};
 use crate::ledger::{Ledger, MessageId};
 use crate::rng::Rng;
 
+pub use amqp1::AMQP1_QUEUES;
 pub use dialects::{MQTT_QUEUES, STOMP_QUEUE};
 pub use mortal::MORTAL;
 pub use poison::{DELIVERY_LIMIT, Fate, GRAVEYARD, POISONED};
@@ -152,6 +154,7 @@ pub struct Client {
     pub notes: Vec<String>,
     /// The program of a client without a ledger. Most of the fields above are then unused.
     exact: Option<Exact>,
+    amqp1: amqp1::Amqp1State,
     speech: dialects::DialectState,
     board: Rc<RefCell<Board>>,
 }
@@ -172,6 +175,7 @@ impl Client {
         };
         Self {
             exact,
+            amqp1: amqp1::Amqp1State::default(),
             speech: Default::default(),
             board: board.clone(),
             id,
@@ -285,6 +289,9 @@ impl Client {
         self.outgoing.extend_from_slice(&PROTOCOL_HEADER);
         self.gave_up = false;
         self.begin_session(now_us);
+        if self.speaks_amqp1() {
+            self.greet_in_amqp1();
+        }
         if self.dialect().is_some() {
             self.greet_in_dialect();
         }
@@ -333,6 +340,10 @@ impl Client {
             exact.received(now_us, bytes);
             return self.hear_exact();
         }
+        if self.speaks_amqp1() {
+            self.complaint = self.received_in_amqp1(now_us, &bytes, ledger).err();
+            return;
+        }
         if self.dialect().is_some() {
             self.complaint = self.received_in_dialect(now_us, &bytes, ledger).err();
             return;
@@ -375,6 +386,9 @@ impl Client {
         }
         if self.stage != Stage::Ready || self.gave_up {
             return;
+        }
+        if self.speaks_amqp1() {
+            return self.tick_in_amqp1(now_us, ledger);
         }
         if self.dialect().is_some() {
             return self.tick_in_dialect(now_us, ledger);

@@ -31,6 +31,8 @@ enum Named {
     Storm,
     /// STOMP and MQTT clients, while members die and leaders change.
     Dialects,
+    /// The same with clients of AMQP 1.0.
+    Amqp1,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// Backups under load and faults. The clients' ledger judges the copies.
@@ -132,6 +134,7 @@ impl Arguments {
             (None, Some(Named::Small)) => Profile::Small,
             (None, Some(Named::Rot)) => Profile::Rot,
             (None, Some(Named::Dialects)) => Profile::Dialects,
+            (None, Some(Named::Amqp1)) => Profile::Amqp1,
             (None, Some(Named::Storm)) => Profile::Storm,
             (None, Some(Named::Clients)) => Profile::Clients,
             (None, Some(Named::Archive)) => Profile::Archive,
@@ -170,6 +173,7 @@ impl Arguments {
             | Named::Mixed
             | Named::Rot
             | Named::Dialects
+            | Named::Amqp1
             | Named::Storm
             | Named::Clients
             | Named::Archive

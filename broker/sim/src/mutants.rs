@@ -124,6 +124,9 @@ pub enum Mutation {
     /// A STOMP client gets its receipt before a queue has stored the message.
     #[cfg(feature = "mutants")]
     ReceiptTooEarly,
+    /// A drain ends before its deliveries have reached the client.
+    #[cfg(feature = "mutants")]
+    DrainedTooEarly,
     /// A message that was returned to its queue never expires.
     #[cfg(feature = "mutants")]
     ReturnNeverExpires,
@@ -354,6 +357,8 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::ReceiptTooEarly,
         #[cfg(feature = "mutants")]
+        Self::DrainedTooEarly,
+        #[cfg(feature = "mutants")]
         Self::ReturnNeverExpires,
         #[cfg(feature = "mutants")]
         Self::LimitExceeded,
@@ -533,6 +538,8 @@ impl Mutation {
             #[cfg(feature = "mutants")]
             Self::ReceiptTooEarly | Self::PacketIdsForgotten => Profile::Dialects,
             #[cfg(feature = "mutants")]
+            Self::DrainedTooEarly => Profile::Amqp1,
+            #[cfg(feature = "mutants")]
             Self::DeadLetterTwice => Profile::Fault(32),
             #[cfg(feature = "mutants")]
             Self::OwnClockTrusted => Profile::Fault(24),
@@ -613,6 +620,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::ReturnForgotten) => Some(Mutant::ReturnForgotten),
             Some(Mutation::PacketIdsForgotten) => Some(Mutant::PacketIdsForgotten),
             Some(Mutation::ReceiptTooEarly) => Some(Mutant::ReceiptTooEarly),
+            Some(Mutation::DrainedTooEarly) => Some(Mutant::DrainedTooEarly),
             Some(Mutation::ReturnNeverExpires) => Some(Mutant::ReturnNeverExpires),
             Some(Mutation::LimitExceeded) => Some(Mutant::LimitExceeded),
             Some(Mutation::PriorityLost) => Some(Mutant::PriorityLost),

@@ -26,6 +26,8 @@ pub enum Profile {
     Storm,
     /// STOMP and MQTT clients, while members die and leaders change.
     Dialects,
+    /// The same with clients of AMQP 1.0.
+    Amqp1,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// The cluster writes an archive, which standbys follow.
@@ -143,6 +145,7 @@ impl Profile {
             Self::Mixed => mixed(&mut rng),
             Self::Rot => rot(&mut rng),
             Self::Dialects => dialects(&mut rng),
+            Self::Amqp1 => amqp1(&mut rng),
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng),
             Self::Archive => archive::plan(seed, &mut rng),
@@ -167,6 +170,7 @@ impl Profile {
             Self::Mixed => "--profile mixed".to_owned(),
             Self::Rot => "--profile rot".to_owned(),
             Self::Dialects => "--profile dialects".to_owned(),
+            Self::Amqp1 => "--profile amqp1".to_owned(),
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
             Self::Archive => "--profile archive".to_owned(),
@@ -265,6 +269,13 @@ fn small(rng: &mut Rng) -> Plan {
 fn dialects(rng: &mut Rng) -> Plan {
     let pair = |queue| [producer(queue, rng.range(3, 12)), consumer(queue, rng.range(1, 30) as u16)];
     let clients: Vec<_> = MQTT_QUEUES.into_iter().chain([STOMP_QUEUE]).flat_map(pair).collect();
+    let plan = small(rng);
+    Plan { strikes: faults::client_strikes(rng, clients.len(), plan.faults_us, false), clients, min_in_sync: 0, ..plan }
+}
+
+fn amqp1(rng: &mut Rng) -> Plan {
+    let pair = |queue| [producer(queue, rng.range(5, 30)), consumer(queue, 1)];
+    let clients: Vec<_> = crate::client::AMQP1_QUEUES.into_iter().flat_map(pair).collect();
     let plan = small(rng);
     Plan { strikes: faults::client_strikes(rng, clients.len(), plan.faults_us, false), clients, min_in_sync: 0, ..plan }
 }

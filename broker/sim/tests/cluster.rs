@@ -42,6 +42,11 @@ fn stomp_and_mqtt_clients_lose_nothing_that_was_acknowledged() {
 }
 
 #[test]
+fn amqp1_clients_get_what_accepted_credit_and_drain_promise() {
+    passes(Profile::Amqp1, 1);
+}
+
+#[test]
 fn a_slow_member_does_not_stop_the_archive() {
     passes(Profile::Archive, 9);
 }

@@ -206,7 +206,7 @@ impl Dialect for Stomp {
             Event::Heartbeat => session.write(b"\n"),
             Event::Closed => self.write_receipt(self.receipt.as_ref(), session),
             Event::Failed(refusal) => self.write_error(refusal, session),
-            Event::Mqtt(_) => {}
+            Event::Mqtt(_) | Event::Link { .. } => {}
         }
         Ok(())
     }

@@ -9,11 +9,13 @@ use crate::rabbitmqctl::plugins::{BUILT_IN, listeners_of};
 
 /// Plugins that Holdfast does not need, without `rabbitmq_`. One that begins with such a name belongs to it.
 const OF_CLUSTERING: [&str; 2] = ["peer_discovery", "aws"];
-const OF_PROTOCOLS: [&str; 2] = ["amqp1_0", "stream"];
+const OF_PROTOCOLS: [&str; 1] = ["stream"];
 /// Listeners, by the beginning of their protocol.
 const SERVED: [&str; 3] = ["amqp", "clustering", "http/prometheus"];
 
-const PROTOCOL: &str = "Other protocols than AMQP 0-9-1, STOMP and MQTT. Their clients cannot switch.";
+const PROTOCOL: &str = "Other protocols than AMQP, STOMP and MQTT. Their clients cannot switch.";
+const AMQP_1: &str = "AMQP 1.0 has no filter expressions, and no annotations in `modified` (docs/amqp1.md). Messages are \
+                      moved over 0-9-1, which drops fields such as `subject`.";
 const BACK_END: &str = "Authentication back ends other than OAuth 2 and LDAP. Create their users in Holdfast.";
 const OAUTH: &str = "OAuth 2 settings are not migrated. Translate auth_oauth2.* to authentication.issuers (docs/oauth2.md), \
                      with `onExpiry: Keep` unless all clients renew their tokens.";
@@ -71,7 +73,9 @@ fn add_clients(survey: &Survey, report: &mut Report) {
         if protocol.is_empty() || protocol.starts_with("Direct") {
             continue;
         }
-        if protocol != "AMQP 0-9-1" && !is_dialect(protocol) {
+        if protocol == "AMQP 1-0" {
+            report.add(Section::Differs, AMQP_1, Name::in_vhost("clients", vhost, user));
+        } else if protocol != "AMQP 0-9-1" && !is_dialect(protocol) {
             *others.entry((vhost, user, protocol)).or_default() += 1;
         }
         if !users.contains(user) {

@@ -8,7 +8,8 @@ use super::options::Formatter;
 use super::{Asked, Trouble};
 
 /// The plugins whose work a member does.
-pub(crate) const BUILT_IN: [&str; 14] = [
+pub(crate) const BUILT_IN: [&str; 15] = [
+    "rabbitmq_amqp1_0",
     "rabbitmq_auth_mechanism_ssl",
     "rabbitmq_consistent_hash_exchange",
     "rabbitmq_delayed_message_exchange",

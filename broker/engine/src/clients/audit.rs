@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_queue::meta::mqtt::ClientId;
 use holdfast_queue::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
+use holdfast_session::dialect::links::LinkCall;
 use holdfast_session::mqtt::{Connect, MqttCall};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use holdfast_wire::{FieldTable, ReplyCode, ShortStr};
@@ -143,6 +144,7 @@ fn describe(call: &Call, record: AuditRecord, meta: &MetaMachine, level: AuditLe
         Call::PurgeQueue { queue } => ("queue.purge", queue, true),
         Call::Consume { queue, .. } => ("consume", queue, level == AuditLevel::All),
         Call::Cancel { tag, .. } => ("cancel", tag, level == AuditLevel::All),
+        Call::Link(LinkCall::CheckExchange(name)) => ("publish", name, false),
         Call::Get { queue, .. } => ("get", queue, false),
         Call::Mqtt(call) => match &**call {
             MqttCall::Claim(Connect { client_id, clean_start, .. }) => {

@@ -15,21 +15,21 @@ use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::amqp::reply_address::REPLY_QUEUE;
-use crate::clients::Clients;
 use crate::clients::consuming::{Consumer, initial_credit, session_delivery};
 use crate::clients::forwarding::Marking;
 use crate::clients::publishing::topic_refused;
 use crate::clients::short_lived::Object;
 use crate::clients::streams::{Subscription, refuse_for_stream};
+use crate::clients::{Clients, grants, link_calls};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
 use crate::waiting::{Declaration, PendingDelete, Then, Waiter};
 
-struct Caller {
-    identity: Arc<Identity>,
-    vhost: String,
+pub(super) struct Caller {
+    pub(super) identity: Arc<Identity>,
+    pub(super) vhost: String,
     session: SessionId,
     is_mqtt: bool,
 }
@@ -37,7 +37,7 @@ struct Caller {
 type Checked<T> = Result<T, Refusal>;
 
 impl Cluster {
-    fn check(&self, caller: &Caller, permission: Permission, kind: &str, name: &str) -> Checked<()> {
+    pub(super) fn check(&self, caller: &Caller, permission: Permission, kind: &str, name: &str) -> Checked<()> {
         let may = |meta: &MetaMachine| caller.identity.may(meta, &caller.vhost, permission, name);
         if self.metadata().is_some_and(may) {
             return Ok(());
@@ -132,6 +132,7 @@ impl Clients {
             return;
         }
         let Some(client) = self.connections.connected.get(&conn) else { return };
+        let call = link_calls::declare_if_missing(call, &client.endpoint.vhost, cluster);
         self.connections.audit.call_began((conn, channel), &call, &client.endpoint, cluster, cx);
         let caller = Caller {
             identity: client.endpoint.identity.clone(),
@@ -158,6 +159,8 @@ impl Clients {
                 self.mqtt.call((conn, channel), *call, &mut self.connections, &mut self.commands, cluster, cx);
                 Ok(())
             }
+            Call::Link(call) => link_calls::reply_to(call, &caller, cluster)
+                .map(|reply| self.connections.reply(conn, channel, reply, cx)),
             Call::Sync => {
                 // A `basic.qos` may have changed the channel's prefetch.
                 self.consumers.raise_credits_of_limited(
@@ -415,10 +418,16 @@ impl Clients {
         let Some(client) = self.connections.connected.get(&conn) else { return Ok(()) };
         let room = client.session.channel_room(channel);
         let is_stream = cluster.metadata().is_some_and(|meta| meta.is_stream(queue));
-        let credit_to = if is_stream { u64::MAX } else { initial_credit(prefetch, no_ack, room) };
+        let grant = client.session.has_links().then(Box::default);
+        let credit_to = match grant {
+            _ if is_stream => u64::MAX,
+            Some(_) => 0,
+            None => initial_credit(prefetch, no_ack, room),
+        };
         let id = client.consumer_id(channel, consumer);
         let ends_with_leader = arguments.get("x-cancel-on-ha-failover") == Some(FieldValue::Bool(true));
         let mut new = Consumer::new(queue, group, credit_to, no_ack);
+        new.grant = grant;
         new.keep_arguments(&arguments);
         new.own_timeout_ms = timeout_of(&arguments, name.as_str(), &caller.vhost)?;
         if is_stream {
@@ -529,6 +538,10 @@ impl Clients {
     ) {
         if matches!(then, Then::Mqtt | Then::MqttStore) {
             return self.connections.reply(conn, channel, super::mqtt::reply_of(&then, reply, content), cx);
+        }
+        if let Then::Drain { consumer } = then {
+            let Some(client) = self.connections.connected.get(&conn) else { return };
+            return grants::drain_answered(self, client.consumer_id(channel, consumer), &reply, cluster, cx);
         }
         if let Then::Get { group, .. } = &then {
             self.connections.get_ended(conn, *group);

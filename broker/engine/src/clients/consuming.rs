@@ -17,6 +17,7 @@ use crate::amqp::messages::detached;
 use crate::clients::ack_timeouts::{AckTimeout, Holders};
 use crate::clients::agenda::Agenda;
 use crate::clients::forwarding::Marking;
+use crate::clients::grants::{Grant, go_on_draining};
 use crate::clients::sessions::{Channel, Client};
 use crate::clients::{Clients, Commands, Connections};
 use crate::cluster::Cluster;
@@ -56,7 +57,9 @@ pub(crate) struct Consumer {
     /// The highest number that the group is known to have sent.
     known_last: u64,
     /// The group may send deliveries up to this number; `u64::MAX` if only the prefetch limits them.
-    credit_to: u64,
+    pub(super) credit_to: u64,
+    /// Present if the client grants credit itself.
+    pub(super) grant: Option<Box<Grant>>,
     pub(crate) no_ack: bool,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
@@ -85,6 +88,7 @@ impl Consumer {
             last: 0,
             known_last: 0,
             credit_to,
+            grant: None,
             no_ack,
             asked: None,
             mean_bytes: 0,
@@ -104,8 +108,15 @@ impl Consumer {
     }
 
     /// How many deliveries may be under way.
-    fn window(&self) -> u64 {
-        (CREDIT_BYTES / self.mean_bytes.max(1)).clamp(2, CREDIT_WINDOW)
+    pub(super) fn window(&self) -> u64 {
+        let window = (CREDIT_BYTES / self.mean_bytes.max(1)).clamp(2, CREDIT_WINDOW);
+        self.grant
+            .as_ref()
+            .map_or(window, |grant| grant.left().min(if grant.used == 0 { FIRST_CREDIT } else { window }))
+    }
+
+    fn is_draining(&self) -> bool {
+        self.grant.as_deref().is_some_and(Grant::is_draining)
     }
 
     /// Returns the last delivery number that new credit allows. `None` if only the prefetch limits this consumer, if
@@ -116,7 +127,7 @@ impl Consumer {
     pub(crate) fn next_credit(&self, room: Option<u64>) -> Option<u64> {
         #[cfg(feature = "mutants")]
         let room = if is_planted(Mutant::CreditForgotten) { Some(0) } else { room };
-        if self.credit_to == u64::MAX {
+        if self.credit_to == u64::MAX || self.is_draining() {
             return None;
         }
         let window = match room {
@@ -235,6 +246,8 @@ impl Consumers {
     ) {
         let Some(consumer) = connections.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
+        consumer.grant.iter_mut().for_each(|grant| grant.used += 1);
+        let is_draining = consumer.is_draining();
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
         let (wants_credit, wants_marks) = (consumer.next_credit(None).is_some(), consumer.marking.is_some());
         let counts = &mut cx.metrics.deliveries;
@@ -259,6 +272,9 @@ impl Consumers {
         }
         cx.metrics.delivered += 1;
         connections.touched.insert(conn);
+        if is_draining {
+            return go_on_draining(delivery.consumer, connections, commands, cluster);
+        }
         if wants_credit {
             client.wants_credit = true;
             self.raise_credits(conn, connections, commands, cluster, cx);
@@ -478,6 +494,7 @@ impl Consumers {
         if is_behind {
             self.ask_missed((group, queue, id), connections, commands, cluster, cx);
         }
+        go_on_draining(id, connections, commands, cluster);
         // New credit may be due even if the answer had no deliveries. The answer leaves out deliveries that were
         // settled or returned meanwhile, but they have used up credit.
         if wants_credit && let Some(client) = connections.connected.get_mut(&conn) {

@@ -1,15 +1,24 @@
-//! Connections whose session speaks STOMP or MQTT.
+//! Connections whose session speaks STOMP, MQTT or AMQP 1.0.
 
+use holdfast_amqp1::Amqp1;
 use holdfast_mqtt::Mqtt;
 use holdfast_session::mqtt::TAKEN_OVER;
 use holdfast_stomp::Stomp;
 
 use crate::clients::Connections;
 use crate::clients::copies::Target;
+use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::ConnId;
 use crate::seam::dialects::{Dialect, Entrance};
+
+impl Client {
+    pub(super) fn speak_amqp1(&mut self, cx: &Cx) {
+        let entrance = Entrance { anonymous_user: cx.config.anonymous_user.clone(), ..Entrance::default() };
+        self.session.speak(Box::new(Amqp1::new(&cx.config.name)), entrance);
+    }
+}
 
 impl Connections {
     pub(crate) fn client_speaks(&mut self, conn: ConnId, dialect: Dialect, entrance: Entrance, cx: &Cx) {

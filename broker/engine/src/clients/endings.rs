@@ -229,6 +229,13 @@ impl Connections {
         if let Some(client) = self.connected.get_mut(&conn) {
             let channel = publish.channel;
             self.audit.publish_refused(&client.endpoint, &publish.exchange, &refusal, cx);
+            if publish.confirm && client.session.has_links() {
+                if let Some(open) = client.channels.get_mut(&channel) {
+                    open.publishes.begin(0);
+                }
+                client.session.refuse_publish(channel, publish.seq, refusal);
+                return self.touch(conn);
+            }
             client.session.fail_publish(channel, publish.seq, refusal, now);
             client.held.retain(|request| !request.is_of(channel));
             self.touch(conn);

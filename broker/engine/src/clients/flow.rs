@@ -192,8 +192,8 @@ impl Connections {
             self.touched.insert(conn);
         }
         let (answers, unconfirmed) = (client.answers_waiting(), client.unconfirmed_bytes);
-        let waits = client.blocked
-            || client.waits_for.is_some()
+        let is_restrained = || client.session.dialect().is_some_and(|dialect| dialect.restrains_publishers());
+        let waits = ((client.blocked || client.waits_for.is_some()) && !is_restrained())
             || !client.held.is_empty()
             || client.unfinished >= MOST_COPIES
             || (over && unconfirmed > 0)

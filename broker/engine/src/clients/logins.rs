@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Credentials, Mechanism, Refusal};
 use holdfast_wire::{ReplyCode, ShortStr};
 
@@ -117,6 +118,12 @@ impl Logins {
         if let Some(why) = cluster.why_closed() {
             return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
         }
+        if cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::AMQP_1)
+            && connections.connected.get(&conn).is_some_and(|client| client.session.has_links())
+        {
+            let why = "AMQP 1.0 is available once all members run this release";
+            return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
+        }
         let most = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their room.
         let is_full = !conn.is_inner() && connections.len() > most && connections.entered >= most;
@@ -138,6 +145,9 @@ impl Logins {
         }
         if let Some(client) = connections.connected.get_mut(&conn) {
             client.note_forwarder();
+            if client.forwarder.is_some() || client.moves_messages() {
+                client.session.deliver_origins();
+            }
             if is_impersonator || client.moves_messages_of_others() {
                 client.session.allow_impersonation();
             }

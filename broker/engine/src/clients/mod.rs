@@ -24,6 +24,7 @@
 //! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 //! | `use_limits`, `use_sums` | how many connections and channels a user or a virtual host may have, and has |
 //! | `dialects`, `mqtt` | STOMP and MQTT connections; client ids, wills and retained messages |
+//! | `grants`, `link_calls` | AMQP 1.0: credit from the client, and drains; what its links ask of the metadata |
 //! | `audit` | the records of the audit log |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `endings`, `deletions` | ends of channels and connections; deletes of queues, which wait for dead letters |
@@ -53,11 +54,13 @@ pub(crate) mod endpoint;
 mod firehose;
 pub(crate) mod flow;
 pub(crate) mod forwarding;
+mod grants;
 mod hang_ups;
 mod held;
 mod in_flight;
 pub(crate) mod inner;
 mod leftovers;
+mod link_calls;
 mod logins;
 pub(crate) mod moves;
 mod mqtt;

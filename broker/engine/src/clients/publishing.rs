@@ -443,7 +443,7 @@ fn refuse(conn: ConnId, publish: &Publish, text: String, connections: &mut Conne
     if publish.confirm {
         let Some(open) = client.channels.get_mut(&channel) else { return true };
         open.publishes.begin(0);
-        client.session.reject_publish(channel, publish.seq);
+        client.session.refuse_publish(channel, publish.seq, Refusal::new(ReplyCode::PreconditionFailed, text));
     } else if client.session.is_open() {
         connections.fail_publish(conn, publish, Refusal::new(ReplyCode::PreconditionFailed, text), cx);
     } else {

@@ -213,6 +213,9 @@ impl Connections {
         let now = cx.now.0;
         if let Some(client) = self.connected.get_mut(&conn) {
             client.endpoint.traffic.received_bytes.add(bytes.len() as u64, cx.wall_ms);
+            if client.session.begins_amqp1(&bytes) {
+                client.speak_amqp1(cx);
+            }
             client.session.handle_bytes(bytes, now);
             self.touch(conn);
         }
@@ -437,6 +440,10 @@ impl Clients {
             Request::ChannelLost { channel } => self.channel_lost(conn, channel, cluster, cx),
             Request::Publish(publish) => {
                 self.publishers.publish(conn, publish, &mut self.connections, &mut self.commands, cluster, cx)
+            }
+            Request::Credit { channel, consumer, credit } => {
+                let Some(client) = self.connections.connected.get(&conn) else { return };
+                super::grants::granted(self, client.consumer_id(channel, consumer), credit, cluster);
             }
             Request::Settle(settle) => self.settle(conn, settle, cluster, cx),
             Request::Call { channel, call } => match self.connections.getting_from(conn, &call, cluster) {

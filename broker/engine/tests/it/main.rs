@@ -4,6 +4,7 @@
 
 mod admin;
 mod ahead;
+mod amqp1;
 mod archive_feed;
 mod archive_shipping;
 mod archive_streams;

@@ -69,6 +69,7 @@ impl AsRecord {
         ];
         let properties = properties.into_iter().filter(|it| it.1.is_some()).map(|(name, value)| (name.into(), value));
         let own = of.headers.unwrap_or_default().iter().map(|(name, value)| (name.into_bytes(), bytes_of(value)));
+        let own = own.filter(|(name, _)| name != "x-holdfast-origin");
         let all: Vec<(Bytes, Option<Bytes>)> = own.filter(|it| it.0 != KEY && it.0 != NULL).chain(properties).collect();
         let headers: Vec<_> = all.iter().map(|(name, value)| RecordHeader { name, value: value.as_deref() }).collect();
         batch.push(arrived_ms as i64, self.key.as_deref(), self.value.as_deref(), &headers);

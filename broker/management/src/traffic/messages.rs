@@ -136,7 +136,10 @@ pub(crate) fn properties_json(properties: &Properties) -> Json {
         ("timestamp", view.timestamp),
     ];
     let numbers = numbers.into_iter().filter_map(|(name, number)| Some((name, json!(number?))));
-    let headers = view.headers.iter().map(|headers| ("headers", tables::wire_to_json(headers)));
+    let headers = view
+        .headers
+        .iter()
+        .map(|headers| ("headers", tables::wire_to_json(&headers.without(holdfast_engine::ORIGIN_HEADER))));
     Json::Object(texts.chain(numbers).chain(headers).map(|(name, value)| (name.to_owned(), value)).collect())
 }
 

@@ -93,6 +93,9 @@ pub enum QueueCommand {
         /// The highest delivery number that may be sent, or 0.
         up_to: u64,
     },
+    /// Request. Like `Credit`, but the credit that the queue cannot use now is withdrawn. From
+    /// [`MachineVersion::AMQP_1`] on.
+    Drain { queue: QueueId, consumer: ConsumerId, up_to: u64 },
     /// Request. Takes one message for a `basic.get`. `consumer` holds it as delivery 1 until it is settled.
     Get {
         queue: QueueId,
@@ -295,6 +298,7 @@ codec_enum!(QueueCommand, "queue command" {
     6 => Settle { queue, consumer, spans, outcome },
     7 => SetPrefetch { queue, consumer, prefetch },
     8 => Credit { queue, consumer, up_to },
+    100 => Drain { queue, consumer, up_to },
     9 => Get { queue, consumer },
     10 => Purge { queue },
     11 => Stat { queue },
@@ -349,6 +353,7 @@ impl QueueCommand {
             | QueueCommand::Settle { queue, .. }
             | QueueCommand::SetPrefetch { queue, .. }
             | QueueCommand::Credit { queue, .. }
+            | QueueCommand::Drain { queue, .. }
             | QueueCommand::Get { queue, .. }
             | QueueCommand::Purge { queue }
             | QueueCommand::Mqtt { queue, .. }

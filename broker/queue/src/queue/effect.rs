@@ -223,6 +223,13 @@ pub enum QueueReply {
     /// To `EndRestore`: the restore has ended with the expected number of messages. With another number, the reply is
     /// `Stats`.
     RestoreEnded,
+    /// To `Drain`.
+    Drained {
+        /// The consumer's last delivery number, or the end of a stream.
+        last: u64,
+        /// Whether more credit would have brought no more messages.
+        is_final: bool,
+    },
     /// To `LostProgress`.
     LostProgress {
         /// Of the last message that the queue has taken from the source, or 0. Boxed to keep all replies small.
@@ -280,6 +287,7 @@ codec_enum!(QueueReply, "queue reply" {
     12 => Stats { stats },
     13 => Gone,
     14 => RestoreEnded,
+    100 => Drained { last, is_final },
     60 => LostProgress { position, room },
     15 => Taken,
     16 => Full,

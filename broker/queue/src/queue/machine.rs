@@ -345,6 +345,10 @@ impl QueueMachine {
                     queue.credit(&consumer, up_to);
                 }
             }
+            QueueCommand::Drain { queue, consumer, up_to } => {
+                self.version = self.version.max(MachineVersion::AMQP_1);
+                return Some(self.drain(queue, &consumer, up_to, effects).unwrap_or(QueueReply::NoSuchQueue));
+            }
             QueueCommand::SetPrefetch { queue, consumer, prefetch } => {
                 if let Some(queue) = self.touch(queue) {
                     queue.set_prefetch(&consumer, prefetch);
@@ -393,6 +397,25 @@ impl QueueMachine {
             request => return Some(self.answer(request, effects)),
         }
         None
+    }
+
+    fn drain(
+        &mut self,
+        queue: QueueId,
+        consumer: &ConsumerId,
+        up_to: u64,
+        effects: &mut Vec<QueueEffect>,
+    ) -> Option<QueueReply> {
+        if let Some(stream) = self.stream(queue) {
+            return Some(QueueReply::Drained { last: stream.next_offset(), is_final: true });
+        }
+        self.touch(queue)?.credit(consumer, up_to);
+        self.dispatch(queue, effects);
+        let now_ms = self.time_ms;
+        let queue = self.touch(queue)?;
+        let reply = queue.drained(consumer, now_ms);
+        queue.credit(consumer, 0);
+        reply
     }
 
     fn answer(&mut self, request: QueueCommand, effects: &mut Vec<QueueEffect>) -> QueueReply {

@@ -268,6 +268,12 @@ impl Queue {
         self.offer(*id);
     }
 
+    /// The reply to a drain, after [`Queue::dispatch`]. Overdue messages may hide others.
+    pub(super) fn drained(&self, id: &ConsumerId, now_ms: u64) -> Option<super::QueueReply> {
+        let Consumer { last, credit_to, .. } = *self.consumers.get(id)?;
+        Some(super::QueueReply::Drained { last, is_final: last < credit_to && !self.ready.has_overdue(now_ms) })
+    }
+
     /// Takes one message for a `basic.get`. A repeated call for the same consumer returns the same delivery.
     pub(super) fn get(&mut self, id: ConsumerId, now_ms: u64) -> Option<Delivery> {
         if let Some(consumer) = self.consumers.get(&id) {

@@ -3,6 +3,7 @@
 use bytes::BytesMut;
 use holdfast_wire::ShortStr;
 
+use super::links::LinkEvent;
 use super::websocket::WebSocket;
 use super::{Dialect, Entrance, Event, Session, Step};
 use crate::connection::Phase;
@@ -36,9 +37,13 @@ impl Driver {
 
     fn run(&mut self, connection: &mut Connection) {
         if let Phase::Tuning { deadline_us } = connection.phase {
-            connection.phase = Phase::OpeningVhost { deadline_us };
-            let vhost = connection.shared.client.vhost.clone().unwrap_or_default();
-            connection.shared.out.request(Request::OpenVhost { vhost });
+            if let Some(vhost) = connection.shared.client.vhost.clone() {
+                connection.phase = Phase::OpeningVhost { deadline_us };
+                connection.shared.out.request(Request::OpenVhost { vhost });
+            } else {
+                connection.phase = Phase::Opening { deadline_us };
+                connection.shared.tell_link(0, LinkEvent::Authenticated);
+            }
         }
         connection.flush_confirms();
         let mut session =
@@ -50,7 +55,7 @@ impl Driver {
                     session.connection.channels.remove(channel);
                 }
                 self.dialect.event(event, &mut session).map(|()| Step::Again)
-            } else if matches!(session.connection.phase, Phase::Start { .. } | Phase::Open) {
+            } else if matches!(session.connection.phase, Phase::Start { .. } | Phase::Opening { .. } | Phase::Open) {
                 self.dialect.step(session.connection.wants_input().then_some(&mut self.input), &mut session)
             } else {
                 Ok(Step::Waits)
@@ -86,10 +91,11 @@ impl Connection {
         (self.phase, self.frame_max) = (Phase::Start { deadline_us }, 0);
         self.shared.config.anonymous_user = entrance.anonymous_user.as_deref().map(ShortStr::truncated);
         (self.shared.client.reads_authentication_failure, self.shared.client.reads_cancel) = (true, true);
+        (self.shared.client.has_links, self.shared.client.reads_origin) = (dialect.has_links(), dialect.has_links());
         self.shared.out.keep_events();
+        let input = BytesMut::from(self.header_so_far());
         let websocket = entrance.is_websocket.then(WebSocket::default);
-        self.driver =
-            Some(Box::new(Driver { dialect, entrance, websocket, input: BytesMut::new(), waits: false, now_us: 0 }));
+        self.driver = Some(Box::new(Driver { dialect, entrance, websocket, input, waits: false, now_us: 0 }));
     }
 
     /// The name of the protocol, for lists.

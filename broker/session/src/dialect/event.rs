@@ -3,6 +3,7 @@
 use holdfast_wire::{Method, ReplyCode, ShortStr};
 
 use super::Message;
+use super::links::LinkEvent;
 use crate::Refusal;
 use crate::mqtt::MqttReply;
 
@@ -27,6 +28,11 @@ pub enum Event {
         queue: ShortStr,
     },
     Mqtt(MqttReply),
+    /// Only for a dialect with links.
+    Link {
+        channel: u16,
+        event: LinkEvent,
+    },
     /// The broker has ended the channel's consumer.
     Cancelled {
         channel: u16,

@@ -5,11 +5,13 @@
 //! |---|---|
 //! | `driver` | runs a connection's dialect |
 //! | `session`, `event` | what a dialect can do, and what it is told |
+//! | `links` | more of both, for AMQP 1.0 |
 //! | `publisher` | publishes whose results are taken in order |
 //! | `websocket` | the optional framing around a dialect's bytes |
 
 pub(crate) mod driver;
 mod event;
+pub mod links;
 mod publisher;
 mod session;
 mod websocket;
@@ -54,6 +56,16 @@ pub trait Dialect: std::fmt::Debug + Send {
     /// Bytes of deliveries that the client may not get yet.
     fn parked_bytes(&self) -> usize {
         0
+    }
+
+    /// Whether it uses [`links`].
+    fn has_links(&self) -> bool {
+        false
+    }
+
+    /// Whether it has stopped a blocked client's publishes by itself, so that the socket can still be read.
+    fn restrains_publishers(&self) -> bool {
+        false
     }
 
     /// Whether deliveries need the header [`crate::mqtt::PLACE_HEADER`].

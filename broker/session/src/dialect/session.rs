@@ -142,7 +142,7 @@ impl Session<'_> {
         self.connection.fail(0, AmqpError::new(code, text, MethodId::NONE), self.now_us);
     }
 
-    fn accept(&mut self, number: u16, input: Input) {
+    pub(super) fn accept(&mut self, number: u16, input: Input) {
         let connection = &mut *self.connection;
         if !connection.is_open() {
             return;

@@ -47,6 +47,9 @@ impl Client {
         let is_large = self.rng.chance(LARGE_BODIES_PERCENT);
         let largest = if is_large { LARGEST_BODY_BYTES as u64 } else { SMALL_BODY_BYTES };
         let body = encode_body(id, self.rng.range(16, largest) as usize);
+        if self.speaks_amqp1() {
+            return self.publish_in_amqp1(id, &body);
+        }
         if self.dialect().is_some() {
             return self.publish_in_dialect(id, body.into());
         }

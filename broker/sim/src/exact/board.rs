@@ -37,6 +37,8 @@ pub struct Board {
     changes: u64,
     /// The queues of the MQTT sessions that have got their `SUBACK`.
     pub subscribed: BTreeSet<String>,
+    /// The messages of each queue that AMQP 1.0 has accepted. Its consumer removes those that it has got.
+    pub accepted: BTreeMap<String, BTreeSet<MessageId>>,
     /// Messages that each queue must have: they were confirmed while their route led to that queue all the time.
     due: BTreeMap<String, BTreeSet<MessageId>>,
     /// The times without a leader of any queue: too few members ran, and those that led before have ended.

@@ -49,7 +49,7 @@ pub fn of_foreign_broker(schema: &mut Schema) {
 }
 
 pub fn of_amqp_1_0(schema: &mut Schema) {
-    add(schema, "false", "is for AMQP 1.0, which is not supported: use the fields of a queue or an exchange");
+    add(schema, "false", "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange");
 }
 
 pub fn never(schema: &mut Schema) {

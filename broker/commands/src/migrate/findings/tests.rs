@@ -134,7 +134,8 @@ fn plugins_protocols_and_back_ends_are_named() {
         connections: json!([
             connection("jo", "AMQP 0-9-1"),
             connection("none", "Direct 0-9-1"),
-            connection("admin", "AMQP 1-0")
+            connection("admin", "AMQP 1-0"),
+            connection("admin", "Web AMQP 1-0")
         ]),
         shovels: json!([{ "name": "fixed", "type": "static" }, { "name": "loose", "type": "dynamic" }]),
         ..survey(json!({ "permissions": [] }))
@@ -146,10 +147,11 @@ fn plugins_protocols_and_back_ends_are_named() {
         ("Holdfa", "own"),
         ("Other ", "stream"),
         ("Other ", "rabbitmq_stream"),
-        ("Other ", "admin (1 connection with \"AMQP 1-0\")"),
+        ("Other ", "admin (1 connection with \"Web AMQP 1-0\")"),
         ("Shovel", "fixed"),
     ];
     assert_eq!(found, expected);
+    assert_says(&report, Differs, "filter expressions", "admin");
     for (words, name) in [("onExpiry: Keep", providers[0]), ("authentication.ldap", providers[1]), ("issuer", "jo")] {
         assert_says(&report, Differs, words, name);
     }

@@ -12,6 +12,7 @@ use super::cache::Cached;
 use super::named::{Attempt, Named, Role};
 use super::supply::{Cursor, Room};
 use crate::clients::consuming::{Consumer, place_of};
+use crate::clients::grants::read_up_to;
 use crate::clients::{Commands, Connections, Consumers, Streams};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -121,6 +122,9 @@ impl Streams {
         cx: &mut Cx,
     ) {
         let Some(reader) = self.readers.get(&id) else { return };
+        if let Some(cursor) = &reader.cursor {
+            read_up_to(id, cursor.next, connections, cluster);
+        }
         match reader.named.as_ref().map_or(Role::Active, |named| named.role) {
             _ if reader.is_cancelled && reader.unsettled == 0 => {
                 self.end_cancelled_reader(id, connections, commands, cluster)
@@ -199,6 +203,10 @@ impl Streams {
         }
     }
 
+    pub(in crate::clients) fn wake_reader(&mut self, id: ConsumerId) {
+        self.supply.wakes.wake(Who::Consumer(id));
+    }
+
     /// Called when a client's socket has accepted bytes.
     pub(in crate::clients) fn wake_readers_of(&mut self, session: SessionId) {
         let first = ChannelRef { session, channel: 0, generation: 0 };
@@ -262,7 +270,8 @@ impl Streams {
 fn room_of(id: &ConsumerId, free: u64, connections: &Connections, cx: &Cx) -> Option<Room> {
     let (conn, channel) = place_of(id);
     let client = connections.connected.get(&conn)?;
-    let is_subscribed = client.channels.get(&channel)?.consumers.get(&id.number)?.is_subscribed;
+    let Consumer { is_subscribed, ref grant, .. } = *client.channels.get(&channel)?.consumers.get(&id.number)?;
+    let free = grant.as_ref().map_or(free, |grant| grant.left().min(free));
     let messages = client.session.channel_room(channel).map_or(free, |shared| shared.min(free));
     let bytes = connections.flow.room_for(client.backlog(), &cx.config.budgets);
     (is_subscribed && messages > 0 && bytes > 0).then_some(Room { messages, bytes })

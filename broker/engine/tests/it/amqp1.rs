@@ -1,0 +1,220 @@
+//! AMQP 1.0, frame by frame. `tests/amqp1` has the cases with real clients.
+
+use std::time::Duration;
+
+use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
+use holdfast_engine::{Input, Memory};
+use holdfast_queue::MachineVersion;
+
+use crate::test_cluster::{Client, Cluster};
+
+const DATA: &[u8] = b"\0\x53\x75\xa0\x01x";
+const ACCEPTED: Out = Out::Composite(Kind::Accepted, &[]);
+
+fn frame(kind: Kind, fields: &[Out], payload: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    write_frame(0, kind, fields, payload.len(), &mut bytes);
+    [&bytes, payload].concat()
+}
+
+fn greeting() -> Vec<u8> {
+    let login = frame(Kind::SaslInit, &[Out::Symbol("PLAIN"), Out::Binary(b"\0guest\0guest")], &[]);
+    let begin = frame(Kind::Begin, &[Out::Null, Out::Uint(0), Out::Uint(0), Out::Uint(0)], &[]);
+    [SASL_HEADER, &login, AMQP_HEADER, &frame(Kind::Open, &[Out::Text("test")], &[]), &begin].concat()
+}
+
+/// `kind` is that of the broker's terminus.
+fn attach(handle: u32, kind: Kind, address: &str) -> Vec<u8> {
+    let (node, is_receiver) = (Out::Composite(kind, &[Out::Text(address)]), Out::Bool(kind == Kind::Source));
+    frame(Kind::Attach, &[Out::Text(address), Out::Uint(handle), is_receiver, Out::Null, Out::Null, node, node], &[])
+}
+
+/// `more` has the fields from `more` on.
+fn transfer(handle: u32, id: u32, more: &[Out], payload: &[u8]) -> Vec<u8> {
+    frame(
+        Kind::Transfer,
+        &[&[Out::Uint(handle), Out::Uint(id), Out::Binary(&[]), Out::Null, Out::Null], more].concat(),
+        payload,
+    )
+}
+
+/// The window and the credit count from the beginning.
+fn flow(handle: u32, window: u32, credit: u32, drains: bool) -> Vec<u8> {
+    frame(
+        Kind::Flow,
+        &[&[0, window, 0, 0, handle, 0, credit, 0].map(Out::Uint)[..], &[Out::Bool(drains)]].concat(),
+        &[],
+    )
+}
+
+fn settle(first: u32, last: u32, state: Out) -> Vec<u8> {
+    frame(Kind::Disposition, &[Out::Bool(true), Out::Uint(first), Out::Uint(last), Out::Bool(true), state], &[])
+}
+
+fn described(performative: Value) -> Option<String> {
+    let (kind, fields) = (performative.kind()?, performative.fields::<7>());
+    let condition = |error: Value| error.fields::<1>()[0].text().unwrap_or("ok").to_owned();
+    Some(match kind {
+        Kind::Flow => format!("credit {}", fields[6].uint()?),
+        Kind::Disposition => format!("{:?} {}", fields[4].kind()?, fields[1].uint()?),
+        Kind::Detach => format!("Detach {}", condition(fields[2])),
+        Kind::Close => format!("Close {}", condition(fields[0])),
+        _ => format!("{kind:?}"),
+    })
+}
+
+struct Peer(Client);
+
+impl Peer {
+    fn attached(cluster: &mut Cluster, at: usize, links: &[(Kind, &str)]) -> Self {
+        let mut peer = Self(cluster.connect(at));
+        greeting().chunks(1).for_each(|byte| peer.0.send_bytes(cluster, byte.to_vec().into()));
+        assert_eq!(peer.say(cluster, &[]), ["SaslMechanisms", "SaslOutcome", "Open", "Begin"]);
+        for (handle, (kind, address)) in (0..).zip(links) {
+            assert_eq!(peer.say(cluster, &[attach(handle, *kind, address)])[0], "Attach");
+        }
+        peer
+    }
+
+    /// Returns the broker's frames, in words.
+    fn say(&mut self, cluster: &mut Cluster, frames: &[Vec<u8>]) -> Vec<String> {
+        self.0.send_bytes(cluster, frames.concat().into());
+        cluster.run(Duration::from_secs(2));
+        let (bytes, mut heard) = (cluster.take_bytes(&self.0), Vec::new());
+        let mut rest = &bytes[..];
+        while let Some(size) = Frame::size(rest) {
+            if rest.starts_with(b"AMQP") {
+                rest = &rest[AMQP_HEADER.len()..];
+            } else {
+                heard.extend(described(Frame::parse(rest.split_off(..size).unwrap()).unwrap().performative));
+            }
+        }
+        heard
+    }
+}
+
+#[test]
+fn accepted_and_drains_need_a_majority() {
+    let cluster = &mut Cluster::ready(3);
+    let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q"), (Kind::Source, "q")]);
+    assert_eq!(peer.say(cluster, &[transfer(0, 0, &[], DATA)]), ["Accepted 0"]);
+    (1..3).for_each(|at| cluster.kill(at));
+    assert_eq!(peer.say(cluster, &[flow(1, 9, 9, true), transfer(0, 1, &[], DATA)]), [""; 0]);
+}
+
+#[test]
+fn a_drain_waits_for_the_window_and_brings_all_of_a_queue_or_stream() {
+    let cluster = &mut Cluster::ready(3);
+    cluster.stream("s", &[]);
+    for queue in ["q", "s"] {
+        let mut peer = Peer::attached(cluster, 1, &[(Kind::Target, queue), (Kind::Source, queue)]);
+        peer.say(cluster, &(0..1500).map(|id| transfer(0, id, &[], DATA)).collect::<Vec<_>>());
+        assert_eq!(peer.say(cluster, &[flow(1, 2, 9, false)]), ["Transfer"; 2]);
+        assert_eq!(peer.say(cluster, &[flow(1, 9, 3, false)]), ["Transfer"], "the credit was lowered");
+        assert_eq!(peer.say(cluster, &[flow(1, 1499, 2000, true)]), ["Transfer"; 1496]);
+        let window = frame(Kind::Flow, &[0, 9999, 0, 0].map(Out::Uint), &[]);
+        assert_eq!(peer.say(cluster, &[window]), ["Transfer", "credit 0"]);
+        assert_eq!(peer.say(cluster, &[transfer(0, 1500, &[], DATA)]), ["Accepted 1500"]);
+        let detach = frame(Kind::Detach, &[Out::Uint(1)], &[]);
+        let ranges = [settle(u32::MAX - 5, 7, ACCEPTED), settle(9, u32::MAX, ACCEPTED)].concat().repeat(1000);
+        assert_eq!(peer.say(cluster, &[ranges, detach, attach(1, Kind::Source, queue)]), ["Detach ok", "Attach"]);
+    }
+    assert_eq!(cluster.queue_counts("q"), Some((2, 1)));
+}
+
+#[test]
+fn transfers_interleave_and_may_be_aborted_or_malformed() {
+    let cluster = &mut Cluster::ready(1);
+    let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q"), (Kind::Target, "q")]);
+    let (more, aborted) = ([Out::Bool(true)], [Out::Null, Out::Null, Out::Null, Out::Null, Out::Bool(true)]);
+    let frames = [
+        transfer(0, 0, &more, &DATA[..2]),
+        transfer(1, 1, &more, DATA),
+        transfer(0, 0, &[], &DATA[2..]),
+        transfer(1, 1, &aborted, &[]),
+        transfer(1, 2, &[], &DATA[..4]),
+    ];
+    assert_eq!(peer.say(cluster, &frames), ["Rejected 2", "Accepted 0"]);
+    assert_eq!(cluster.take_all("q"), ["x"]);
+    assert_eq!(peer.say(cluster, &[vec![0xff; 8]]), ["Close amqp:connection:framing-error"]);
+}
+
+#[test]
+fn half_sent_transfers_count_towards_the_budget() {
+    let budgets = holdfast_engine::Budgets { assembling_bytes: 1 << 20, ..Default::default() };
+    let cluster = &mut Cluster::ready_with(1, budgets);
+    let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q")]);
+    let pieces = transfer(0, 0, &[Out::Bool(true)], &vec![0; 100_000]).repeat(11);
+    assert_eq!(peer.say(cluster, &[pieces]), ["Close amqp:resource-limit-exceeded"]);
+}
+
+#[test]
+fn an_alarm_takes_the_credit_of_publishers_and_lets_consumers_go_on() {
+    let cluster = &mut Cluster::ready(1);
+    let memory = |used_bytes| Input::Memory(Memory { used_bytes, high_watermark_bytes: 1 << 30, limit_bytes: 0 });
+    let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "q"), (Kind::Source, "q")]);
+    cluster.input(0, memory(2 << 30));
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(peer.say(cluster, &[transfer(0, 0, &[], DATA)]), ["credit 0", "Accepted 0"]);
+    assert_eq!(peer.say(cluster, &[flow(1, 9, 9, true)]), ["Transfer", "credit 0"]);
+    let large = Out::Described(Kind::Data, &Out::Binary(&vec![0; 100_000])).to_vec();
+    peer.say(cluster, &(1..12).map(|id| transfer(0, id, &[], &large)).collect::<Vec<_>>());
+    assert_eq!(peer.say(cluster, &[transfer(0, 12, &[], DATA)]), [""; 0], "a client that goes on is not read");
+    cluster.input(0, memory(1));
+    assert_eq!(peer.say(cluster, &[]), ["credit 4096", "Accepted 12"]);
+}
+
+/// With the links of [`MOVER`]: moves one message in a transaction, and closes without waiting.
+fn move_one() -> Vec<u8> {
+    let request = |kind, fields: &[Out]| Out::Described(Kind::Value, &Out::Composite(kind, fields)).to_vec();
+    let id = Out::Binary(&[0, 0, 0, 0, 0, 0, 0, 1]);
+    [
+        transfer(2, 0, &[], &request(Kind::Declare, &[])),
+        transfer(0, 1, &[Out::Null, Out::Null, Out::Composite(Kind::TransactionalState, &[id])], DATA),
+        settle(0, 0, Out::Composite(Kind::TransactionalState, &[id, ACCEPTED])),
+        transfer(2, 2, &[], &request(Kind::Discharge, &[id])),
+        frame(Kind::Close, &[], &[]),
+    ]
+    .concat()
+}
+
+const MOVER: [(Kind, &str); 3] = [(Kind::Target, "to"), (Kind::Source, "from"), (Kind::Coordinator, "")];
+
+#[test]
+fn a_commit_outlives_its_socket_and_settles_nothing_unless_it_has_published() {
+    let cluster = &mut Cluster::ready(3);
+    cluster.fill(0, "from", 2);
+    let mut peer = Peer::attached(cluster, 1, &MOVER);
+    peer.say(cluster, &[flow(1, 1, 1, false)]);
+    peer.0.send_bytes(cluster, move_one().into());
+    peer.0.drop_connection(cluster);
+    let mut peer = Peer::attached(cluster, 1, &[(Kind::Target, "/exchanges/amq.direct"), MOVER[1], MOVER[2]]);
+    peer.say(cluster, &[flow(1, 1, 1, false)]);
+    assert_eq!(peer.say(cluster, &[move_one()]), ["Declared 0", "TransactionalState 1", "Rejected 2", "Close ok"]);
+    assert_eq!(["from", "to"].map(|queue| cluster.queue_counts(queue)), [Some((1, 0)); 2]);
+}
+
+#[test]
+fn damaged_conversations_get_well_formed_responses_and_leave_no_consumer() {
+    let cluster = &mut Cluster::ready(1);
+    let links = (0..).zip(MOVER).flat_map(|(handle, (kind, address))| attach(handle, kind, address)).collect();
+    let parts = [greeting(), links, flow(1, 9, 9, true), move_one()];
+    cluster.fill(0, "from", 1000);
+    for at in SASL_HEADER.len()..parts.concat().len() {
+        let (mut peer, mut parts) = (Peer(cluster.connect(0)), parts.clone());
+        *parts.iter_mut().flatten().nth(at).unwrap() ^= [1, 2, 0x10, 0xff][at % 4];
+        for part in parts {
+            peer.0.send_bytes(cluster, part.into());
+            cluster.run(Duration::from_millis(50));
+        }
+        peer.say(cluster, &[]);
+        peer.0.drop_connection(cluster);
+    }
+    assert_eq!(cluster.queue_counts("from").unwrap().1, 0);
+}
+
+#[test]
+fn clients_are_refused_until_all_members_can_drain() {
+    let cluster = &mut Cluster::ready_of(vec![MachineVersion::NEWEST, MachineVersion(9), MachineVersion::NEWEST]);
+    assert_eq!(Peer(cluster.connect(0)).say(cluster, &[greeting()])[2..], ["Open", "Close amqp:connection:forced"]);
+}

@@ -1,0 +1,238 @@
+//! A producer and a consumer that speak AMQP 1.0. The ledger judges `accepted`. The consumer is the only one of its
+//! queue, and itself judges credit, the session's window, and drains.
+
+use std::collections::BTreeSet;
+
+use bytes::{Buf, BytesMut};
+use holdfast_amqp1::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
+
+use super::{Client, Role};
+use crate::ledger::{Ledger, MessageId};
+
+pub const AMQP1_QUEUES: [&str; 3] = ["amqp1-a", "amqp1-b", "amqp1-c"];
+const FRAME_BYTES: usize = 16 << 10;
+const HANDLE: Out = Out::Uint(0);
+/// The producer's delivery ids wrap around.
+const ID_BEFORE_FIRST: u32 = u32::MAX - 20;
+
+#[derive(Default)]
+enum Awaits {
+    #[default]
+    Nothing,
+    /// These messages were accepted before the drain began.
+    Drain(BTreeSet<MessageId>),
+    /// The client has taken its credit back.
+    Echo,
+    Detach,
+}
+
+#[derive(Default)]
+pub(super) struct Amqp1State {
+    input: BytesMut,
+    pieces: Vec<u8>,
+    frames: u32,
+    frame_limit: u32,
+    count: u32,
+    limit: u32,
+    awaits: Awaits,
+    /// The credit since the last drain that emptied the queue, as far as no message has arrived for it.
+    at_stake: u32,
+    /// The credit with which earlier connections were lost. Their consumers may still hold as many messages.
+    lent: usize,
+    /// Messages that a drain did not bring. An earlier consumer must have had them.
+    skipped: BTreeSet<MessageId>,
+}
+
+impl Client {
+    pub(super) fn speaks_amqp1(&self) -> bool {
+        AMQP1_QUEUES.contains(&self.queue.as_str())
+    }
+
+    fn perform(&mut self, kind: Kind, fields: &[Out], payload: &[u8]) {
+        let mut frame = Vec::new();
+        write_frame(0, kind, fields, payload.len(), &mut frame);
+        self.outgoing.extend_from_slice(&[&frame, payload].concat());
+    }
+
+    pub(super) fn greet_in_amqp1(&mut self) {
+        let Amqp1State { lent, at_stake, skipped, .. } = std::mem::take(&mut self.amqp1);
+        self.amqp1 = Amqp1State { lent: lent + at_stake as usize, skipped, ..Amqp1State::default() };
+        (self.outgoing, self.has_confirms) = (SASL_HEADER.into(), true);
+        self.perform(Kind::SaslInit, &[Out::Symbol("PLAIN"), Out::Binary(b"\0guest\0guest")], &[]);
+        self.outgoing.extend_from_slice(AMQP_HEADER);
+        self.perform(Kind::Open, &[Out::Text("sim"), Out::Null, Out::Uint(FRAME_BYTES as u32)], &[]);
+        self.perform(Kind::Begin, &[Out::Null, Out::Uint(ID_BEFORE_FIRST + 1), Out::Uint(0), Out::Uint(u32::MAX)], &[]);
+        self.attach();
+    }
+
+    fn attach(&mut self) {
+        let (queue, is_receiver) = (self.queue.clone(), Out::Bool(!self.is_producer()));
+        let address = [Out::Text(&queue)];
+        let (source, target) = (Out::Composite(Kind::Source, &address), Out::Composite(Kind::Target, &address));
+        self.perform(
+            Kind::Attach,
+            &[Out::Text("link"), HANDLE, is_receiver, Out::Null, Out::Null, source, target],
+            &[],
+        );
+    }
+
+    pub(super) fn publish_in_amqp1(&mut self, id: MessageId, body: &[u8]) {
+        let message = Out::Described(Kind::Data, &Out::Binary(body)).to_vec();
+        let id = Out::Uint(ID_BEFORE_FIRST.wrapping_add(id.number as u32));
+        for (at, piece) in message.chunks(FRAME_BYTES).enumerate() {
+            let has_more = Out::Bool((at + 1) * FRAME_BYTES < message.len());
+            self.perform(Kind::Transfer, &[HANDLE, id, Out::Binary(&[]), Out::Uint(0), Out::Null, has_more], piece);
+        }
+    }
+
+    /// `link` has the fields from `link-credit` on.
+    fn flow(&mut self, link: &[Out]) {
+        let Amqp1State { frames, frame_limit, count, .. } = &mut self.amqp1;
+        *frame_limit = (*frame_limit).max(*frames + self.rng.range(1, 40) as u32);
+        let fields = [*frames, *frame_limit - *frames, ID_BEFORE_FIRST + 1, 0, 0, *count].map(Out::Uint);
+        self.perform(Kind::Flow, &[&fields[..if link.is_empty() { 4 } else { 6 }], link].concat(), &[]);
+    }
+
+    pub(super) fn tick_in_amqp1(&mut self, now_us: u64, ledger: &mut Ledger) {
+        if self.rng.chance(1) {
+            self.outgoing.extend_from_slice(EMPTY_FRAME);
+        }
+        if let Role::Producer { total, eagerness, .. } = self.role {
+            return self.publish_some(now_us, total, eagerness, ledger);
+        }
+        let state = &mut self.amqp1;
+        let is_served = self.draining && self.acked.is_empty() && state.limit > state.count;
+        if !matches!(state.awaits, Awaits::Nothing) || is_served {
+            return;
+        }
+        let credit = (state.limit - state.count).max(self.rng.range(1, 12) as u32);
+        let awaits = match self.rng.range(0, 100) {
+            0..2 => Awaits::Detach,
+            _ if self.draining && state.limit > state.count => Awaits::Detach,
+            2..60 if !self.draining => {
+                let mut board = self.board.borrow_mut();
+                let accepted = board.accepted.entry(self.queue.clone()).or_default();
+                accepted.retain(|id| !ledger.was_delivered(*id));
+                Awaits::Drain(accepted.clone())
+            }
+            60..65 => Awaits::Echo,
+            65.. if !self.draining && self.rng.chance(80) => return,
+            _ => Awaits::Nothing,
+        };
+        match awaits {
+            Awaits::Detach => self.perform(Kind::Detach, &[HANDLE, Out::Bool(true)], &[]),
+            Awaits::Echo => self.flow(&[Out::Uint(0), Out::Null, Out::Null, Out::Bool(true)]),
+            Awaits::Drain(_) | Awaits::Nothing => {
+                state.at_stake += state.count + credit - state.limit;
+                state.limit = state.count + credit;
+                self.flow(&[Out::Uint(credit), Out::Null, Out::Bool(matches!(awaits, Awaits::Drain(_)))]);
+            }
+        }
+        self.waiting_since = (!matches!(awaits, Awaits::Nothing)).then_some(now_us);
+        self.amqp1.awaits = awaits;
+    }
+
+    pub(super) fn received_in_amqp1(&mut self, now_us: u64, bytes: &[u8], ledger: &mut Ledger) -> Result<(), String> {
+        self.amqp1.input.extend_from_slice(bytes);
+        while !self.gave_up {
+            let input = &mut self.amqp1.input;
+            if input.starts_with(SASL_HEADER) || input.starts_with(AMQP_HEADER) {
+                input.advance(AMQP_HEADER.len());
+            }
+            let Some(size) = Frame::size(input).filter(|size| *size <= input.len()) else { break };
+            let bytes = input.split_to(size);
+            let frame =
+                Frame::parse(&bytes).filter(|_| size <= FRAME_BYTES).ok_or("a frame is malformed or too large")?;
+            self.amqp1_frame(now_us, frame, ledger)
+                .map_err(|why| format!("{why}: {}", frame.performative.raw.escape_ascii()))?;
+        }
+        Ok(())
+    }
+
+    fn amqp1_frame(&mut self, now_us: u64, frame: Frame, ledger: &mut Ledger) -> Result<(), String> {
+        let fields: [Value; 6] = frame.performative.fields();
+        let number = |at: usize| fields[at].uint().ok_or("a number is missing");
+        match frame.performative.kind().ok_or("an unknown frame")? {
+            Kind::SaslMechanisms | Kind::Open | Kind::Begin => {}
+            Kind::SaslOutcome => self.gave_up = number(0)? != 0,
+            Kind::Close if fields[0].has("amqp:connection:forced") => self.gave_up = true,
+            Kind::Attach => {
+                (self.amqp1.count, self.amqp1.limit, self.amqp1.awaits) = (0, 0, Awaits::Nothing);
+                self.amqp1.pieces.clear();
+                self.ready();
+            }
+            Kind::Detach if fields[2].is_null() => {
+                ledger.acks_durable(&std::mem::take(&mut self.acked));
+                self.attach();
+            }
+            Kind::Disposition if fields[4].kind() == Some(Kind::Accepted) => {
+                for id in number(1)?..=number(2)? {
+                    let message = self.message(id.wrapping_sub(ID_BEFORE_FIRST).into());
+                    self.board.borrow_mut().accepted.entry(self.queue.clone()).or_default().insert(message);
+                    self.confirmed(now_us, message.number, false, ledger);
+                }
+            }
+            Kind::Flow if self.is_producer() => {}
+            Kind::Flow => self.credit_ended(number(5)?, ledger)?,
+            Kind::Transfer => self.transferred(number(1)?, fields[5].is_true(), frame.payload, ledger)?,
+            _ => return Err("an unexpected frame".into()),
+        }
+        Ok(())
+    }
+
+    fn credit_ended(&mut self, count: u32, ledger: &Ledger) -> Result<(), String> {
+        let state = &mut self.amqp1;
+        match std::mem::take(&mut state.awaits) {
+            Awaits::Drain(mut waiting) if count == state.limit => {
+                waiting.retain(|id| state.count < count && !ledger.was_delivered(*id));
+                if waiting.len() > state.lent {
+                    return Err(format!("a drain with credit to spare has missed {waiting:?}"));
+                }
+                state.skipped.append(&mut waiting);
+                state.at_stake *= u32::from(state.count == count);
+            }
+            Awaits::Echo if count == state.count => {}
+            _ => return Err(format!("an unexpected flow, after {} of {} deliveries", state.count, state.limit)),
+        }
+        (state.count, state.limit, self.waiting_since) = (count, count, None);
+        Ok(())
+    }
+
+    fn transferred(&mut self, id: u32, has_more: bool, piece: &[u8], ledger: &mut Ledger) -> Result<(), String> {
+        let state = &mut self.amqp1;
+        state.frames += 1;
+        state.count += u32::from(state.pieces.is_empty());
+        state.pieces.extend_from_slice(piece);
+        if state.count > state.limit || state.frames > state.frame_limit {
+            return Err("a transfer beyond the credit or the window".into());
+        }
+        if state.frames == state.frame_limit {
+            self.flow(&[]);
+        }
+        if has_more {
+            return Ok(());
+        }
+        let message = std::mem::take(&mut self.amqp1.pieces);
+        self.amqp1.at_stake -= 1;
+        let mut rest = &message[..];
+        let [header, _annotations, body] = [(); 3].map(|()| Value::take(&mut rest).unwrap_or_default());
+        let [_, _, _, is_first] = header.fields().map(Value::is_true);
+        let Some(message) = ledger.delivered(self.session(), body.binary().unwrap_or_default(), !is_first) else {
+            return Ok(());
+        };
+        if self.amqp1.skipped.remove(&message) && is_first {
+            return Err(format!("a drain has missed {message:?}, which no other consumer had"));
+        }
+        if matches!(self.amqp1.awaits, Awaits::Detach) {
+            return Ok(());
+        }
+        let outcome = if !self.draining && self.rng.chance(5) { Kind::Released } else { Kind::Accepted };
+        if outcome == Kind::Accepted {
+            ledger.settling(message);
+            self.acked.push(message);
+        }
+        let fields = [Out::Bool(true), Out::Uint(id), Out::Null, Out::Bool(true), Out::Composite(outcome, &[])];
+        self.perform(Kind::Disposition, &fields, &[]);
+        Ok(())
+    }
+}

@@ -1,0 +1,141 @@
+"""Addresses, outcomes, conversions and refusals, with Qpid Proton."""
+
+import uuid
+from typing import Any
+
+import pika
+from proton import ConnectionException, Delivery, Described, Message, symbol, ulong
+from proton.reactor import AtMostOnce, Filter
+from proton.utils import LinkDetached
+
+from brokers import until
+from harness import Case
+
+ID = uuid.UUID(int=7)
+PEEK = {"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"}
+
+
+def rich() -> Any:
+    properties, annotations = {"n": ulong(1), "id": ID}, {symbol("x-a"): "b"}
+    return Message(b"body", inferred=True, id=ID, subject="s", reply_to="/queues/a%20b", properties=properties, annotations=annotations)
+
+
+def bare(message: Any) -> bytes:
+    encoded = bytes(message.encode())
+    return encoded[encoded.index(b"\0Ss") :]
+
+
+class Proton(Case):
+    def test_addresses(self) -> None:
+        connection = self.connect(max_frame_size=512)
+        for target, source in [
+            ("plain", "/queue/plain"),
+            ("/queues/a%2Fb", "/queue/a%2Fb"),
+            ("/queue", "subject"),
+            ("/amq/queue/plain", "/queues/plain"),
+            ("/topic/a.b", "/topic/a.*"),
+            ("/exchange/amq.direct", "/exchange/amq.direct/subject"),
+            ("/exchanges/amq.direct", "/exchange/amq.direct/"),
+        ]:
+            receiver = connection.create_receiver(source, options=AtMostOnce())
+            connection.create_sender(target).send(Message(target * 999, subject="subject"))
+            self.assertEqual(receiver.receive().body, target * 999)
+            receiver.close()
+        self.assertEqual({it["name"] for it in self.cluster.api("GET", "queues", self.host)}, {"plain", "a/b", "subject"})
+        self.assertEqual([it["protocol"] for it in self.cluster.api("GET", "vhosts", self.host, "connections")], ["AMQP 1-0"])
+
+    def test_each_publish_has_its_own_outcome(self) -> None:
+        self.cluster.declare(self.host, "one", {"x-max-length": 1, "x-overflow": "reject-publish"})
+        connection = self.connect()
+        sender, dynamic = connection.create_sender(None), connection.create_receiver(None, dynamic=True)
+        expected = {
+            "/queues/one": Delivery.ACCEPTED,
+            "/exchanges/missing": Delivery.REJECTED,
+            "/queues/missing": Delivery.RELEASED,
+            "/what": Delivery.REJECTED,
+            "one": Delivery.REJECTED,
+            dynamic.remote_source.address: Delivery.ACCEPTED,
+        }
+        sent = {to: sender.link.send(Message(address=to)) for to in expected}
+        connection.wait(lambda: all(it.settled for it in sent.values()))
+        self.assertEqual({to: it.remote_state for to, it in sent.items()}, expected)
+
+    def test_only_failures_count_towards_the_delivery_limit_and_dead_letters_stay_the_same(self) -> None:
+        self.cluster.declare(self.host, "q", {"x-delivery-limit": 1, "x-dead-letter-exchange": "amq.fanout"})
+        connection = self.connect()
+        sender, receiver, dead = connection.create_sender("q"), connection.create_receiver("q"), connection.create_receiver("/exchanges/amq.fanout")
+        for reason, outcomes in ("rejected", [Delivery.RELEASED] * 3 + [Delivery.REJECTED]), ("delivery_limit", [Delivery.MODIFIED] * 2):
+            sender.send(rich())
+            for number, outcome in enumerate(outcomes):
+                self.assertEqual(receiver.receive().first_acquirer, number == 0)
+                receiver.fetcher.unsettled[0].local.failed = True
+                receiver.settle(outcome)
+            letter = dead.receive()
+            self.assertEqual((bare(letter), letter.annotations["x-opt-deaths"].elements[0]["reason"]), (bare(rich()), reason))
+
+    def test_conversions(self) -> None:
+        connection = self.connect()
+        connection.create_sender("q").send(rich())
+        self.assertNotIn("holdfast-origin", str(self.cluster.api("POST", "queues", self.host, "q", "get", body=PEEK)))
+        (got,) = self.cluster.take(self.host, "q", 1)
+        self.assertEqual((got.body, got.properties.message_id, got.properties.reply_to), (b"body", ID.urn, "a b"))
+        self.assertEqual(got.properties.headers, {"n": 1, "id": ID.urn, "x-a": "b", "x-delivery-count": 1})
+        self.cluster.publish(self.host, "q", [b"back"], message_id=ID.urn, reply_to="a b", type="t", headers={"n": 1, "x-a": ["b"]})
+        back = connection.create_receiver("q").receive()
+        self.assertEqual((bytes(back.body), back.id, back.reply_to, back.properties), (b"back", ID, "/queues/a%20b", {"n": 1}))
+        self.assertEqual(back.annotations, {"x-exchange": "", "x-routing-key": "q", "x-basic-type": "t", "x-a": ["b"]})
+
+    def test_a_message_stays_the_same_through_a_delay_a_shovel_and_a_stream(self) -> None:
+        self.cluster.declare(self.host, "s", {"x-queue-type": "stream"})
+        with self.cluster.channel(self.host) as channel:
+            channel.exchange_declare("later", "x-delayed-message", durable=True, arguments={"x-delayed-type": "fanout"})
+            channel.queue_declare("q", durable=True)
+            channel.queue_bind("q", "later")
+        uri = f"amqp:///{self.host}"
+        shovel = {"src-uri": uri, "src-queue": "q", "dest-uri": uri, "dest-queue": "s", "dest-add-forward-headers": True}
+        self.cluster.set_parameter("shovel", self.host, "move", shovel)
+        connection, message, offset = self.connect(), rich(), symbol("rabbitmq:stream-offset-spec")
+        message.annotations[symbol("x-delay")] = 10
+        connection.create_sender("/exchanges/later").send(message)
+        got = connection.create_receiver("s", options=Filter({offset: Described(offset, "first")})).receive()
+        self.assertEqual((bare(got), got.annotations["x-stream-offset"]), (bare(message), 0))
+        with self.cluster.channel(self.host) as channel:
+            channel.basic_qos(prefetch_count=1)
+            self.assertNotIn("x-holdfast-origin", next(channel.consume("s", arguments={"x-stream-offset": 0}))[1].headers)
+
+    def test_a_direct_reply_reaches_a_client_of_0_9_1(self) -> None:
+        connection, replies = self.connect(), list[bytes]()
+        requests = connection.create_receiver("q")
+        with self.cluster.channel(self.host) as channel:
+            channel.basic_consume("amq.rabbitmq.reply-to", lambda *got: replies.append(got[-1]), auto_ack=True)
+            channel.basic_publish("", "q", b"", pika.BasicProperties(reply_to="amq.rabbitmq.reply-to"))
+            connection.create_sender(requests.receive().reply_to).send(rich())
+            self.assertEqual(until("the reply", lambda: channel.connection.process_data_events() or replies), [b"body"])
+
+    def test_refusals_end_only_their_link(self) -> None:
+        self.cluster.api("PUT", "users", "limited", body={"password": "guest", "tags": ""})
+        self.cluster.api("PUT", "permissions", self.host, "limited", body={"configure": "^own", "write": "^amq.default$", "read": "^own"})
+        self.cluster.declare(self.host, "secret")
+        connection = self.connect("limited")
+        for create, address, condition in [
+            (connection.create_receiver, "secret", "unauthorized-access"),
+            (connection.create_sender, "new", "unauthorized-access"),
+            (connection.create_sender, "/topic/a", "unauthorized-access"),
+            (connection.create_sender, "/queues/missing", "not-found"),
+            (connection.create_receiver, "/queues/own", "not-found"),
+            (connection.create_receiver, "/queues/", "invalid-field"),
+        ]:
+            with self.assertRaisesRegex(LinkDetached, condition):
+                create(address)
+        with self.assertRaisesRegex(LinkDetached, "authenticated user was 'limited'"):
+            connection.create_sender("secret").send(Message(user_id=b"guest"))
+        receiver = connection.create_receiver("own")
+        self.cluster.api("DELETE", "queues", self.host, "own")
+        with self.assertRaisesRegex(LinkDetached, "resource-deleted"):
+            receiver.receive()
+
+    def test_refused_logins(self) -> None:
+        with self.assertRaisesRegex(ConnectionException, "Authentication failed"):
+            self.connect(password="wrong")
+        with self.assertRaisesRegex(ConnectionException, "vhost 'missing' not found"):
+            self.connect(virtual_host="vhost:missing").create_sender("q")
