@@ -112,6 +112,17 @@ def answers(port: int) -> bool:
     return False
 
 
+def logged_in(port: int, seconds: float, vhost: str = "/") -> socket.socket:
+    """An open AMQP connection of guest, for a client that reads and writes its frames itself."""
+    connection = Connection(port)
+    connection.login(Login(vhost=vhost, capabilities=()), tell=False, seconds=seconds)
+    if not connection.open:
+        connection.wire.close()
+        raise ConnectionError(f"guest cannot log in to the virtual host {vhost} on port {port}")
+    connection.wire.socket.settimeout(seconds)
+    return connection.wire.socket
+
+
 def end(pids: list[int]) -> None:
     """Kills processes. They may be children of an earlier run, and have no data that are needed again."""
     for pid in pids:

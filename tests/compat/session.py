@@ -115,10 +115,10 @@ class Connection:
             self.channels[number] = Channel(self, number)
         return self.channels[number]
 
-    def login(self, login: Login, *, tell: bool) -> None:
+    def login(self, login: Login, *, tell: bool, seconds: float = PATIENCE) -> None:
         zero = self.channel(0)
         self.wire.send(b"AMQP\0\0\x09\x01")
-        for event in self.wire.events():
+        for event in self.wire.events(seconds):
             if tell and not isinstance(event.method, spec.Connection.Start):
                 zero.take(event)
             match event.method:

@@ -1,12 +1,12 @@
 """Fills queues with numbered messages and reads them back. Frames are written and read by hand: pika is too slow for a million."""
 
-import socket
 import struct
 from collections import Counter
 
 from pika import frame, spec
 
 from brokers import PATIENCE, Broker
+from servers import logged_in
 
 METHOD, BODY = 1, 3
 # How many publishes may be unconfirmed.
@@ -15,13 +15,8 @@ WINDOW = 2000
 
 class Connection:
     def __init__(self, broker: Broker, vhost: str) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", broker.port), PATIENCE)
+        self.socket = logged_in(broker.port, PATIENCE, vhost)
         self.file = self.socket.makefile("rb", 1 << 20)
-        self.socket.sendall(b"AMQP\x00\x00\x09\x01")
-        self.method()
-        self.call(spec.Connection.StartOk({}, "PLAIN", "\0guest\0guest"), 0)
-        self.socket.sendall(frame.Method(0, spec.Connection.TuneOk(1, 131072, 0)).marshal())
-        self.call(spec.Connection.Open(vhost), 0)
         self.call(spec.Channel.Open())
 
     def close(self) -> None:
