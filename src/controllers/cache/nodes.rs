@@ -37,8 +37,8 @@ const RETRY_FORBIDDEN_AFTER: Duration = Duration::from_secs(600);
 #[derive(Debug, PartialEq)]
 pub struct NodeFacts {
     pub name: String,
-    /// Keys and values, sorted. A map takes much more memory.
-    labels: Vec<(Box<str>, Box<str>)>,
+    /// As `key=value,key=value`: Kubernetes allows neither separator in a label. A map takes much more memory.
+    labels: Box<str>,
     pub is_cordoned: bool,
     pub taints: Vec<Taint>,
     /// Since when the node has been Ready.
@@ -49,8 +49,7 @@ pub struct NodeFacts {
 
 impl NodeFacts {
     pub fn label(&self, key: &str) -> Option<&str> {
-        let at = self.labels.binary_search_by(|(known, _)| (**known).cmp(key)).ok()?;
-        Some(&self.labels[at].1)
+        self.labels.split(',').find_map(|label| label.strip_prefix(key)?.strip_prefix('='))
     }
 
     /// Is the node declared off, or has it been unreachable for the time `after`?
@@ -97,7 +96,7 @@ impl From<PartialNode> for NodeFacts {
         let (spec, labels) = (node.spec.unwrap_or_default(), node.metadata.labels.unwrap_or_default());
         Self {
             name: node.metadata.name.unwrap_or_default(),
-            labels: labels.into_iter().map(|(key, value)| (key.into(), value.into())).collect(),
+            labels: labels.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",").into(),
             is_cordoned: spec.unschedulable.unwrap_or(false),
             taints: spec.taints.unwrap_or_default(),
             ready_since: since(true),

@@ -6,7 +6,6 @@ use std::{
     time::Duration,
 };
 
-use bytes::Bytes;
 use http::{HeaderValue, Request, Response, StatusCode, Uri, header::ACCEPT};
 use kube::{
     Client, Resource, ResourceExt,
@@ -69,7 +68,8 @@ struct Variant {
 struct Kept {
     requested: Instant,
     status: StatusCode,
-    body: Bytes,
+    /// Compressed, because the objects of a cluster's members are nearly the same.
+    body: Box<[u8]>,
 }
 
 impl Subject {
@@ -159,8 +159,9 @@ impl Responses {
         if let Access::Cached { max_age, .. } = access
             && let Some(kept) = locked(&slot).get(&variant)
             && kept.requested.elapsed() < self.lifetime(&subject, kept.status, *max_age)
+            && let Ok(body) = lz4_flex::block::decompress_size_prepended(&kept.body)
         {
-            let mut response = Response::new(Body::from(kept.body.clone()));
+            let mut response = Response::new(Body::from(body));
             *response.status_mut() = kept.status;
             return Ok(response);
         }
@@ -188,8 +189,8 @@ impl Responses {
     }
 }
 
-/// The object or list without `managedFields`, which no pass reads. None if it is too large to keep.
-fn compact(body: &[u8]) -> Option<Bytes> {
+/// The compressed object or list without `managedFields`, which no pass reads. None if it is too large to keep.
+fn compact(body: &[u8]) -> Option<Box<[u8]>> {
     if body.len() > 2 * MAX_BYTES {
         return None;
     }
@@ -202,5 +203,5 @@ fn compact(body: &[u8]) -> Option<Bytes> {
     strip(&mut document);
     document.get_mut("items").and_then(Value::as_array_mut).into_iter().flatten().for_each(strip);
     let text = serde_json::to_vec(&document).ok()?;
-    (text.len() <= MAX_BYTES).then(|| Bytes::copy_from_slice(&text))
+    (text.len() <= MAX_BYTES).then(|| lz4_flex::block::compress_prepend_size(&text).as_slice().into())
 }
