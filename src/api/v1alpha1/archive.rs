@@ -169,7 +169,7 @@ pub struct StandbySpec {
     pub encryption: Option<ArchiveEncryption>,
     /// Changing this on a standby that follows makes it the primary permanently. `Switchover` waits for the primary's
     /// `archive.handOver`, and loses nothing. `Failover` continues from the last archived point. `ForcedFailover`
-    /// continues without the store, so the former primary may still serve. It restarts no pod.
+    /// continues without the bucket, so the former primary may still serve. It restarts no pod.
     #[serde(default)]
     pub promote: Promote,
     /// Accept a failover with queues behind.
@@ -191,7 +191,7 @@ pub enum Promote {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterArchiveStatus {
-    /// The store in which the archive has begun.
+    /// The bucket in which the archive has begun.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub store: Option<String>,
     /// The start of the point-in-time recovery window, which ends at `lastPoint` and excludes the gaps. RFC 3339.
@@ -212,7 +212,7 @@ pub struct ClusterArchiveStatus {
     /// The first 20 queues that are behind in the last point, as `vhost/name`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub queues_behind: Vec<String>,
-    /// The backups that the store keeps, also those whose MessageQueueBackup is gone.
+    /// The backups that the bucket keeps, also those whose MessageQueueBackup is gone.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub backups: Vec<KeptBackup>,
     /// The last hand-over.
@@ -236,7 +236,7 @@ pub struct GapStatus {
     pub to: Option<String>,
 }
 
-/// A backup in the store.
+/// A backup in the bucket.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct KeptBackup {
@@ -283,7 +283,7 @@ pub struct StandbyStatus {
     /// After a forced failover: the former primary's archive has no fencing record yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfenced: bool,
-    /// Names the object, the store and the disk that were seen following with `promote: Never`. Without it,
+    /// Names the object, the bucket and the disk that were seen following with `promote: Never`. Without it,
     /// `standby.promote` has no effect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub armed: Option<String>,

@@ -30,7 +30,7 @@ pub struct RecoverySource {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 9), inner(length(min = 1, max = 253)))]
     pub volume_snapshots: Vec<String>,
-    /// An archive, as of a time, a point or a backup. It needs only the store and the keys.
+    /// An archive, as of a time, a point or a backup. It needs only the bucket and the keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveRecovery>,
     /// The storage class for volumes made from the snapshots. Default: the cluster's `storage.storageClassName`, or
@@ -57,7 +57,7 @@ pub struct RestoreStatus {
     /// SHA-256 of the backup's manifest, hexadecimal.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub manifest_sha256: String,
-    /// The store of the archive that is restored.
+    /// The bucket of the archive that is restored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<String>,
     /// The number of the archive's point that was restored.

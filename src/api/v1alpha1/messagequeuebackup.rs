@@ -145,7 +145,7 @@ pub enum BackupMethod {
     /// Snapshots of members' volumes, by the storage's CSI driver.
     #[default]
     VolumeSnapshot,
-    /// The store of the cluster's `spec.archive`. It needs no CSI driver. The store keeps a completed backup until a
+    /// The bucket of the cluster's `spec.archive`. It needs no CSI driver. The bucket keeps a completed backup until a
     /// schedule's retention or `holdfast-broker archive release` releases it, also if this object is deleted.
     Archive,
 }
@@ -228,7 +228,7 @@ pub enum BackupPhase {
     Cutting,
     /// Every snapshot is taken and all holds are released; the storage completes the snapshots.
     Finishing,
-    /// With `method: Archive`: the brokers write to the store what the backup needs.
+    /// With `method: Archive`: the brokers write to the bucket what the backup needs.
     Archiving,
     Completed,
     Failed,
@@ -329,7 +329,7 @@ pub struct ArchivedBackup {
     pub encryption: Option<ArchiveEncryption>,
     /// The backup's name in the archive. Recorded before the brokers are asked.
     pub name: String,
-    /// The number of its point. Absent until the store keeps the backup.
+    /// The number of its point. Absent until the bucket keeps the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub point: Option<i64>,
     /// The time of its point, RFC 3339. Everything confirmed before is in the backup.

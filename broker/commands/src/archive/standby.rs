@@ -57,10 +57,10 @@ pub struct StatusArgs {
 #[derive(Debug, Args)]
 pub struct PromoteArgs {
     /// Do not wait for the primary: continue from the last archived point. The last seconds are lost, and the primary
-    /// rejects clients once it reaches the store.
+    /// rejects clients once it reaches the bucket.
     #[arg(long)]
     failover: bool,
-    /// As --failover, if the store cannot be reached either: continue from what the standby has. Until the store is
+    /// As --failover, if the bucket cannot be reached either: continue from what the standby has. Until the bucket is
     /// back, nothing stops the former primary from serving.
     #[arg(long, conflicts_with = "failover")]
     forced_failover: bool,
