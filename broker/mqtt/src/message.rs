@@ -99,6 +99,8 @@ fn headers_of(properties: &UserProperties) -> Vec<(&str, FieldValue)> {
 pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64) -> Option<Stored> {
     let topic = Some(swap(message.routing_key.as_text()?)).filter(|topic| is_topic(topic))?;
     let view = message.properties.view().unwrap_or_default();
+    let string = view.kind.as_ref().filter(|kind| **kind == "amqp-1.0").and_then(|_| amqp1_string(&message.body));
+    let (is_string, body) = (string.is_some(), string.unwrap_or(message.body));
     let headers = view.headers.unwrap_or_default();
     let (text, number) = (|name| headers.get(name)?.to_plain_text(), |name| headers.get(name)?.as_i64());
     let is_set = |name| headers.get(name) == Some(FieldValue::Bool(true));
@@ -108,14 +110,16 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
         let content_type = text(CONTENT_TYPE).or(view.content_type.map(|text| text.to_string()));
         PublishProperties {
             correlation_data: match headers.get(CORRELATION) {
-                Some(FieldValue::LongStr(data)) if data.len() <= usize::from(u16::MAX) => Some(data),
+                Some(FieldValue::LongStr(data) | FieldValue::Octets(data)) if data.len() <= usize::from(u16::MAX) => {
+                    Some(data)
+                }
                 _ => view.correlation_id.map(ShortStr::into_bytes),
             },
             message_expiry_interval: left_ms
                 .and_then(|ms| NonZeroU32::new(ms.div_ceil(1000).clamp(1, MOST_EXPIRY_S.into()) as u32)),
             content_type: content_type.filter(|text| is_clean(text)).map(Into::into),
             user_properties: user_properties_of(&headers),
-            is_utf8_payload: is_set(IS_UTF8) && std::str::from_utf8(&message.body).is_ok(),
+            is_utf8_payload: (is_string || is_set(IS_UTF8)) && std::str::from_utf8(&body).is_ok(),
             response_topic: text(RESPONSE_TOPIC).map(|key| swap(&key)).filter(|topic| is_topic(topic)).map(Into::into),
             ..PublishProperties::default()
         }
@@ -127,7 +131,7 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
         qos: number(QOS).and_then(qos_of).unwrap_or(QoS::AtLeastOnce),
         topic: topic.into(),
         packet_id: None,
-        payload: message.body,
+        payload: body,
         properties,
     };
     let place = text(PLACE_HEADER).and_then(|text| {
@@ -135,6 +139,16 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
         Some(Place { index: numbers.next()?.parse().ok()?, sub: numbers.next()?.parse().ok()? })
     });
     Some(Stored { publish, sender: number(SENDER), place })
+}
+
+/// The text of an AMQP 1.0 body that is one string, such as that of a `TextMessage` in JMS.
+fn amqp1_string(body: &Bytes) -> Option<Bytes> {
+    match &body[..] {
+        [0, 0x53, 0x77, 0xa1, _, text @ ..] | [0, 0x53, 0x77, 0xb1, _, _, _, _, text @ ..] => {
+            Some(body.slice_ref(text))
+        }
+        _ => None,
+    }
 }
 
 pub(crate) fn qos_of(number: i64) -> Option<QoS> {
