@@ -6,6 +6,7 @@ use holdfast_wire::{FieldTable, FrameDecoder, Method, MethodId, Properties, Repl
 use crate::assembly::PUBLISH;
 use crate::channel::{Channel, Stage};
 use crate::dialect::driver::Driver;
+use crate::dialect::links::LinkEvent;
 use crate::heartbeat::Heartbeat;
 use crate::outbox::{Client, Outbox, Shared};
 use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, Request, Settle};
@@ -26,7 +27,8 @@ pub struct Connection {
     pub(crate) decoder: FrameDecoder,
     /// Present if the client speaks another protocol.
     pub(crate) driver: Option<Box<Driver>>,
-    pub(crate) channels: BTreeMap<u16, Channel>,
+    /// Boxed, because a map allocates room for eleven values at once.
+    pub(crate) channels: BTreeMap<u16, Box<Channel>>,
     pub(crate) generations: u32,
     /// The channel of the last frame. Only its incomplete message may still refer to a receive buffer.
     pub(crate) last_channel: u16,
@@ -249,6 +251,7 @@ impl Connection {
             return;
         }
         match result {
+            Ok(()) if self.has_links() => self.shared.tell_link(0, LinkEvent::SecretUpdated),
             Ok(()) => self.shared.out.method(0, &Method::ConnectionUpdateSecretOk {}),
             Err(Refusal { code, text }) => {
                 // The client has just sent the request, so the time of its last input can stand for the present time.
@@ -275,6 +278,7 @@ impl Connection {
             return;
         }
         let Some(known) = live(&mut self.channels, channel) else { return };
+        let for_link = (self.shared.client.has_links && known.waiting.is_some()).then(|| reply.clone());
         let result = match known.reply(reply, &mut self.shared) {
             Ok(true) => {
                 known.abandon(&mut self.shared);
@@ -290,6 +294,9 @@ impl Connection {
         if let Err(error) = self.check_held(channel.number) {
             self.fail(channel.number, error, now_us);
         }
+        if let Some(reply) = for_link {
+            self.link_replied(channel.number, reply);
+        }
         self.finish_draining();
         self.process(now_us);
     }
@@ -299,7 +306,7 @@ impl Connection {
     fn close_failed_channel(&mut self, id: ChannelId, reply: &Reply) -> bool {
         let failed =
             |channel: &Channel| channel.id == id && channel.is_closed_by_client && channel.stage == Stage::Failed;
-        let is_done = *reply == Reply::Done && self.channels.get(&id.number).is_some_and(failed);
+        let is_done = *reply == Reply::Done && self.channels.get(&id.number).is_some_and(|channel| failed(channel));
         if is_done {
             self.channels.remove(&id.number);
             self.shared.out.method(id.number, &Method::ChannelCloseOk {});
@@ -357,6 +364,9 @@ impl Connection {
     ) {
         if live(&mut self.channels, channel).is_none() {
             return;
+        }
+        if self.has_links() {
+            return self.shared.tell_link(channel.number, LinkEvent::Returned);
         }
         let method = Method::BasicReturn {
             reply_code: code.number(),
@@ -446,6 +456,10 @@ impl Connection {
             return;
         }
         self.blocked = reason.is_some();
+        if self.has_links() {
+            self.shared.tell_link(0, LinkEvent::Blocked(self.blocked));
+            self.drive();
+        }
         if self.shared.client.reads_blocked {
             let method = match reason {
                 Some(reason) => Method::ConnectionBlocked { reason: ShortStr::truncated(reason) },
@@ -470,7 +484,11 @@ impl Connection {
     /// The queues of this channel's deliveries that are unsettled, or settled only in an open transaction. A queue can
     /// occur several times.
     pub fn unsettled(&self, channel: ChannelId) -> impl Iterator<Item = u64> {
-        self.channels.get(&channel.number).filter(|known| known.id == channel).into_iter().flat_map(Channel::unsettled)
+        self.channels
+            .get(&channel.number)
+            .filter(|known| known.id == channel)
+            .into_iter()
+            .flat_map(|known| known.unsettled())
     }
 
     /// The number of records that a channel keeps of its unacknowledged deliveries. Consecutive ones share a record.
@@ -496,8 +514,8 @@ impl Connection {
 }
 
 /// The channel with this id, unless it no longer exists or has failed.
-fn live(channels: &mut BTreeMap<u16, Channel>, id: ChannelId) -> Option<&mut Channel> {
-    channels.get_mut(&id.number).filter(|channel| channel.id == id && channel.stage != Stage::Failed)
+fn live(channels: &mut BTreeMap<u16, Box<Channel>>, id: ChannelId) -> Option<&mut Channel> {
+    channels.get_mut(&id.number).map(Box::as_mut).filter(|channel| channel.id == id && channel.stage != Stage::Failed)
 }
 
 impl Connection {
@@ -506,7 +524,7 @@ impl Connection {
         if matches!(self.phase, Phase::Closing { .. } | Phase::Closed) {
             return;
         }
-        let is_hard = error.code.is_hard() || number == 0;
+        let is_hard = (error.code.is_hard() && !self.has_links()) || number == 0;
         if self.phase == Phase::ClientClosing && !is_hard {
             return;
         }

@@ -12,6 +12,7 @@ impl Channel {
         use Method::{BasicAck, BasicNack, BasicReject, TxCommit};
         let is_write = |input: &Input| match input {
             Input::Publish(_) | Input::Mqtt(_) => true,
+            Input::Link(_) => false,
             Input::Method(method) => {
                 matches!(method, BasicAck { .. } | BasicNack { .. } | BasicReject { .. } | TxCommit {})
             }
@@ -41,7 +42,7 @@ impl Connection {
         self.shared.out.has_requests()
             || self.undecoded_bytes() > 0
             || self.dialect().is_some_and(Dialect::has_pending_writes)
-            || self.channels.values().any(Channel::has_pending_writes)
+            || self.channels.values().map(Box::as_ref).any(Channel::has_pending_writes)
     }
 
     /// Bytes that will be decoded once the session wants input again.

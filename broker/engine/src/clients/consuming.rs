@@ -15,7 +15,9 @@ use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 
 use crate::amqp::messages::detached;
 use crate::clients::ack_timeouts::{AckTimeout, Holders};
+use crate::clients::agenda::Agenda;
 use crate::clients::forwarding::Marking;
+use crate::clients::grants::{Grant, go_on_draining};
 use crate::clients::sessions::{Channel, Client};
 use crate::clients::{Clients, Commands, Connections};
 use crate::cluster::Cluster;
@@ -55,7 +57,9 @@ pub(crate) struct Consumer {
     /// The highest number that the group is known to have sent.
     known_last: u64,
     /// The group may send deliveries up to this number; `u64::MAX` if only the prefetch limits them.
-    credit_to: u64,
+    pub(super) credit_to: u64,
+    /// Present if the client grants credit itself.
+    pub(super) grant: Option<Box<Grant>>,
     pub(crate) no_ack: bool,
     /// When missed deliveries were last requested.
     asked: Option<Instant>,
@@ -84,6 +88,7 @@ impl Consumer {
             last: 0,
             known_last: 0,
             credit_to,
+            grant: None,
             no_ack,
             asked: None,
             mean_bytes: 0,
@@ -103,8 +108,15 @@ impl Consumer {
     }
 
     /// How many deliveries may be under way.
-    fn window(&self) -> u64 {
-        (CREDIT_BYTES / self.mean_bytes.max(1)).clamp(2, CREDIT_WINDOW)
+    pub(super) fn window(&self) -> u64 {
+        let window = (CREDIT_BYTES / self.mean_bytes.max(1)).clamp(2, CREDIT_WINDOW);
+        self.grant
+            .as_ref()
+            .map_or(window, |grant| grant.left().min(if grant.used == 0 { FIRST_CREDIT } else { window }))
+    }
+
+    fn is_draining(&self) -> bool {
+        self.grant.as_deref().is_some_and(Grant::is_draining)
     }
 
     /// Returns the last delivery number that new credit allows. `None` if only the prefetch limits this consumer, if
@@ -115,7 +127,7 @@ impl Consumer {
     pub(crate) fn next_credit(&self, room: Option<u64>) -> Option<u64> {
         #[cfg(feature = "mutants")]
         let room = if is_planted(Mutant::CreditForgotten) { Some(0) } else { room };
-        if self.credit_to == u64::MAX {
+        if self.credit_to == u64::MAX || self.is_draining() {
             return None;
         }
         let window = match room {
@@ -149,11 +161,11 @@ pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> 
 pub(crate) struct Consumers {
     pub(super) holders: Holders,
     by_queue: BTreeMap<QueueId, Vec<ConsumerId>>,
-    in_group: BTreeMap<GroupId, usize>,
+    in_group: BTreeMap<GroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
-    /// Consumers that must acknowledge in time.
-    pub(super) timed: BTreeSet<ConsumerId>,
+    /// Consumers that must acknowledge in time, by the earliest time at which they can be late.
+    pub(super) timed: Agenda<ConsumerId>,
 }
 
 impl Consumers {
@@ -173,7 +185,7 @@ impl Consumers {
         open.consumers.insert(number, consumer);
         self.set_timeout(&id, connections, cluster);
         self.by_queue.entry(queue).or_default().push(id);
-        *self.in_group.entry(group).or_default() += 1;
+        self.in_group.entry(group).or_default().insert(id);
         cx.metrics.consumers += 1;
         connections.takes_from(conn, channel, queue, group, cluster);
     }
@@ -234,6 +246,8 @@ impl Consumers {
     ) {
         let Some(consumer) = connections.consumer_mut(&delivery.consumer, cluster) else { return };
         consumer.last = delivery.number;
+        consumer.grant.iter_mut().for_each(|grant| grant.used += 1);
+        let is_draining = consumer.is_draining();
         consumer.mean_bytes = (consumer.mean_bytes * 7 + u64::from(delivery.size)) / 8;
         let (wants_credit, wants_marks) = (consumer.next_credit(None).is_some(), consumer.marking.is_some());
         let counts = &mut cx.metrics.deliveries;
@@ -258,6 +272,9 @@ impl Consumers {
         }
         cx.metrics.delivered += 1;
         connections.touched.insert(conn);
+        if is_draining {
+            return go_on_draining(delivery.consumer, connections, commands, cluster);
+        }
         if wants_credit {
             client.wants_credit = true;
             self.raise_credits(conn, connections, commands, cluster, cx);
@@ -477,6 +494,7 @@ impl Consumers {
         if is_behind {
             self.ask_missed((group, queue, id), connections, commands, cluster, cx);
         }
+        go_on_draining(id, connections, commands, cluster);
         // New credit may be due even if the answer had no deliveries. The answer leaves out deliveries that were
         // settled or returned meanwhile, but they have used up credit.
         if wants_credit && let Some(client) = connections.connected.get_mut(&conn) {
@@ -507,9 +525,9 @@ impl Clients {
         }
         self.consumers.timed.remove(&id);
         self.streams.reader_cancelled(id, &mut self.connections, cx);
-        if let Some(count) = self.consumers.in_group.get_mut(&consumer.group) {
-            *count -= 1;
-            if *count == 0 {
+        if let Some(ids) = self.consumers.in_group.get_mut(&consumer.group) {
+            ids.remove(&id);
+            if ids.is_empty() {
                 self.consumers.in_group.remove(&consumer.group);
             }
         }
@@ -539,18 +557,10 @@ impl Clients {
 
     /// Ends the consumers with `x-cancel-on-ha-failover`, because their queue has a new leader.
     pub(crate) fn leader_replaced(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        if !self.consumers.consumes_from(group) {
-            return;
-        }
-        let consumers = self.connections.connected.values().flat_map(|client| {
-            let of = move |(channel, open): (&ChannelId, &Channel)| {
-                let ends = open.consumers.iter().filter(|(_, it)| it.group == group && it.ends_with_leader);
-                ends.map(|(number, _)| client.consumer_id(*channel, *number)).collect::<Vec<_>>()
-            };
-            client.channels.iter().flat_map(of).collect::<Vec<_>>()
-        });
-        for consumer in consumers.collect::<Vec<_>>() {
-            self.end_consumer(consumer, cluster, cx);
+        for id in self.consumers.in_group.get(&group).cloned().unwrap_or_default() {
+            if self.connections.consumer_mut(&id, cluster).is_some_and(|consumer| consumer.ends_with_leader) {
+                self.end_consumer(id, cluster, cx);
+            }
         }
     }
 
@@ -598,7 +608,7 @@ impl Connections {
         let (conn, channel) = place_of(id);
         let Some(client) = self.connected.get(&conn) else { return true };
         let is_open = |open: &Channel| !open.closing && client.session.takes_deliveries(channel);
-        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(is_open)
+        client.closing || self.is_dismissing() || !client.channels.get(&channel).is_some_and(|open| is_open(open))
     }
 }
 

@@ -134,7 +134,8 @@ impl Clients {
                 match (clients.client_behind(from, &mut stream, &stranger).await, tls) {
                     (None, _) => {}
                     (Some(from), None) => clients.plain(stream, from, stranger).await,
-                    (Some(from), Some(acceptor)) => clients.encrypted(acceptor, stream, from, stranger).await,
+                    // Boxed, or the task of each plain connection would have room for TLS.
+                    (Some(from), Some(acceptor)) => Box::pin(clients.encrypted(acceptor, stream, from, stranger)).await,
                 }
                 clients.metrics.connections_closed.inc();
             });
@@ -283,7 +284,9 @@ impl Clients {
     ) -> io::Result<ClosedBy> {
         let mut incoming = Reader::new(pause);
         loop {
-            broken.run_until_cancelled(incoming.until_resumed()).await;
+            if !incoming.is_resumed() {
+                broken.run_until_cancelled(incoming.until_resumed()).await;
+            }
             let Some(bytes) = incoming.read_now(reader).await? else { break };
             let count = bytes.len();
             self.inbox.clients.send(Arrival::Input(Input::ClientBytes { conn, bytes }), count).await.map_err(gone)?;
