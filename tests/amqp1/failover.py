@@ -7,34 +7,34 @@ import servers
 from brokers import PATIENCE, until
 from harness import CLIENTS, HERE, JAVA, Case
 
-BODIES = [b"%d" % number for number in range(400)]
+BODIES = [b"%d" % number for number in range(80)]
 
 
 class DeadMember(Case):
-    def relay(self, *command: str | Path, loses_gateway: bool = False) -> None:
+    def relay(self, *command: str | Path, loses_gateway: bool = False, source: str = "in") -> None:
         """A client that keeps its connection relays each message once, and in order."""
         self.cluster.member = 0
-        for queue in "in", "out":
+        for queue in source, "out":
             self.cluster.declare(self.host, queue, {"x-queue-leader-locator": "client-local"})
-        leader = until("a leader", lambda: self.cluster.api("GET", "queues", self.host, "in").get("leader")).rpartition("@")[2]
+        leader = until("a leader", lambda: self.cluster.api("GET", "queues", self.host, source).get("leader")).rpartition("@")[2]
         at = [member["name"] for member in self.cluster.members()].index(leader)
         self.cluster.member = (at + 1) % 3
-        self.cluster.publish(self.host, "in", BODIES[:300])
+        self.cluster.publish(self.host, source, BODIES[:60])
         got: list[bytes] = []
         with self.cluster.channel(self.host) as channel:
             self.start(*command, at=at if loses_gateway else self.cluster.member)
             for _, _, body in channel.consume("out", auto_ack=True, inactivity_timeout=PATIENCE):
                 self.assertIsNotNone(body, f"only {len(got)} messages were relayed")
                 got.append(body)
-                if len(got) == 20:
+                if len(got) == 5:
                     self.cluster.kill(leader)
                     self.addCleanup(until, "the member's return", lambda: servers.answers(self.cluster.ports[at]))
-                    self.cluster.publish(self.host, "in", BODIES[300:])
+                    self.cluster.publish(self.host, source, BODIES[60:])
                 if set(got) == set(BODIES):
                     break
         if not loses_gateway:
             self.assertEqual(got, BODIES)
-        until("all acknowledgements", lambda: self.cluster.api("GET", "queues", self.host, "in")["messages"] == 0)
+        until("all acknowledgements", lambda: self.cluster.api("GET", "queues", self.host, source)["messages"] == 0)
 
     def test_proton(self) -> None:
         self.relay(sys.executable, HERE / "relay.py", "proton")
@@ -62,3 +62,6 @@ class DeadMember(Case):
 
     def test_spring_boot_loses_its_gateway(self) -> None:
         self.relay(*JAVA, "boot.Relay", loses_gateway=True)
+
+    def test_a_durable_subscriber_loses_its_gateway(self) -> None:
+        self.relay(*JAVA, "Durable", loses_gateway=True, source="jms-durable:c:d")

@@ -1,5 +1,6 @@
 """Addresses, outcomes, conversions and refusals, with Qpid Proton."""
 
+import socket
 import uuid
 from typing import Any
 
@@ -9,7 +10,7 @@ from proton.reactor import AtMostOnce, Filter
 from proton.utils import LinkDetached
 
 from brokers import until
-from harness import Case
+from harness import PATIENCE, Case
 
 ID = uuid.UUID(int=7)
 PEEK = {"count": 1, "ackmode": "ack_requeue_true", "encoding": "auto"}
@@ -73,6 +74,45 @@ class Proton(Case):
             letter = dead.receive()
             self.assertEqual((bare(letter), letter.annotations["x-opt-deaths"].elements[0]["reason"]), (bare(rich()), reason))
 
+    def test_drains_bring_all_that_waits(self) -> None:
+        connection = self.connect(heartbeat=PATIENCE)
+
+        def drained(receiver: Any, credit: int) -> int:
+            receiver.drain(credit)
+            connection.wait(lambda: not receiver.draining() and not receiver.queued)
+            return int(receiver.fetcher.has_message)
+
+        for kind in "quorum", "stream":
+            self.cluster.declare(self.host, kind, {"x-queue-type": kind})
+            sender, receiver = connection.create_sender(kind), connection.create_receiver(kind, credit=0)
+            self.assertEqual(drained(receiver, 5), 0)
+            for _ in range(1499):
+                sender.link.send(Message())
+            sender.send(Message())
+            self.assertEqual([drained(receiver, credit) for credit in (3, 2000, 1)], [3, 1500, 1500])
+
+    def test_xa_is_refused_by_name(self) -> None:
+        connection = self.connect()
+        coordinator = connection.container.create_sender(connection.conn)
+        coordinator.target.type = coordinator.target.COORDINATOR
+        coordinator.target.capabilities.put_symbol("amqp:distributed-transactions")
+        with self.assertRaisesRegex(LinkDetached, "XA"):
+            connection.wait(lambda: False)
+
+    def test_a_message_stays_the_same_when_the_console_moves_it(self) -> None:
+        self.cluster.declare(self.host, "q", {"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+        self.cluster.declare(self.host, "dead")
+        connection = self.connect()
+        sender, receiver = connection.create_sender("q"), connection.create_receiver("q")
+        sender.send(rich())
+        receiver.receive()
+        receiver.reject()
+        receiver.close()
+        until("the dead letter", lambda: self.cluster.ready(self.host, "dead"))
+        self.assertNotIn("holdfast-origin", str(self.cluster.api("GET", "holdfast", "queues", self.host, "dead", "messages")))
+        self.cluster.api("POST", "holdfast", "queues", self.host, "dead", "move", body={"to_origin": True})
+        self.assertEqual(bare(connection.create_receiver("q", name="again").receive()), bare(rich()))
+
     def test_conversions(self) -> None:
         connection = self.connect()
         connection.create_sender("q").send(rich())
@@ -112,6 +152,14 @@ class Proton(Case):
             connection.create_sender(requests.receive().reply_to).send(rich())
             self.assertEqual(until("the reply", lambda: channel.connection.process_data_events() or replies), [b"body"])
 
+    def test_mqtt_gets_a_string_as_text(self) -> None:
+        host, port = self.cluster.members()[0]["listeners"]["mqtt"].split(":")
+        with socket.create_connection((host, port), PATIENCE) as device, device.makefile("rb") as packets:
+            device.sendall(b"\x10\x1a\0\x04MQTT\x04\xc2\0\0\0\0" + b"\0\x05guest" * 2 + b"\x82\x06\0\x01\0\x01t\0")
+            self.assertEqual(packets.read(9), b"\x20\x02\0\0\x90\x03\0\x01\0")
+            self.connect(virtual_host="vhost:/").create_sender("/topic/t").send(Message("hi"))
+            self.assertEqual(packets.read(7), b"\x30\x05\0\x01thi")
+
     def test_refusals_end_only_their_link(self) -> None:
         self.cluster.api("PUT", "users", "limited", body={"password": "guest", "tags": ""})
         self.cluster.api("PUT", "permissions", self.host, "limited", body={"configure": "^own", "write": "^amq.default$", "read": "^own"})
@@ -139,3 +187,5 @@ class Proton(Case):
             self.connect(password="wrong")
         with self.assertRaisesRegex(ConnectionException, "vhost 'missing' not found"):
             self.connect(virtual_host="vhost:missing").create_sender("q")
+        with self.assertRaisesRegex(ConnectionException, "SASL layer"):
+            self.connect(sasl_enabled=False)

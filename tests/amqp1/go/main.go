@@ -1,4 +1,4 @@
-// Relays messages with go-amqp, which drains its credit again and again. Arguments: the virtual host, ports.
+// Relays messages with go-amqp. Arguments: the virtual host, ports.
 package main
 
 import (
@@ -25,14 +25,10 @@ func main() {
 	connection := must(amqp.Dial(ctx, "amqp://guest:guest@127.0.0.1:"+os.Args[2], &amqp.ConnOptions{HostName: "vhost:" + os.Args[1]}))
 	session := must(connection.NewSession(ctx, nil))
 	sender := must(session.NewSender(ctx, "/queues/out", nil))
-	receiver := must(session.NewReceiver(ctx, "/queues/in", &amqp.ReceiverOptions{Credit: -1}))
+	receiver := must(session.NewReceiver(ctx, "/queues/in", &amqp.ReceiverOptions{Credit: 10}))
 	for {
-		check(receiver.IssueCredit(7))
 		message := must(receiver.Receive(ctx, nil))
-		check(receiver.DrainCredit(ctx, nil))
-		for ; message != nil; message = receiver.Prefetched() {
-			check(sender.Send(ctx, amqp.NewMessage(message.GetData()), nil))
-			check(receiver.AcceptMessage(ctx, message))
-		}
+		check(sender.Send(ctx, amqp.NewMessage(message.GetData()), nil))
+		check(receiver.AcceptMessage(ctx, message))
 	}
 }

@@ -76,10 +76,14 @@ impl Peer {
         peer
     }
 
-    /// Returns the broker's frames, in words.
     fn say(&mut self, cluster: &mut Cluster, frames: &[Vec<u8>]) -> Vec<String> {
         self.0.send_bytes(cluster, frames.concat().into());
         cluster.run(Duration::from_secs(2));
+        self.hear(cluster)
+    }
+
+    /// Returns the broker's frames, in words.
+    fn hear(&self, cluster: &mut Cluster) -> Vec<String> {
         let (bytes, mut heard) = (cluster.take_bytes(&self.0), Vec::new());
         let mut rest = &bytes[..];
         while let Some(size) = Frame::size(rest) {
@@ -207,9 +211,10 @@ fn damaged_conversations_get_well_formed_responses_and_leave_no_consumer() {
             peer.0.send_bytes(cluster, part.into());
             cluster.run(Duration::from_millis(50));
         }
-        peer.say(cluster, &[]);
+        peer.hear(cluster);
         peer.0.drop_connection(cluster);
     }
+    cluster.run(Duration::from_secs(11));
     assert_eq!(cluster.queue_counts("from").unwrap().1, 0);
 }
 
