@@ -91,6 +91,7 @@ lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScr
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
 	cd tests/compat && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental compare cases && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental start-programs
 	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped docs/site/hooks.py tests/manual/references tests/manual/tutorials tests/chart docs/site/reference tests/single-member tests/monitoring/argo-cd
+	cd tests/lifecycle && $(CACHE)/python/bin/ruff check --no-cache . && MYPYPATH=../authentication $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
 
@@ -185,6 +186,17 @@ test-amqp1: ## real AMQP 1.0 and JMS clients (needs Java 17, Maven, Go and Node)
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	tests/amqp1/install $(CACHE)
 	$(CACHE)/python/bin/python tests/amqp1/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
+
+.PHONY: test-lifecycle
+test-lifecycle: ## an upgrade, kills, a rolling restart and a switchover with clients of all protocols, after `make previous PREVIOUS=720532a3`; BROKER=program
+	@test -x $(OTHER)/holdfast-broker || { echo "$(OTHER)/holdfast-broker is missing: run make previous PREVIOUS=720532a3"; exit 2; }
+	.ci/install dialects
+	tests/authentication/install provider
+	$(CACHE)/python/bin/python -m pip install --quiet --disable-pip-version-check --upgrade --target $(CACHE)/lifecycle --requirement tests/lifecycle/requirements.txt
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	cargo build --locked -p holdfast-ledger
+	HOLDFAST_BROKER=$(abspath $(or $(BROKER),$(BIN)/holdfast-broker)) HOLDFAST_PREVIOUS=$(abspath $(OTHER))/holdfast-broker HOLDFAST_LEDGER=$(BIN_dev)/holdfast-ledger \
+	  PYTHONPATH=tests/authentication:$(CACHE)/lifecycle $(CACHE)/python/bin/python tests/lifecycle/run
 
 .PHONY: test-chart
 test-chart: ## helm lint, charts/install.yaml against what the chart renders, the chart's options and alerts, the check for Argo CD, and docs/reference.md
