@@ -2,10 +2,11 @@
 //
 // Below /manual is a second issuer, whose keys and faults the tests set through /control. /sign makes any token, with jose.
 
-import { generateKeyPairSync } from "node:crypto";
+import { generateKeyPair } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { json, text } from "node:stream/consumers";
+import { promisify } from "node:util";
 import { SignJWT, UnsecuredJWT } from "jose";
 import Provider from "oidc-provider";
 
@@ -14,15 +15,17 @@ const url = `https://127.0.0.1:${port}`;
 const SCOPES = "rabbitmq.read:*/* rabbitmq.write:*/* rabbitmq.configure:*/* rabbitmq.tag:management";
 const ROLES = { ann: ["developer"], bob: [] };
 
+// Node 20 can deadlock when it exports a key that generateKeyPairSync has made.
+const generate = promisify(generateKeyPair);
 // Each key is named after its algorithm, except for two further ones.
-const rsa = generateKeyPairSync("rsa", { modulusLength: 2048 });
+const rsa = await generate("rsa", { modulusLength: 2048 });
 const pairs = {
   ...Object.fromEntries(["RS256", "RS384", "RS512", "PS256", "PS384", "PS512"].map((name) => [name, rsa])),
-  ES256: generateKeyPairSync("ec", { namedCurve: "P-256" }),
-  ES384: generateKeyPairSync("ec", { namedCurve: "P-384" }),
-  EdDSA: generateKeyPairSync("ed25519"),
-  next: generateKeyPairSync("ec", { namedCurve: "P-256" }),
-  real: generateKeyPairSync("rsa", { modulusLength: 2048 }),
+  ES256: await generate("ec", { namedCurve: "P-256" }),
+  ES384: await generate("ec", { namedCurve: "P-384" }),
+  EdDSA: await generate("ed25519"),
+  next: await generate("ec", { namedCurve: "P-256" }),
+  real: await generate("rsa", { modulusLength: 2048 }),
 };
 const algorithmOf = (kid) => ({ next: "ES256", real: "RS256" })[kid] ?? kid;
 const publicKey = (kid) => ({ ...pairs[kid].publicKey.export({ format: "jwk" }), kid, alg: kid === "RS256" ? undefined : algorithmOf(kid) });
