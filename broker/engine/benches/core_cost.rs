@@ -20,7 +20,7 @@ use rustix::time::{ClockId, clock_gettime};
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-const SHAPES: [(&str, Shape, u64); 8] = [
+const SHAPES: [(&str, Shape, u64); 9] = [
     ("batched", Shape::BATCHED, 200_000),
     (
         "tiny",
@@ -29,6 +29,7 @@ const SHAPES: [(&str, Shape, u64); 8] = [
     ),
     ("large", Shape::LARGE, 5_000),
     ("single", Shape::SINGLE, 10_000),
+    ("many-queues", Shape::MANY_QUEUES, 10_000),
     ("huge", Shape { body_bytes: 15 << 20, ..Shape::SINGLE }, 10),
     ("batched-apart", Shape { gateway: 1, ..Shape::BATCHED }, 200_000),
     ("large-apart", Shape { gateway: 1, ..Shape::LARGE }, 5_000),
