@@ -178,7 +178,7 @@ impl From<Refusal> for Response {
 
 impl Response {
     pub fn encode(&self, request: &[u8]) -> Vec<u8> {
-        let [id] = Sections::parse(request).unwrap_or_default().properties.fields();
+        let [id] = Sections::of_request(request).unwrap_or_default().properties.fields();
         let properties = [Out::Null, Out::Null, Out::Null, Out::Text(self.status), Out::Null, Out::Raw(id.raw)];
         let mut out = Out::Composite(Kind::Properties, &properties).to_vec();
         Out::Described(Kind::ApplicationProperties, &Out::Map(&["http:response", "1.1"].map(Out::Text)))

@@ -73,7 +73,7 @@ impl Amqp1 {
     fn begin_request(&mut self, channel: u16, session: &mut Session) -> Option<Ending> {
         let requests = self.requests.get_mut(&channel)?;
         requests.replies.clear();
-        let sections = match Sections::parse(&requests.waiting.front()?.payload) {
+        let sections = match Sections::of_request(&requests.waiting.front()?.payload) {
             Ok(sections) if sections.first.is_sound(MOST_DEPTH) => sections,
             _ => return Some(Ending::Failed(invalid("the request is malformed, or nested too deeply").into())),
         };

@@ -59,6 +59,13 @@ impl<'a> Sections<'a> {
         })
     }
 
+    /// RabbitMQ's Python client sends a null body before the properties.
+    pub fn of_request(message: &'a [u8]) -> Result<Self, Refusal> {
+        let mut rest = message;
+        let first = Value::take(&mut rest).filter(|it| it.kind() == Some(Kind::Value) && it.is_null());
+        Self::parse(if first.is_some() { rest } else { message })
+    }
+
     fn read(message: &'a [u8]) -> Option<Self> {
         let (mut found, mut rest, mut last) = (Self::default(), message, None);
         while !rest.is_empty() {

@@ -101,3 +101,11 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_request_may_have_a_null_body_before_its_properties() {
+    let bytes = b"\x00\x53\x77\x40\x00\x53\x73\xc0\x04\x01\xa1\x017";
+    let [id] = Sections::of_request(bytes).expect("a request").properties.fields();
+    assert_eq!(id.text(), Some("7"));
+    assert!(Sections::parse(bytes).is_err());
+}
