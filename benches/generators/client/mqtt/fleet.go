@@ -78,7 +78,7 @@ func (f *fleet) publish() float64 {
 	return secondsUntilAll("have their message", &f.received, began, time.Millisecond)
 }
 
-// run reconnects to a random member, as through a load balancer, with a backoff of one to eight seconds.
+// run reconnects to a random member and then to the others in turn, with a backoff of one to eight seconds.
 func (f *fleet) run(number int) {
 	member := 0
 	if *shared {
@@ -89,9 +89,11 @@ func (f *fleet) run(number int) {
 	<-f.joining
 	for {
 		f.listen(c)
+		member = rand.N(len(f.addresses))
 		for pause := time.Second; ; pause = min(2*pause, 4*time.Second) {
 			time.Sleep(pause + rand.N(pause))
-			if c, err = f.join(number, rand.N(len(f.addresses))); err == nil {
+			member = (member + 1) % len(f.addresses)
+			if c, err = f.join(number, member); err == nil {
 				break
 			}
 		}

@@ -84,6 +84,8 @@ func dial(address, id string, isClean bool, bufferBytes int) (*connection, error
 	if err != nil {
 		return nil, err
 	}
+	// Sockets in TIME_WAIT would take the ports that the next broker needs.
+	socket.(*net.TCPConn).SetLinger(0)
 	flags := byte(0xc0) // With a user and a password.
 	if isClean {
 		flags |= 2
