@@ -8,6 +8,7 @@ import time
 from pathlib import Path
 
 import rabbitmq_amqp_python_client as rabbit
+from rabbitmq_amqp_python_client.qpid.proton.utils import SendException
 
 import brokers
 from brokers import PATIENCE, until
@@ -46,7 +47,8 @@ class Libraries(Case):
         publisher = connection.publisher("/exchanges/x/k")
         self.assertEqual(publisher.publish(rabbit.Message(body=b"1")).remote_state, rabbit.OutcomeState.ACCEPTED)
         management.unbind(binding)
-        self.assertEqual(publisher.publish(rabbit.Message(body=b"2")).remote_state, rabbit.OutcomeState.RELEASED)
+        with self.assertRaisesRegex(SendException, f"^{rabbit.OutcomeState.RELEASED:d}$"):
+            publisher.publish(rabbit.Message(body=b"2"))
         self.assertEqual((management.queue_info("q").message_count, management.purge_queue("q")), (1, 1))
         management.delete_queue("q")
         management.delete_exchange("x")
