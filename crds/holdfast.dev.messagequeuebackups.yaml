@@ -238,7 +238,7 @@ spec:
                     description: The backup's name in the archive. Recorded before the brokers are asked.
                     type: string
                   point:
-                    description: The number of its point. Absent until the store keeps the backup.
+                    description: The number of its point. Absent until the bucket keeps the backup.
                     format: int64
                     nullable: true
                     type: integer

@@ -195,7 +195,7 @@ spec:
                 description: |-
                   Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
                   cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
-                  A backup of method Archive is released in the store first, so it stays while its cluster cannot do that.
+                  A backup of method Archive is released in the bucket first, so it stays while its cluster cannot do that.
                 properties:
                   count:
                     description: Keep the newest N backups.

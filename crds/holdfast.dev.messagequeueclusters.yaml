@@ -517,7 +517,7 @@ spec:
                     properties:
                       archive:
                         description: >-
-                          An archive, as of a time, a point or a backup. It needs only the store and the
+                          An archive, as of a time, a point or a backup. It needs only the bucket and the
                           keys.
                         nullable: true
                         properties:
@@ -1943,7 +1943,7 @@ spec:
                     description: |-
                       Changing this on a standby that follows makes it the primary permanently. `Switchover` waits for the primary's
                       `archive.handOver`, and loses nothing. `Failover` continues from the last archived point. `ForcedFailover`
-                      continues without the store, so the former primary may still serve. It restarts no pod.
+                      continues without the bucket, so the former primary may still serve. It restarts no pod.
                     enum:
                     - Never
                     - Switchover
@@ -2294,9 +2294,9 @@ spec:
                     format: int64
                     type: integer
                   backups:
-                    description: The backups that the store keeps, also those whose MessageQueueBackup is gone.
+                    description: The backups that the bucket keeps, also those whose MessageQueueBackup is gone.
                     items:
-                      description: A backup in the store.
+                      description: A backup in the bucket.
                       properties:
                         name:
                           type: string
@@ -2368,7 +2368,7 @@ spec:
                       type: string
                     type: array
                   store:
-                    description: The store in which the archive has begun.
+                    description: The bucket in which the archive has begun.
                     nullable: true
                     type: string
                 type: object
@@ -2796,7 +2796,7 @@ spec:
                 nullable: true
                 properties:
                   archive:
-                    description: The store of the archive that is restored.
+                    description: The bucket of the archive that is restored.
                     nullable: true
                     type: string
                   barrier:
@@ -2941,7 +2941,7 @@ spec:
                 properties:
                   armed:
                     description: |-
-                      Names the object, the store and the disk that were seen following with `promote: Never`. Without it,
+                      Names the object, the bucket and the disk that were seen following with `promote: Never`. Without it,
                       `standby.promote` has no effect.
                     nullable: true
                     type: string

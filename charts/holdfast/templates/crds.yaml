@@ -525,7 +525,7 @@ spec:
                     properties:
                       archive:
                         description: >-
-                          An archive, as of a time, a point or a backup. It needs only the store and the
+                          An archive, as of a time, a point or a backup. It needs only the bucket and the
                           keys.
                         nullable: true
                         properties:
@@ -1951,7 +1951,7 @@ spec:
                     description: |-
                       Changing this on a standby that follows makes it the primary permanently. `Switchover` waits for the primary's
                       `archive.handOver`, and loses nothing. `Failover` continues from the last archived point. `ForcedFailover`
-                      continues without the store, so the former primary may still serve. It restarts no pod.
+                      continues without the bucket, so the former primary may still serve. It restarts no pod.
                     enum:
                     - Never
                     - Switchover
@@ -2302,9 +2302,9 @@ spec:
                     format: int64
                     type: integer
                   backups:
-                    description: The backups that the store keeps, also those whose MessageQueueBackup is gone.
+                    description: The backups that the bucket keeps, also those whose MessageQueueBackup is gone.
                     items:
-                      description: A backup in the store.
+                      description: A backup in the bucket.
                       properties:
                         name:
                           type: string
@@ -2376,7 +2376,7 @@ spec:
                       type: string
                     type: array
                   store:
-                    description: The store in which the archive has begun.
+                    description: The bucket in which the archive has begun.
                     nullable: true
                     type: string
                 type: object
@@ -2804,7 +2804,7 @@ spec:
                 nullable: true
                 properties:
                   archive:
-                    description: The store of the archive that is restored.
+                    description: The bucket of the archive that is restored.
                     nullable: true
                     type: string
                   barrier:
@@ -2949,7 +2949,7 @@ spec:
                 properties:
                   armed:
                     description: |-
-                      Names the object, the store and the disk that were seen following with `promote: Never`. Without it,
+                      Names the object, the bucket and the disk that were seen following with `promote: Never`. Without it,
                       `standby.promote` has no effect.
                     nullable: true
                     type: string
@@ -3262,7 +3262,7 @@ spec:
                     description: The backup's name in the archive. Recorded before the brokers are asked.
                     type: string
                   point:
-                    description: The number of its point. Absent until the store keeps the backup.
+                    description: The number of its point. Absent until the bucket keeps the backup.
                     format: int64
                     nullable: true
                     type: integer
@@ -3897,7 +3897,7 @@ spec:
                 description: |-
                   Which completed backups are kept: all that at least one of these rules keeps, and always the newest of each
                   cluster. A cluster that was lost and created again under the same name counts as another cluster. Default: all.
-                  A backup of method Archive is released in the store first, so it stays while its cluster cannot do that.
+                  A backup of method Archive is released in the bucket first, so it stays while its cluster cannot do that.
                 properties:
                   count:
                     description: Keep the newest N backups.
