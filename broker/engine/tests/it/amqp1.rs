@@ -220,6 +220,6 @@ fn damaged_conversations_get_well_formed_responses_and_leave_no_consumer() {
 
 #[test]
 fn clients_are_refused_until_all_members_can_drain() {
-    let cluster = &mut Cluster::ready_of(vec![MachineVersion::NEWEST, MachineVersion(9), MachineVersion::NEWEST]);
-    assert_eq!(Peer(cluster.connect(0)).say(cluster, &[greeting()])[2..], ["Open", "Close amqp:connection:forced"]);
+    let cluster = &mut Cluster::ready_of(vec![MachineVersion(9), MachineVersion::NEWEST, MachineVersion::NEWEST]);
+    assert_eq!(Peer(cluster.connect(1)).say(cluster, &[greeting()])[2..], ["Open", "Close amqp:connection:forced"]);
 }

@@ -151,7 +151,7 @@ fn plugins_protocols_and_back_ends_are_named() {
         ("Shovel", "fixed"),
     ];
     assert_eq!(found, expected);
-    assert_says(&report, Differs, "filter expressions", "admin");
+    assert!(report.findings(Differs).any(|(why, name)| why.contains("filter expressions") && name == "admin"));
     for (words, name) in [("onExpiry: Keep", providers[0]), ("authentication.ldap", providers[1]), ("issuer", "jo")] {
         assert_says(&report, Differs, words, name);
     }
