@@ -9,11 +9,15 @@ import servers
 from harness import PATIENCE, Case, properties
 from paho.mqtt.subscribeoptions import SubscribeOptions
 
-PORTS = {"mqtt": servers.free_port(), "stomp": servers.free_port()}
-SETTINGS = "".join(f"{name}.listeners.tcp.1 = 127.0.0.1:{port}\n" for name, port in PORTS.items())
 # Ids; headers of a SEND that only RabbitMQ stores; and one that only its quorum queues add.
 DIFFERENT = {"message-id", "ack", "receipt", "content-length", "x-delivery-count"}
 Seen = Iterator[object]
+
+
+@functools.cache
+def rabbit_port(_listener: str) -> int:
+    """Chosen just before RabbitMQ starts, since earlier cases could take it."""
+    return servers.free_port()
 
 
 def judged(case: Callable[["Alike"], Seen]) -> Callable[["Alike"], None]:
@@ -21,7 +25,8 @@ def judged(case: Callable[["Alike"], Seen]) -> Callable[["Alike"], None]:
     def compare(self: "Alike") -> None:
         self.broker = self.cluster
         ours = list(case(self))
-        self.broker = brokers.rabbitmq("dialects", ["rabbitmq_mqtt", "rabbitmq_stomp"], SETTINGS)
+        settings = "".join(f"{name}.listeners.tcp.1 = 127.0.0.1:{rabbit_port(name)}\n" for name in ("mqtt", "stomp"))
+        self.broker = brokers.rabbitmq("dialects", ["rabbitmq_mqtt", "rabbitmq_stomp"], settings)
         self.vhost(self.broker, name=self.host)
         for step, (own, theirs) in enumerate(zip(ours, case(self), strict=True)):
             with self.subTest(step=step):
@@ -48,7 +53,7 @@ class Alike(Case):
     broker: brokers.Broker
 
     def port(self, listener: str, at: int = 0) -> int:
-        return super().port(listener, at) if self.broker is self.cluster else PORTS[listener]
+        return super().port(listener, at) if self.broker is self.cluster else rabbit_port(listener)
 
     def everywhere(self, publish: Callable[[], None]) -> Seen:
         """What each protocol gets of a message to `a.b`."""
