@@ -17,7 +17,7 @@ pub enum MemberState {
 }
 
 /// `GET /v1/health`. Fields that an older broker does not send have their defaults.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Health {
     pub member_uuid: String,
@@ -42,6 +42,7 @@ pub struct Health {
     pub state: MemberState,
     pub ready: bool,
     pub metadata_leader: Option<String>,
+    /// Whether the metadata lease is fresh, which proves that a majority was heard recently.
     pub quorum: bool,
     pub groups: GroupCounts,
     /// By member, the number of groups led by this broker in which that member is silent or far behind.
@@ -60,6 +61,7 @@ pub struct Health {
     pub alarms: Vec<Alarm>,
     /// Connections to the broker that wait because of an alarm.
     pub blocked_connections: u64,
+    /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.
     pub zone_fault_tolerant: bool,
     pub zone_fault_blocker: Option<String>,
     /// What `zone_fault_blocker` describes in a text. Empty if an older broker does not send it.

@@ -152,9 +152,10 @@ impl Restore<'_> {
 
     fn check_kept(&self) -> Result<(), String> {
         let health = health(self.world, self.newest).ok_or("the newest member is down")?;
-        let is_named = |name: &str| health.diverged.iter().any(|it| it.ends_with(name));
+        let diverged = health.diverged.unwrap_or_default().names;
+        let is_named = |name: &str| diverged.iter().any(|it| it.ends_with(name));
         match self.only_on_newest.iter().find(|queue| !is_named(queue)) {
-            Some(queue) => Err(format!("queue {queue} is not kept as diverged, only {:?}", health.diverged)),
+            Some(queue) => Err(format!("queue {queue} is not kept as diverged, only {diverged:?}")),
             None => Ok(()),
         }
     }

@@ -363,7 +363,7 @@ pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
     if world.now_us < plan.least_us {
         return Err(format!("the run took {} virtual us instead of {}", world.now_us, plan.least_us));
     }
-    let version = |process: &Process| process.running.as_ref()?.member.health().machine_version;
+    let version = |process: &Process| process.running.as_ref()?.member.health().machine_version.map(MachineVersion);
     if world.processes.iter().any(|process| version(process).is_some_and(|version| version < MachineVersion::NEWEST)) {
         return Err(
             "all members have run the newest build for long, and the machines are of an older version".to_owned()

@@ -80,7 +80,7 @@ asks! {
     DrainLeaders { deadline_ms: u64 } -> usize: AdminReply::Drained { remaining } => remaining;
     CanaryReadiness -> admin::CanaryReadiness: AdminReply::CanaryReadiness(readiness) => readiness;
     Users -> Vec<admin::UserReport>: AdminReply::Users(users) => users;
-    Members -> Vec<admin::MemberHealth>: AdminReply::Members(members) => members;
+    Members -> Vec<admin::KnownMember>: AdminReply::Members(members) => members;
     Policies { kind: PolicyKind } -> Vec<admin::PolicyReport>: AdminReply::Policies(policies) => policies;
     Queues { limit: usize } -> Vec<admin::QueueReport>: AdminReply::Queues(queues) => queues;
     Rebalance -> admin::RebalanceReport: AdminReply::Rebalance(report) => *report;

@@ -34,10 +34,10 @@ mod zone_faults;
 mod zone_risks;
 
 pub use crate::api::{
-    AccessReport, AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, Caller, ClientsReport, Declared,
-    ExchangeDetail, ExpectedMember, Failover, GlobalParametersReport, GroupCounts, GroupReport, Health,
-    ManagementAction, ManagementReply, MemberHealth, MemberState, MemberStatus, MembersReport, MetadataCopy,
-    MoveReport, MoveState, OwnQueue, PermissionRecord, PolicyReport, QueueAction, QueueDetail, QueueName, QueueReplica,
+    AccessReport, AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, Alarm, Caller, ClientsReport,
+    Declared, ExchangeDetail, ExpectedMember, Failover, GlobalParametersReport, GroupCounts, GroupReport, Health,
+    KnownMember, ManagementAction, ManagementReply, MemberState, MemberStatus, MembersReport, MetadataCopy, MoveReport,
+    MoveState, OwnQueue, PermissionRecord, PolicyReport, QueueAction, QueueDetail, QueueName, QueueReplica,
     QueueReport, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which,
     ZoneFault,
 };

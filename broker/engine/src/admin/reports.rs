@@ -9,7 +9,9 @@ use holdfast_replica::{GroupStatus, PeerStatus, Role};
 
 use crate::admin::requests::CAUGHT_UP;
 use crate::admin::zone_faults::{Risk, described, zone_faults};
-use crate::admin::{GroupCounts, GroupReport, Health, MemberHealth, MemberState, ReplicaReport, UserReport};
+use crate::admin::{
+    Alarm, GroupCounts, GroupReport, Health, KnownMember, MemberState, NamedQueues, ReplicaReport, UserReport,
+};
 use crate::api::ZoneFault;
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
@@ -30,14 +32,20 @@ impl Cluster {
         meta.users().map(report).collect()
     }
 
-    pub(super) fn alarms_by_name(&self, cx: &Cx) -> Vec<(String, Alarms)> {
+    pub(super) fn alarms_by_name(&self, cx: &Cx) -> Vec<Alarm> {
         let me = self.me();
         let name = |member| match member == me {
             true => cx.config.name.clone(),
             false => self.name_of(member).unwrap_or_else(|| member.to_string()),
         };
         let alarmed = self.alarms_of_members().filter(|(_, alarms)| *alarms != Alarms::default());
-        alarmed.map(|(member, alarms)| (name(member), alarms)).collect()
+        let named = |(member, Alarms { memory, disk, transient })| Alarm {
+            member: name(member),
+            memory,
+            disk,
+            transient_queues: transient,
+        };
+        alarmed.map(named).collect()
     }
 
     pub(super) fn statuses(&self) -> Vec<(GroupId, GroupStatus)> {
@@ -72,11 +80,11 @@ impl Cluster {
         queues.map(|(_, stats)| stats.ready_bytes + stats.unacked_bytes).sum()
     }
 
-    fn lacking_copies(&self) -> (u64, Vec<String>) {
-        let Some(meta) = self.metadata() else { return (0, Vec::new()) };
+    fn lacking_copies(&self) -> Option<NamedQueues> {
+        let meta = self.metadata()?;
         let named = meta.queues_lacking_copies().take(NAMED_QUEUES).filter_map(|queue| meta.queue(queue));
         let names = named.map(|queue| format!("{}/{}", queue.vhost, queue.name)).collect();
-        (meta.queues_lacking_copies().count() as u64, names)
+        Some(NamedQueues { count: meta.queues_lacking_copies().count() as u64, names }).filter(|it| it.count > 0)
     }
 
     fn stuck_by_member(&self) -> BTreeMap<String, Vec<String>> {
@@ -89,18 +97,18 @@ impl Cluster {
         stuck
     }
 
-    pub(super) fn members_health(&self) -> Vec<MemberHealth> {
+    pub(super) fn members_health(&self) -> Vec<KnownMember> {
         let Some(meta) = self.metadata() else { return Vec::new() };
         let expected = meta.cluster().map(|cluster| cluster.expected.as_slice()).unwrap_or_default();
         let mut seen = BTreeSet::new();
-        let mut members: Vec<MemberHealth> = Vec::new();
+        let mut members: Vec<KnownMember> = Vec::new();
         for (id, member) in meta.members() {
             let me = id == self.me();
             let peer = self.peers.get(id);
             seen.insert(member.name.clone());
-            members.push(MemberHealth {
+            members.push(KnownMember {
                 name: member.name.clone(),
-                id: Some(id),
+                id: Some(id.0),
                 address: member.address.clone(),
                 zone: member.zone.clone(),
                 live: me || peer.is_some_and(|peer| !peer.suspected),
@@ -109,7 +117,7 @@ impl Cluster {
         }
         for member in expected.iter().filter(|member| !seen.contains(&member.name)) {
             let (name, address, zone) = (member.name.clone(), member.address.clone(), member.zone.clone());
-            members.push(MemberHealth { name, id: None, address, zone, live: false, ready: false });
+            members.push(KnownMember { name, id: None, address, zone, live: false, ready: false });
         }
         members
     }
@@ -214,6 +222,7 @@ impl Cluster {
 
 impl Member {
     /// Returns the summary for `GET /v1/health`.
+    /// The process adds what only it knows, such as its version and its disk.
     pub fn health(&self) -> Health {
         let statuses = self.cluster.statuses();
         let zone_faults = self.cluster.zone_faults(&statuses);
@@ -225,15 +234,15 @@ impl Member {
         let own = self.cluster.identity.membership.as_ref();
         let leader = self.cluster.announced.get(&GroupId::META).map(|(leader, _)| *leader);
         Health {
-            uuid: self.cluster.identity.uuid,
-            member: own.map(|own| own.member),
+            member_uuid: self.cluster.identity.uuid.to_string(),
+            member_id: own.map(|own| own.member.0),
             name: self.cx.config.name.clone(),
             zone: self.cx.config.zone.clone(),
-            boot: self.cluster.boot,
+            boot_id: format!("{:016x}", self.cluster.boot.0),
             cluster_id: own.map(|own| own.cluster_id.clone()),
             cluster_epoch: own.map_or(1, |own| own.cluster_epoch),
             holds_machine_version: self.cx.config.holds_version,
-            machine_version: self.cluster.metadata().map(|meta| meta.version()),
+            machine_version: self.cluster.metadata().map(|meta| meta.version().0),
             state: match (own, self.cluster.was_ready) {
                 (None, _) => MemberState::Blank,
                 (Some(_), false) => MemberState::Joining,
@@ -243,20 +252,26 @@ impl Member {
             metadata_leader: leader.and_then(|leader| self.cluster.name_of(leader)),
             quorum: self.cluster.lease_fresh(&self.cx),
             groups: self.cluster.group_counts(&statuses),
-            behind: self.cluster.members_behind(&statuses),
-            diverged: self.cluster.diverged_names(),
-            stuck: self.cluster.stuck_by_member(),
+            behind: self
+                .cluster
+                .members_behind(&statuses)
+                .into_iter()
+                .map(|(name, groups)| (name, groups as u64))
+                .collect(),
+            diverged: Some(self.cluster.diverged_names()).filter(|names| !names.is_empty()).map(Into::into),
+            stuck: self.cluster.stuck_by_member().into_iter().map(|(member, names)| (member, names.into())).collect(),
             last_failover: self.admin.last_failover,
             failovers: self.admin.failovers,
             members: self.cluster.members_health(),
             alarms: self.cluster.alarms_by_name(&self.cx),
-            blocked_connections: self.clients.connections.blocked_connections(),
+            blocked_connections: self.clients.connections.blocked_connections() as u64,
             lacking_copies: self.cluster.lacking_copies(),
             links_paused_by_restore: self.cluster.metadata().is_some_and(|meta| meta.links_paused_by_restore()),
             zone_fault_tolerant: blocker.is_none(),
             zone_fault_blocker: blocker,
             zone_faults,
             archive: self.safekeeping.archive.status(&self.cluster, &self.cx),
+            ..Health::default()
         }
     }
 }

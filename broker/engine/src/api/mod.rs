@@ -15,22 +15,19 @@ mod management;
 pub(crate) mod queue_plan;
 mod stream_pages;
 
-use std::collections::BTreeMap;
-
 use holdfast_admin_types::LostProgress;
-use holdfast_formats::identity::MemberUuid;
-use holdfast_queue::MachineVersion;
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::in_place::RestoreStep;
 use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 use holdfast_queue::queue::LostBatch;
 
 use crate::figures::{ArchiveBackup, ArchiveStatus};
-use alarms::Alarms;
 use barrier::{BarrierReport, BarrierRequest};
 use queue_plan::{QueuePlan, QueueScope};
 
-pub use holdfast_admin_types::{Failover, GroupCounts, MemberState, QueueReplica, ZoneFault};
+pub use holdfast_admin_types::{
+    Alarm, Failover, GroupCounts, Health, KnownMember, MemberState, QueueReplica, ZoneFault,
+};
 pub use holdfast_queue::meta::ExpectedMember;
 pub use holdfast_queue::queue::StreamStart;
 pub use stream_pages::{ShownMessage, StreamChange, StreamPage};
@@ -166,7 +163,7 @@ pub enum AdminReply {
     Queues(Vec<QueueReport>),
     /// Sorted by name.
     Users(Vec<UserReport>),
-    Members(Vec<MemberHealth>),
+    Members(Vec<KnownMember>),
     /// The number of leaderships that this member still has.
     Drained {
         remaining: usize,
@@ -281,68 +278,6 @@ pub struct UserReport {
     pub tags: Vec<String>,
     /// The virtual hosts in which the user has permissions.
     pub vhosts: Vec<String>,
-}
-
-/// One member, as this member sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MemberHealth {
-    pub name: String,
-    /// `None` if the member is expected but has not joined.
-    pub id: Option<MemberId>,
-    /// `host:port` of its peer listener.
-    pub address: String,
-    pub zone: String,
-    pub live: bool,
-    pub ready: bool,
-}
-
-/// The summary for `GET /v1/health`, of constant size. The node adds version and disk figures.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Health {
-    pub uuid: MemberUuid,
-    pub member: Option<MemberId>,
-    pub name: String,
-    pub zone: String,
-    pub boot: BootId,
-    pub cluster_id: Option<String>,
-    pub cluster_epoch: u64,
-    /// The version of the cluster's machines. `None` if this member has no metadata yet.
-    pub machine_version: Option<MachineVersion>,
-    pub holds_machine_version: bool,
-    pub state: MemberState,
-    pub ready: bool,
-    /// The name of the member that leads group 0.
-    pub metadata_leader: Option<String>,
-    /// Whether this member's metadata lease is fresh. A fresh lease proves that a majority of group 0 was heard
-    /// recently.
-    pub quorum: bool,
-    pub groups: GroupCounts,
-    /// Members whose replicas of groups led here are far behind or do not answer, with the number of these groups.
-    pub behind: BTreeMap<String, usize>,
-    /// The names of this member's diverged replicas.
-    pub diverged: Vec<String>,
-    /// By member, the names of the groups led here whose replicas do not catch up there.
-    pub stuck: BTreeMap<String, Vec<String>>,
-    pub last_failover: Option<Failover>,
-    pub failovers: u64,
-    pub members: Vec<MemberHealth>,
-    /// The names of the members with an alarm, which may include this one, and their alarms.
-    pub alarms: Vec<(String, Alarms)>,
-    /// The number of connections here that wait because of an alarm, or because transient queues are full.
-    pub blocked_connections: usize,
-    /// After a restore from an archive, the cluster's queues that have not had a majority of their intended copies yet:
-    /// their number, and the first names as `vhost/name`.
-    pub lacking_copies: (u64, Vec<String>),
-    /// Whether a shovel or an upstream is paused because of a restore.
-    pub links_paused_by_restore: bool,
-    /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.
-    pub zone_fault_tolerant: bool,
-    /// Why `zone_fault_tolerant` is false: a text that says which groups would stop without which zones, or that the
-    /// cluster is not started.
-    pub zone_fault_blocker: Option<String>,
-    pub zone_faults: Vec<ZoneFault>,
-    /// `None` without an archive.
-    pub archive: Option<ArchiveStatus>,
 }
 
 /// One voter or learner of a group, as its leader sees it.

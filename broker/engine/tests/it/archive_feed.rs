@@ -238,7 +238,7 @@ fn the_archive_waits_for_members_with_an_older_build_without_it_or_with_another_
     cluster.restart_as(0, MachineVersion::NEWEST);
     cluster.restart_as(2, MachineVersion::NEWEST);
     cluster.run_s(25);
-    cluster.wait("the version is raised", |it| it.member(1).health().machine_version == Some(MachineVersion::NEWEST));
+    cluster.wait("the version is raised", |it| it.member(1).health().machine_version == Some(MachineVersion::NEWEST.0));
     cluster.wait_for_state(ArchiveState::Healthy);
 
     let elsewhere = ArchiveSettings { url: "elsewhere".into(), ..archive_settings() };

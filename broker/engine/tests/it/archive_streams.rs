@@ -101,7 +101,7 @@ fn format_2_begins_with_machine_version_10_and_its_parts_go_with_their_stream() 
 
     cluster.restart_as(0, MachineVersion::NEWEST);
     cluster.run_s(25);
-    cluster.wait("the version is raised", |it| it.member(1).health().machine_version == Some(MachineVersion::NEWEST));
+    cluster.wait("the version is raised", |it| it.member(1).health().machine_version == Some(MachineVersion::NEWEST.0));
     pass_day(&mut cluster, 30);
     let (first, page) = (of_format_2(&cluster, names::SHARED), cluster.head().page);
     for day in 0..3 {

@@ -349,7 +349,7 @@ fn full_transient_hosts(cluster: &mut Cluster) -> Vec<String> {
     let Ok(AdminReply::Health(health)) = cluster.admin(cluster.size() - 1, AdminAction::Health) else {
         panic!("health")
     };
-    health.alarms.into_iter().filter(|(_, alarms)| alarms.transient).map(|(member, _)| member).collect()
+    health.alarms.into_iter().filter(|alarm| alarm.transient_queues).map(|alarm| alarm.member).collect()
 }
 
 /// Regression: a worker that moves messages from one full transient queue to another was stopped like other publishers.

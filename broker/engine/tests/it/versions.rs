@@ -105,5 +105,5 @@ fn the_machine_version_rises_although_a_removed_member_is_gone() {
     roll(&mut cluster, 0, NEW);
     roll(&mut cluster, 1, NEW);
     cluster.run(Duration::from_secs(60));
-    assert_eq!(cluster.member(0).health().machine_version, Some(NEW));
+    assert_eq!(cluster.member(0).health().machine_version, Some(NEW.0));
 }

@@ -67,8 +67,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
         let status = report.members.iter().find(|it| it.name == member.name);
         let stale_since_ms = status.and_then(|it| it.stale_since_ms);
         let figures = status.map(|it| &it.figures);
-        let alarms = health.alarms.iter().find(|(name, _)| *name == member.name).map(|(_, alarms)| *alarms);
-        let alarms = alarms.unwrap_or_default();
+        let alarms = health.alarms.iter().find(|it| it.member == member.name).cloned().unwrap_or_default();
         json!({
             "name": member.name,
             "zone": member.zone,
@@ -92,7 +91,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
             "clock_offset_ms": report.clocks.iter().find(|(name, _)| *name == member.name).map(|(_, ms)| ms),
             "write_ms": figures.map(|it| it.write_us as f64 / 1000.0),
             "slowest_write_ms": figures.map(|it| it.slowest_write_us as f64 / 1000.0),
-            "alarms": { "memory": alarms.memory, "disk": alarms.disk, "transient": alarms.transient },
+            "alarms": { "memory": alarms.memory, "disk": alarms.disk, "transient": alarms.transient_queues },
         })
     });
     let members: Vec<Json> = members.collect();

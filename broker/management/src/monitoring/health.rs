@@ -8,9 +8,8 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::IntoResponse;
 use axum::routing::get;
-use holdfast_engine::Alarms;
 use holdfast_engine::admin::HandOverStage;
-use holdfast_engine::admin::{Vhosts, ask};
+use holdfast_engine::admin::{Alarm, Vhosts, ask};
 use holdfast_member::network::listen::listener_protocol;
 use holdfast_queue::ids::GroupId;
 use holdfast_wire::{FieldTable, Method, Properties};
@@ -51,12 +50,12 @@ pub(crate) fn failed(reason: &str, more: (&str, Json)) -> Answer {
     Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
 }
 
-fn judge_alarms(alarms: Vec<(String, Alarms)>) -> Answer {
+fn judge_alarms(alarms: Vec<Alarm>) -> Answer {
     let mut found = Vec::new();
-    for (node, alarms) in alarms {
-        let resources = [("memory", alarms.memory), ("disk", alarms.disk)];
+    for alarm in alarms {
+        let resources = [("memory", alarm.memory), ("disk", alarm.disk)];
         let on = resources.into_iter().filter(|(_, is_on)| *is_on);
-        found.extend(on.map(|(resource, _)| json!({ "node": node, "resource": resource })));
+        found.extend(on.map(|(resource, _)| json!({ "node": alarm.member, "resource": resource })));
     }
     if found.is_empty() { ok() } else { failed("There are alarms in effect", ("alarms", json!(found))) }
 }
@@ -67,7 +66,7 @@ async fn alarms(State(management): Shared, _: Caller) -> Answer {
 
 async fn local_alarms(State(management): Shared, _: Caller) -> Answer {
     let mut alarms = management.health().await?.alarms;
-    alarms.retain(|(member, _)| *member == management.member);
+    alarms.retain(|alarm| alarm.member == management.member);
     judge_alarms(alarms)
 }
 

@@ -134,8 +134,7 @@ async fn node_list(management: &Management) -> Result<Vec<Json>, Refusal> {
     let members = health.members.iter().map(|member| {
         let status = report.members.iter().find(|it| it.name == member.name).cloned().unwrap_or_default();
         let figures = status.figures;
-        let alarms = health.alarms.iter().find(|(name, _)| *name == member.name).map(|(_, alarms)| *alarms);
-        let alarms = alarms.unwrap_or_default();
+        let alarms = health.alarms.iter().find(|it| it.member == member.name).cloned().unwrap_or_default();
         let mut node = json!({
             "name": member.name,
             "type": "disc",

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use axum::Router;
 use axum::extract::{Path, State};
 use axum::routing::{get, put};
-use holdfast_queue::MachineVersion;
 use serde_json::{Value as Json, json};
 
 use crate::answers::lists::{Asked, list, no_objects};
@@ -59,7 +58,7 @@ fn flag(name: &str, state: &str, provided_by: &str, desc: &str) -> Json {
     })
 }
 
-fn flags(machine_version: Option<MachineVersion>) -> Vec<Json> {
+fn flags(machine_version: Option<u32>) -> Vec<Json> {
     let own = machine_version.map(|version| {
         let name = format!("machine_version_{version}");
         flag(&name, "enabled", "holdfast", "what all members of the cluster support")

@@ -10,7 +10,7 @@ use axum::extract::{Path, State};
 use axum::routing::{get, post};
 use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{
-    AdminAction, Growth, MemberHealth, PathEnd, QueueAction, QueueDetail, QueueFigures, QueueName, QueueUsage, Rate,
+    AdminAction, Growth, KnownMember, PathEnd, QueueAction, QueueDetail, QueueFigures, QueueName, QueueUsage, Rate,
     VhostTotals, Vhosts, ask,
 };
 use holdfast_member::threads::runtimes::long_work;
@@ -52,7 +52,7 @@ impl Management {
         self.ask(manage::Totals { vhosts, counted: with_totals(asked) }).await
     }
 
-    pub(crate) async fn members(&self) -> Result<Vec<MemberHealth>, Refusal> {
+    pub(crate) async fn members(&self) -> Result<Vec<KnownMember>, Refusal> {
         self.ask(ask::Members {}).await
     }
 

@@ -12,7 +12,7 @@ use holdfast_admin::{
     TOKEN_HEADER, Transfer, User, Users, calls,
 };
 use holdfast_engine::admin::{
-    AdminAction, AdminErrorKind, Ask, ExpectedMember, ManagementAction, MemberHealth, UserCredentials, UserReport, ask,
+    AdminAction, AdminErrorKind, Ask, ExpectedMember, KnownMember, ManagementAction, UserCredentials, UserReport, ask,
 };
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::LinkCommand;
@@ -208,14 +208,14 @@ async fn delete_user(State(admin): Shared, headers: HeaderMap, Path(name): Path<
 
 async fn get_members(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetMembers> {
     let members = admin.ask(&headers, ask::Members {}).await?;
-    reply(KnownMembers { members: members.into_iter().map(replies::member).collect() })
+    reply(KnownMembers { members })
 }
 
 /// Converts the members of a request. Invalid addresses are refused: the members would dial them, and could not reach
 /// each other.
 pub(super) fn expected(
     members: Vec<holdfast_admin::ExpectedMember>,
-    known: &[MemberHealth],
+    known: &[KnownMember],
 ) -> Result<Vec<ExpectedMember>, Refusal> {
     let expected = |holdfast_admin::ExpectedMember { name, address, zone }| {
         if host_and_port(&address).is_none() {
@@ -415,7 +415,7 @@ pub(super) mod tests {
     /// Regression: members that a request listed without a zone lost their zones.
     #[tokio::test]
     async fn members_listed_without_a_zone_keep_their_zones() {
-        let known = |name: &str, zone: &str| MemberHealth {
+        let known = |name: &str, zone: &str| KnownMember {
             name: name.into(),
             id: None,
             address: String::new(),

@@ -421,10 +421,10 @@ fn confirms_wait_for_a_majority_of_copies_after_a_switchover_but_not_after_a_fai
         } else {
             client.wait_confirmed(&mut cluster, 2);
         }
-        assert_eq!(cluster.member(0).health().lacking_copies, (2, vec!["//a".into(), "//new".into()]));
+        assert_eq!(cluster.member(0).health().lacking_copies, Some(vec!["//a".to_owned(), "//new".to_owned()].into()));
         cluster.restart(1, |_| {});
         client.wait_confirmed(&mut cluster, 2);
-        cluster.wait("no queue lacks copies", |cluster| cluster.member(0).health().lacking_copies.0 == 0);
+        cluster.wait("no queue lacks copies", |cluster| cluster.member(0).health().lacking_copies.is_none());
         let metadata = |at: usize| cluster.member(at).host().unwrap().machine(GroupId::META).unwrap().digest();
         assert_eq!(metadata(1), metadata(0));
     }
