@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager, contextmanager
 from threading import Event
 from typing import Any, Self
 
+import servers
 from pika import spec
 from pika.frame import Body, Header, Method, decode_frame
 
@@ -27,19 +28,12 @@ DECLARERS = 30
 
 
 class Channel:
-    """A connection with one channel, in confirm mode."""
+    """A connection to this machine with one channel, in confirm mode."""
 
     def __init__(self, address: str) -> None:
-        host, port = address.rsplit(":", 1)
-        self.socket = socket.create_connection((host, int(port)), PATIENCE_S)
-        self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self.socket = servers.logged_in(int(address.rsplit(":", 1)[1]), PATIENCE_S)
         self.buffer, self.read = b"", 0
         self.sent = self.confirmed = 0
-        self.socket.sendall(b"AMQP\x00\x00\x09\x01")
-        self.expect(spec.Connection.Start)
-        self.send(spec.Connection.StartOk({}, "PLAIN", "\0guest\0guest"), 0).expect(spec.Connection.Tune)
-        self.send(spec.Connection.TuneOk(1, FRAME_MAX, 0), 0)
-        self.send(spec.Connection.Open("/"), 0).expect(spec.Connection.OpenOk)
         self.send(spec.Channel.Open()).expect(spec.Channel.OpenOk)
         self.send(spec.Confirm.Select()).expect(spec.Confirm.SelectOk)
 
