@@ -253,8 +253,8 @@ def rabbitmq(name: str = "a", plugins: Sequence[str] = (), more_settings: str = 
         return _rabbits[name]
     folder = KEPT / f"{RUN.version}-{name}"
     KEPT.mkdir(parents=True, exist_ok=True)
-    # Another run in this checkout waits here.
-    fcntl.flock(_ending.enter_context(open(f"{folder}.lock", "w")), fcntl.LOCK_EX)  # noqa: SIM115
+    # Another run in this checkout waits here. Unlike flock, this lets the same run try again after a failed start.
+    fcntl.lockf(_ending.enter_context(open(f"{folder}.lock", "w")), fcntl.LOCK_EX)  # noqa: SIM115
     if not RUN.keeps:
         _ending.callback(_end, folder)
     described, made_of = folder / "kept.json", repr((SETTINGS, PLUGINS, plugins, more_settings))
