@@ -51,6 +51,9 @@ const REPLACED_WITHIN: Duration = Duration::from_secs(1);
 /// that the host is gone.
 const UNANSWERED: Duration = Duration::from_secs(120);
 
+/// Those of AMQP 0-9-1, AMQP 1.0, MQTT and STOMP. If the same bytes end a message, it is only late by a tick.
+const HEARTBEATS: [&[u8]; 4] = [b"\x08\0\0\0\0\0\0\xce", b"\0\0\0\x08\x02\0\0\0", b"\xc0\0", b"\n"];
+
 /// How the core reaches one client.
 pub(crate) struct ClientHandle {
     pub out: Sender,
@@ -288,8 +291,12 @@ impl Clients {
                 broken.run_until_cancelled(incoming.until_resumed()).await;
             }
             let Some(bytes) = incoming.read_now(reader).await? else { break };
-            let count = bytes.len();
-            self.inbox.clients.send(Arrival::Input(Input::ClientBytes { conn, bytes }), count).await.map_err(gone)?;
+            let (count, is_heartbeat) = (bytes.len(), HEARTBEATS.contains(&&bytes[..]));
+            let arrival = Arrival::Input(Input::ClientBytes { conn, bytes });
+            match is_heartbeat {
+                true => self.inbox.clients.send_unhurried(arrival).await.map_err(gone)?,
+                false => self.inbox.clients.send(arrival, count).await.map_err(gone)?,
+            }
         }
         Ok(ClosedBy::Client)
     }

@@ -1,7 +1,8 @@
 //! Finds peer connections that carry nothing although TCP is healthy, as behind a proxy that hangs.
 //!
-//! Each side begins with an empty frame, and repeats it regularly. The socket's task does this, so a busy core thread
-//! does not look like a silent connection. Older builds ignore empty frames and send none, so their side is not watched.
+//! Each side begins with an empty frame, and repeats it while it has nothing else to send. The socket's task does this,
+//! so a busy core thread does not look like a silent connection. Older builds ignore empty frames and send none, so their
+//! side is not watched.
 
 use std::convert::Infallible;
 use std::io;
@@ -55,8 +56,11 @@ impl FrameSender {
 
     pub async fn keep_alive(&self) -> Infallible {
         loop {
+            let before = self.out.written();
             sleep_until(beat_within(EVERY)).await;
-            self.write_keepalive();
+            if self.out.written() == before {
+                self.write_keepalive();
+            }
         }
     }
 }

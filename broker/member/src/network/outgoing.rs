@@ -142,6 +142,10 @@ impl Sender {
     pub fn queued(&self) -> usize {
         self.level.queued()
     }
+
+    pub fn written(&self) -> u64 {
+        self.level.written()
+    }
 }
 
 /// The socket's end.

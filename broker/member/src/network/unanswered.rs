@@ -13,21 +13,21 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::network::beat::beat_within;
 
-/// Number of checks within the `patience` of [`until_unanswered`].
+/// Number of checks within the `patience` of [`until_unanswered`], once packets are repeated. Before, there are two.
 const LOOKS: u32 = 8;
 
-/// Returns once sent data on a TCP connection have not been acknowledged for `patience`. Idle connections are left to
-/// keepalives.
+/// Returns once no packet has arrived for `patience`, and sent data have been repeated for half of that time. Idle
+/// connections are left to keepalives.
 pub async fn until_unanswered(socket: RawFd, patience: Duration) {
-    let mut since = None;
+    let mut since: Option<Instant> = None;
     loop {
-        sleep_until(beat_within(patience / LOOKS)).await;
+        sleep_until(beat_within(patience / if since.is_some() { LOOKS } else { 2 })).await;
         let now = Instant::now();
         since = match attempts(socket) {
             Some(Attempts { failed: true, last_packet }) => {
                 // Any packet that has arrived is a sign of life, even if it answers an earlier attempt.
                 let heard = now.checked_sub(last_packet).unwrap_or(now);
-                Some(since.map_or(now, |since: Instant| since.max(heard)))
+                Some(since.or(now.checked_sub(patience / 2)).unwrap_or(now).max(heard))
             }
             _ => None,
         };

@@ -31,7 +31,7 @@ use crate::security::authenticator::Authenticator;
 use crate::security::passwords::Door;
 use crate::storage::journal_thread::JournalHandle;
 use crate::threads::encoder::Encoder;
-use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND, waker_of_this_thread};
+use crate::threads::inbox::{Arrival, Inbox, Lanes, Open, Queued, ROUND};
 use crate::threads::pace::{Pacer, Traffic};
 use crate::threads::readers::Readers;
 use crate::threads::runtimes::threads_for_traffic;
@@ -53,10 +53,8 @@ const ROUND_EVERY: Duration = Duration::from_secs(1);
 const COUNTERS_EVERY: Duration = Duration::from_millis(100);
 /// In each round, the core itself writes to at most this many clients. Other threads write to the rest meanwhile.
 const CLIENTS_AT_ONCE: usize = 4;
-/// A round with bytes for this many clients is a fan-out. If all sockets share one thread, waking it for each client
-/// gains nothing, so the core writes to up to [`FAN_OUT_AT_ONCE`] of them.
-const FAN_OUT_CLIENTS: usize = 512;
-const FAN_OUT_AT_ONCE: usize = 4096;
+/// The same if all sockets share one thread. Passing a write to that thread costs the core as much as the write.
+const CLIENTS_AT_ONCE_ON_FEW_CORES: usize = 4096;
 /// A round that takes this long is logged: other members begin to suspect a member that is silent for longer.
 const SLOW_ROUND: Duration = Duration::from_millis(300);
 
@@ -103,6 +101,7 @@ pub struct Core {
     /// Connections and links to which this round sends bytes.
     touched_clients: Vec<ConnId>,
     touched_links: Vec<LinkId>,
+    clients_at_once: usize,
     /// When the engine's counters were last copied to the metrics.
     counters_at: Option<std::time::Instant>,
     /// Requests for metrics that wait for a copy of the counters.
@@ -141,6 +140,7 @@ impl Core {
             holds: Vec::new(),
             touched_clients: Vec::new(),
             touched_links: Vec::new(),
+            clients_at_once: if threads_for_traffic() == 1 { CLIENTS_AT_ONCE_ON_FEW_CORES } else { CLIENTS_AT_ONCE },
             counters_at: None,
             counting: Vec::new(),
             clients_read_at: std::time::Instant::now(),
@@ -150,7 +150,6 @@ impl Core {
 
     /// Runs until the member ends.
     pub fn run(mut self, mut lanes: Lanes) -> Ended {
-        let waker = waker_of_this_thread();
         let mut arrivals = Vec::with_capacity(ROUND);
         let mut pacer = Pacer::new(std::time::Instant::now());
         loop {
@@ -165,7 +164,7 @@ impl Core {
                 pace.apply();
             }
             let (open, patience) = self.next_round();
-            lanes.take(open, patience, &waker, &mut arrivals);
+            lanes.take(open, patience, &mut arrivals);
         }
     }
 
@@ -365,15 +364,13 @@ impl Core {
                 tracing::warn!("cut a link to another member, which does not take what it is sent");
             }
         }
-        let writes_fan_out = self.touched_clients.len() >= FAN_OUT_CLIENTS && threads_for_traffic() == 1;
-        let at_once = if writes_fan_out { FAN_OUT_AT_ONCE } else { CLIENTS_AT_ONCE };
         while let Some(conn) = self.touched_clients.pop() {
             let Some(client) = self.clients.get_mut(&conn).filter(|client| !client.pending.is_empty()) else {
                 continue;
             };
             client.handle.stranger.take_if(|_| self.member.is_logged_in(conn));
             let pieces = std::mem::take(&mut client.pending);
-            if self.touched_clients.len() >= at_once {
+            if self.touched_clients.len() >= self.clients_at_once {
                 client.handle.out.write(pieces);
             } else if let Some(total) = client.handle.out.write_at_once(pieces) {
                 arrivals.push(Arrival::Input(Input::ClientWritten { conn, total }).into());

@@ -7,8 +7,7 @@
 //! Admin requests that are much work ([`Effort`]) have two more lanes, *checks* and *long*. A round takes only one
 //! arrival from each, so that the member sends its heartbeats in between, however many requests wait.
 
-use std::sync::Arc;
-use std::task::{Context, Poll, Wake, Waker};
+use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 use std::time::{Duration, Instant};
 
@@ -77,13 +76,17 @@ pub(crate) struct Lane {
     sender: mpsc::Sender<Queued>,
     room: Arc<Semaphore>,
     units: u32,
+    core: CoreThread,
 }
 
+/// Known from the core's first round on.
+type CoreThread = Arc<OnceLock<Thread>>;
+
 impl Lane {
-    fn new(bytes: usize) -> (Self, mpsc::Receiver<Queued>) {
+    fn new(bytes: usize, core: &CoreThread) -> (Self, mpsc::Receiver<Queued>) {
         let (sender, receiver) = mpsc::channel(LANE_ARRIVALS);
         let units = bytes / UNIT_BYTES;
-        (Self { sender, room: Arc::new(Semaphore::new(units)), units: units as u32 }, receiver)
+        (Self { sender, room: Arc::new(Semaphore::new(units)), units: units as u32, core: core.clone() }, receiver)
     }
 
     /// Sends an arrival that uses this many bytes. Waits while the lane is full.
@@ -93,12 +96,31 @@ impl Lane {
             0 => None,
             units => Some(self.room.clone().acquire_many_owned(units).await.map_err(|_| CoreGone)?),
         };
-        self.sender.send(Queued { arrival, _room: room }).await.map_err(|_| CoreGone)
+        self.sender.send(Queued { arrival, _room: room }).await.map_err(|_| CoreGone)?;
+        self.wake_core();
+        Ok(())
+    }
+
+    /// Sends a small arrival that can wait for the next tick. Waking the core would cost more than handling it.
+    pub async fn send_unhurried(&self, arrival: Arrival) -> Result<(), CoreGone> {
+        self.sender.send(arrival.into()).await.map_err(|_| CoreGone)?;
+        if self.sender.capacity() < LANE_ARRIVALS / 2 {
+            self.wake_core();
+        }
+        Ok(())
     }
 
     /// The same as [`Lane::send`], for threads that may block.
     pub(crate) fn send_blocking(&self, arrival: Arrival) -> Result<(), CoreGone> {
-        self.sender.blocking_send(arrival.into()).map_err(|_| CoreGone)
+        self.sender.blocking_send(arrival.into()).map_err(|_| CoreGone)?;
+        self.wake_core();
+        Ok(())
+    }
+
+    fn wake_core(&self) {
+        if let Some(core) = self.core.get() {
+            core.unpark();
+        }
     }
 }
 
@@ -119,6 +141,7 @@ pub(crate) struct Lanes {
     pub clients: mpsc::Receiver<Queued>,
     pub checks: mpsc::Receiver<Queued>,
     pub long: mpsc::Receiver<Queued>,
+    core: CoreThread,
 }
 
 /// Which lanes a round may read, besides those that it always reads.
@@ -130,20 +153,21 @@ pub(crate) struct Open {
 }
 
 impl Lanes {
-    /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. `waker` wakes this thread.
-    pub fn take(&mut self, open: Open, patience: Duration, waker: &Waker, arrivals: &mut Vec<Queued>) {
+    /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. Only one thread may call this.
+    pub fn take(&mut self, open: Open, patience: Duration, arrivals: &mut Vec<Queued>) {
+        self.core.get_or_init(std::thread::current);
         let until = Instant::now() + patience;
         loop {
-            arrivals.extend(waiting(&mut self.control, waker).take(ROUND));
+            arrivals.extend(waiting(&mut self.control).take(ROUND));
             if open.peers {
-                arrivals.extend(waiting(&mut self.peers, waker).take(ROUND));
+                arrivals.extend(waiting(&mut self.peers).take(ROUND));
             }
             if open.clients {
-                arrivals.extend(waiting(&mut self.clients, waker).take(ROUND));
+                arrivals.extend(waiting(&mut self.clients).take(ROUND));
             }
-            arrivals.extend(waiting(&mut self.checks, waker).find(Queued::is_awaited));
+            arrivals.extend(waiting(&mut self.checks).find(Queued::is_awaited));
             if open.long {
-                arrivals.extend(waiting(&mut self.long, waker).find(Queued::is_awaited));
+                arrivals.extend(waiting(&mut self.long).find(Queued::is_awaited));
             }
             match arrivals.is_empty().then(|| until.checked_duration_since(Instant::now())) {
                 Some(Some(left)) => std::thread::park_timeout(left),
@@ -153,33 +177,27 @@ impl Lanes {
     }
 }
 
-/// The arrivals that are in the lane. If it runs empty, the next one wakes `waker`.
-fn waiting(lane: &mut mpsc::Receiver<Queued>, waker: &Waker) -> impl Iterator<Item = Queued> {
-    std::iter::from_fn(|| match lane.poll_recv(&mut Context::from_waker(waker)) {
-        Poll::Ready(held) => held,
-        Poll::Pending => None,
-    })
-}
-
-pub(crate) fn waker_of_this_thread() -> Waker {
-    struct Unpark(Thread);
-    impl Wake for Unpark {
-        fn wake(self: Arc<Self>) {
-            self.0.unpark();
-        }
-    }
-    Arc::new(Unpark(std::thread::current())).into()
+/// The arrivals that are in the lane.
+fn waiting(lane: &mut mpsc::Receiver<Queued>) -> impl Iterator<Item = Queued> {
+    std::iter::from_fn(|| lane.try_recv().ok())
 }
 
 impl Inbox {
     pub(crate) fn new() -> (Self, Lanes) {
-        let (control, control_end) = Lane::new(CLIENT_BYTES);
-        let (peers, peers_end) = Lane::new(PEER_BYTES);
-        let (clients, clients_end) = Lane::new(CLIENT_BYTES);
-        let (checks, checks_end) = Lane::new(CLIENT_BYTES);
-        let (long, long_end) = Lane::new(CLIENT_BYTES);
-        let ends =
-            Lanes { control: control_end, peers: peers_end, clients: clients_end, checks: checks_end, long: long_end };
+        let core = CoreThread::default();
+        let (control, control_end) = Lane::new(CLIENT_BYTES, &core);
+        let (peers, peers_end) = Lane::new(PEER_BYTES, &core);
+        let (clients, clients_end) = Lane::new(CLIENT_BYTES, &core);
+        let (checks, checks_end) = Lane::new(CLIENT_BYTES, &core);
+        let (long, long_end) = Lane::new(CLIENT_BYTES, &core);
+        let ends = Lanes {
+            control: control_end,
+            peers: peers_end,
+            clients: clients_end,
+            checks: checks_end,
+            long: long_end,
+            core,
+        };
         (Self { control, peers, clients, checks, long }, ends)
     }
 
@@ -222,7 +240,7 @@ mod tests {
 
     #[tokio::test]
     async fn senders_wait_while_a_lane_is_full() {
-        let (lane, mut end) = Lane::new(4 * UNIT_BYTES);
+        let (lane, mut end) = Lane::new(4 * UNIT_BYTES, &CoreThread::default());
         lane.send(closed(), 3 * UNIT_BYTES).await.unwrap();
         let second = lane.send(closed(), 2 * UNIT_BYTES);
         tokio::pin!(second);
@@ -233,9 +251,31 @@ mod tests {
 
     #[tokio::test]
     async fn an_arrival_larger_than_the_lane_passes_alone() {
-        let (lane, mut end) = Lane::new(4 * UNIT_BYTES);
+        let (lane, mut end) = Lane::new(4 * UNIT_BYTES, &CoreThread::default());
         lane.send(closed(), 1 << 30).await.unwrap();
         assert!(end.recv().await.is_some());
+    }
+
+    #[tokio::test]
+    async fn unhurried_arrivals_keep_their_place_and_block_no_other() {
+        let (inbox, mut lanes) = Inbox::new();
+        let last = 3 * LANE_ARRIVALS as u64;
+        let core = tokio::task::spawn_blocking(move || {
+            let (mut arrivals, began, patience) = (Vec::new(), Instant::now(), Duration::from_secs(60));
+            while arrivals.len() as u64 <= last {
+                lanes.take(Open { peers: true, clients: true, long: true }, patience, &mut arrivals);
+                assert!(began.elapsed() < patience, "nothing has woken the core");
+            }
+            arrivals
+        });
+        let closed = |number| Arrival::Input(Input::ClientClosed { conn: ConnId(number) });
+        for number in 0..last {
+            inbox.clients.send_unhurried(closed(number)).await.unwrap();
+        }
+        inbox.clients.send(closed(last), 0).await.unwrap();
+        for (number, queued) in (0..).zip(core.await.unwrap()) {
+            assert!(matches!(queued.arrival, Arrival::Input(Input::ClientClosed { conn }) if conn == ConnId(number)));
+        }
     }
 
     /// Regression: eight lists of 10,000 queues were built in one round, and the other members heard no heartbeat.
@@ -255,7 +295,7 @@ mod tests {
         let mut round = async |long: bool| {
             inbox.peers.send(closed(), 0).await.unwrap();
             let mut arrivals = Vec::new();
-            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, Waker::noop(), &mut arrivals);
+            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, &mut arrivals);
             let count = |effort| {
                 let is_it =
                     |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.effort() == effort);
