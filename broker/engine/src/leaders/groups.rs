@@ -197,8 +197,10 @@ impl Leaders {
     /// Proposes the commands of this round, except those that can wait. Returns true if there were any.
     pub(crate) fn propose_entries(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let (dirty, mut waits) = (std::mem::take(&mut self.leaderships.dirty), std::mem::take(&mut self.waits));
-        let due = waits
-            .due(dirty, cx.now, |group| self.situation(group, cluster).map_or(Wait::Nothing, |it| it.wait(cx.now)));
+        let write_time = cluster.host.as_ref().map(|host| host.usual_write_time()).unwrap_or_default();
+        let due = waits.due(dirty, cx.now, write_time, |group| {
+            self.situation(group, cluster).map_or(Wait::Nothing, |it| it.wait(cx.now))
+        });
         self.waits = waits;
         due.iter().for_each(|group| self.propose_entry(*group, cluster, cx));
         !due.is_empty()

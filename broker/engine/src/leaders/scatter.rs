@@ -22,8 +22,8 @@ pub(super) struct Scatter {
 }
 
 impl Scatter {
-    pub(super) fn is_gathered(&self) -> bool {
-        self.is_gathered
+    pub(super) fn is_gathered(&self, now: Instant) -> bool {
+        self.is_gathered && now.since(self.last) < JUDGED_EVERY
     }
 
     pub(super) fn arrived(&mut self, now: Instant) {

@@ -10,8 +10,12 @@ use holdfast_queue::time::{Duration, Instant};
 use crate::leaders::collected::Kinds;
 use crate::leaders::scatter::Scatter;
 
-/// No entry waits longer. A synchronous reply waits for the acknowledgements before it, and may be late by this much.
+/// The usual limit. A synchronous reply waits for the acknowledgements before it, and may be late by this much.
 const LONGEST: Duration = Duration::from_millis(2);
+/// Scattered publishes wait for the time of this many writes, within the two limits. The slower a write, the more it
+/// pays to share it.
+const GATHERED_WRITES: u32 = 4;
+const LONGEST_GATHERED: Duration = Duration::from_millis(8);
 /// An entry waits for further publishes only if it or the last one has this many.
 const MANY: u32 = 32;
 /// A group that has applied nothing for this long has no publisher that only waited for its confirm.
@@ -85,14 +89,21 @@ impl Waits {
     }
 
     /// Adds groups with new commands, and returns those whose entry is to be proposed now, in ascending order.
-    pub(super) fn due(&mut self, new: Vec<GroupId>, now: Instant, wait_of: impl Fn(GroupId) -> Wait) -> Vec<GroupId> {
+    pub(super) fn due(
+        &mut self,
+        new: Vec<GroupId>,
+        now: Instant,
+        write_time: Duration,
+        wait_of: impl Fn(GroupId) -> Wait,
+    ) -> Vec<GroupId> {
         if new.iter().any(|group| wait_of(*group) == Wait::ForOtherQueues) {
             self.scatter.arrived(now);
         }
         self.groups.extend(new);
-        let gathers = self.scatter.is_gathered() && self.groups.len() < MANY as usize;
+        let gathers = self.scatter.is_gathered(now) && self.groups.len() < MANY as usize;
         let is_urgent = |wait| wait == Wait::Nothing || (wait == Wait::ForOtherQueues && !gathers);
-        let limit = self.limit.unwrap_or(now + LONGEST);
+        let longest = if gathers { (write_time * GATHERED_WRITES).clamp(LONGEST, LONGEST_GATHERED) } else { LONGEST };
+        let limit = self.limit.unwrap_or(now + longest);
         let has_company = self.groups.iter().any(|group| is_urgent(wait_of(*group)));
         if has_company || limit <= now {
             self.scatter.proposed();
@@ -124,7 +135,12 @@ mod tests {
             let wait_of = |group: GroupId| {
                 [Wait::Nothing, Wait::ForTheDisk, Wait::ForCompany, Wait::ForMore(Instant(2_500))][group.0 as usize]
             };
-            let due = waits.due(new.iter().copied().map(GroupId).collect(), Instant(at_us), wait_of);
+            let due = waits.due(
+                new.iter().copied().map(GroupId).collect(),
+                Instant(at_us),
+                Duration::from_millis(5),
+                wait_of,
+            );
             (due.iter().map(|group| group.0).collect::<Vec<_>>(), waits.until().map(|until| until.0))
         };
         assert_eq!(due(&[1, 2], 100), (vec![], Some(2_100)));
@@ -133,6 +149,21 @@ mod tests {
         assert_eq!(due(&[], 2_100), (vec![1, 2], None));
         assert_eq!(due(&[3], 2_200), (vec![], Some(2_500)));
         assert_eq!(due(&[0], 2_300), (vec![0, 3], None));
+    }
+
+    #[test]
+    fn scattered_publishes_wait_longer_for_a_slower_disk() {
+        for (write_us, expected_us) in [(100, 2_000), (1_000, 4_000), (50_000, 8_000)] {
+            let mut waits = Waits::default();
+            let mut waited = |at_us| {
+                waits.due(vec![GroupId(at_us)], Instant(at_us), Duration::from_micros(write_us), |_| {
+                    Wait::ForOtherQueues
+                });
+                waits.until().map(|until| until.0 - at_us)
+            };
+            assert_eq!((1..300).filter_map(|ms| waited(ms * 1_000)).max(), Some(expected_us));
+            assert_eq!([waited(900_000), waited(2_000_000)], [None; 2], "a lone publish does not wait");
+        }
     }
 
     #[test]
