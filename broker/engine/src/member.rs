@@ -330,13 +330,13 @@ impl Member {
                 &mut self.cx,
             );
             self.leaders.stream_ends.tick(self.cx.now);
+            self.clients.connections.tick_clients(&self.cx);
             self.clients.consumers.tick_shared_prefetches(
                 &mut self.clients.connections,
                 &mut self.clients.commands,
                 &mut self.cluster,
                 &mut self.cx,
             );
-            self.clients.connections.tick_clients(&self.cx);
             self.clients.logins.tick_expiry(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.mqtt.tick(
                 &mut self.clients.connections,

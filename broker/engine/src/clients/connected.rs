@@ -10,16 +10,12 @@ use crate::clients::agenda::Agenda;
 use crate::clients::sessions::{Channel, Client};
 use crate::seam::ConnId;
 
-/// After so many ticks, the sessions that have nothing to do begin to rest, and all give unused memory back.
-const TICKS_TO_REST: u32 = 5;
-
 #[derive(Default)]
 pub(crate) struct Connected {
     awake: BTreeMap<ConnId, Box<Client>>,
     resting: BTreeMap<ConnId, Box<Client>>,
     /// Those of resting sessions, and of some that have woken since.
     deadlines: Agenda<ConnId>,
-    ticks: u32,
 }
 
 impl Client {
@@ -96,17 +92,17 @@ impl Connected {
         self.awake.iter_mut().map(|(conn, client)| (conn, &mut **client))
     }
 
-    /// Afterwards, all sessions whose deadline has come are awake.
+    /// Lets sessions rest that have nothing to do, and wakes those whose deadline has come.
     pub(super) fn tick(&mut self, now: Instant) {
-        self.ticks = (self.ticks + 1) % TICKS_TO_REST;
-        if self.ticks == 0 {
-            self.awake.values_mut().for_each(|client| client.session.shrink());
-            for (conn, client) in self.awake.extract_if(.., |_, client| client.can_rest()) {
-                if let Some(due_us) = client.session.poll_timeout() {
-                    self.deadlines.set(conn, Instant(due_us));
-                }
-                self.resting.insert(conn, client);
+        let rests = |_: &ConnId, client: &mut Box<Client>| {
+            client.session.shrink();
+            client.can_rest()
+        };
+        for (conn, client) in self.awake.extract_if(.., rests) {
+            if let Some(due_us) = client.session.poll_timeout() {
+                self.deadlines.set(conn, Instant(due_us));
             }
+            self.resting.insert(conn, client);
         }
         self.awake.extend(self.deadlines.take_due(now).iter().filter_map(|conn| self.resting.remove_entry(conn)));
     }

@@ -19,6 +19,9 @@ const UNDER_WAY_BYTES: usize = 16 << 20;
 /// Each group may always have this many bytes under way, so that small messages do not wait for large ones to other
 /// queues.
 const UNHINDERED_BYTES: usize = 4 << 10;
+/// So many bytes of copies for this member's transient queues wait for the next round. The other members then get
+/// theirs first, and deliver them meanwhile.
+const PUT_OFF_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Default)]
 pub(crate) struct Pacing {
@@ -32,6 +35,9 @@ pub(crate) struct Pacing {
     turns: VecDeque<GroupId>,
     /// The same groups.
     waiting: BTreeSet<GroupId>,
+    /// See [`PUT_OFF_BYTES`]. It never happens in two rounds in a row.
+    is_put_off: bool,
+    was_put_off: bool,
 }
 
 impl Pacing {
@@ -53,6 +59,12 @@ impl Pacing {
         admits
     }
 
+    /// Tells whether the sequence to this member's transient queues waits for the next round.
+    pub(super) fn puts_off(&mut self, own: &QueueSequence) -> bool {
+        self.is_put_off |= !self.was_put_off && own.next_paces_more_than(PUT_OFF_BYTES);
+        self.is_put_off
+    }
+
     /// The group that may send one batch now.
     pub(super) fn next_turn(&mut self, budgets: &Budgets) -> Option<GroupId> {
         let group = self.has_room(budgets).then(|| self.turns.pop_front())??;
@@ -72,7 +84,11 @@ impl Pacing {
 impl Clients {
     /// Continues the work that is spread over several rounds.
     pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        self.commands.pacing.round_bytes = 0;
+        let pacing = &mut self.commands.pacing;
+        (pacing.round_bytes, pacing.was_put_off) = (0, std::mem::take(&mut pacing.is_put_off));
+        if pacing.was_put_off {
+            self.commands.dirty_sequences.insert(cluster.transient_group());
+        }
         self.streams.begin_round();
         self.go_on_with_commits(cluster, cx);
     }
@@ -81,7 +97,10 @@ impl Clients {
     pub(crate) fn wants_round(&self, cluster: &Cluster, cx: &Cx) -> bool {
         let has_turn =
             !self.commands.pacing.turns.is_empty() && self.commands.pacing.has_room_next_round(&cx.config.budgets);
-        has_turn || self.publishers.has_commit_step(cluster, cx) || self.streams.wants_round()
+        has_turn
+            || self.commands.pacing.is_put_off
+            || self.publishers.has_commit_step(cluster, cx)
+            || self.streams.wants_round()
     }
 }
 

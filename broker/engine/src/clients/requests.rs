@@ -27,7 +27,7 @@ pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
 #[derive(Default)]
 pub(crate) struct Commands {
     pub(super) sequences: Sequences,
-    dirty_sequences: BTreeSet<GroupId>,
+    pub(super) dirty_sequences: BTreeSet<GroupId>,
     /// The last report of each group's leader on its voters in sync: the leader's term, their number, and when the
     /// report arrived.
     pub(super) in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,
@@ -288,6 +288,9 @@ impl Clients {
         }
         if sequence.begin_attach(has_consumers, now) {
             return cluster.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
+        }
+        if !has_turn && group == cluster.transient_group() && self.commands.pacing.puts_off(sequence) {
+            return;
         }
         while std::mem::take(&mut has_turn) || self.commands.pacing.admits(group, sequence, &cx.config.budgets) {
             let Some(batch) = sequence.next_batch(boot, now) else { return };

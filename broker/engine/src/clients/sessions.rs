@@ -287,6 +287,7 @@ impl Connections {
 
     /// Handles heartbeats and time limits of the sessions.
     pub(crate) fn tick_clients(&mut self, cx: &Cx) {
+        self.connected.tick(cx.now);
         let now = cx.now.0;
         let overdue = |client: &Client| client.answer_close_by.is_some_and(|by| by.0 <= now);
         let overdue: Vec<ConnId> =
@@ -294,7 +295,6 @@ impl Connections {
         for conn in overdue {
             self.answer_close(conn);
         }
-        self.connected.tick(cx.now);
         for (conn, client) in self.connected.awake_mut() {
             if client.session.poll_timeout().is_some_and(|due| due <= now) {
                 if matches!(client.held.front(), Some(Request::Authenticate(_) | Request::OpenVhost { .. })) {
