@@ -24,6 +24,13 @@ def process_seconds(pids: list[int]) -> float:
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
+def cpu_percent(pids: list[int], seconds: float) -> float:
+    """Waits, and returns how much of a core these processes have taken meanwhile."""
+    before = process_seconds(pids)
+    time.sleep(seconds)
+    return 100 * (process_seconds(pids) - before) / seconds
+
+
 def core_thread(pid: int) -> Path | None:
     """Only members of Holdfast have one."""
     for task in Path(f"/proc/{pid}/task").iterdir():

@@ -30,9 +30,9 @@ def nats_server() -> Path:
 
 
 @functools.cache
-def floor() -> Path:
-    subprocess.run(["cc", "-O2", "-Wall", "-o", BUILT / "floor", GENERATORS / "floor.c"], check=True)
-    return BUILT / "floor"
+def floor(name: str = "floor") -> Path:
+    subprocess.run(["cc", "-O2", "-Wall", "-o", BUILT / name, GENERATORS / f"{name}.c"], check=True)
+    return BUILT / name
 
 
 @contextlib.contextmanager

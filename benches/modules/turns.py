@@ -13,7 +13,7 @@ import loads
 from clients import Channel, Publisher, message, ticking
 from clusters import MEMBERS, Cluster, Peer
 from loads import Client, Load, PerfTest, Running, Tick
-from meters import Reading, process_seconds, resident_mib
+from meters import Reading, cpu_percent, process_seconds, resident_mib
 from pika import spec
 
 LARGE_BYTES = 100 << 20
@@ -190,9 +190,7 @@ def idle(queues: int) -> Turn:
     def turn(bench: Bench, cluster: Cluster) -> Sample:
         with cluster.queues(queues, MEMBERS):
             time.sleep(2 * bench.warm_up)
-            before = process_seconds(cluster.pids)
-            time.sleep(bench.seconds)
-            return {Metric.IDLE: 100 * (process_seconds(cluster.pids) - before) / bench.seconds}
+            return {Metric.IDLE: cpu_percent(cluster.pids, bench.seconds)}
 
     return turn
 

@@ -3,6 +3,7 @@
 import contextlib
 import resource
 import signal
+import socket
 import statistics
 import subprocess
 import time
@@ -40,9 +41,7 @@ class Broker:
         return sum(meters.cpu_seconds(Path(f"/proc/{pid}")) for pid in self.cluster.pids)
 
     def idle_percent(self, seconds: int) -> float:
-        before = self.cpu_seconds()
-        time.sleep(seconds)
-        return 100 * (self.cpu_seconds() - before) / seconds
+        return meters.cpu_percent(self.cluster.pids, seconds)
 
     def kib(self) -> float:
         return meters.resident_mib(self.cluster.pids) * 1024
@@ -123,10 +122,25 @@ def fanout(given: Given, folder: Path) -> None:
         report("fan-out speed, compared with RabbitMQ", [medians["RabbitMQ"] / medians["Holdfast"]], "times", at_least=1)
 
 
+def clients_of_a_member(given: Given) -> int:
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
+    return min(-(-int(given.connections) // MEMBERS), max(files // 2, files * 3 // 4 - SPARE_FILES))
+
+
+def floor(given: Given, folder: Path) -> None:
+    """the idle connections of the part fleet, with servers that only reply to pings"""
+    each, pids = clients_of_a_member(given), []
+    with contextlib.ExitStack() as ending:
+        for _ in range(MEMBERS):
+            listener = ending.enter_context(socket.create_server(("127.0.0.1", 0)))
+            pids.append(ending.enter_context(programs.process([programs.floor("mqtt_floor")], folder / "log", stdin=listener)).pid)
+            Fleet([f"-clients={each}", f"127.0.0.1:{listener.getsockname()[1]}"], folder, ending).ask("connected")
+        report(f"floor for {each * MEMBERS:,} idle clients", [meters.cpu_percent(pids, given.seconds) for _ in range(given.rounds)], "% of a core")
+
+
 def fleet(given: Given, folder: Path) -> None:
     """idle connections with a subscription each, and the restart of a member; only Holdfast"""
-    files = resource.getrlimit(resource.RLIMIT_NOFILE)[0]
-    each = min(-(-given.connections // MEMBERS), max(files // 2, files * 3 // 4 - SPARE_FILES))
+    each = clients_of_a_member(given)
     with contextlib.ExitStack() as ending:
         members = holdfast(given, folder, ending)
         broker = Broker.of(members)
@@ -153,8 +167,8 @@ OPTIONS = [
     Option("rounds", 3, "samples of throughput and idle CPU"),
     Option("seconds", 5, "of each sample"),
     Option("subscribers", 10_000, "in the part fanout"),
-    Option("connections", 50_000, "in the part fleet, if the limit of open files allows them"),
+    Option("connections", 50_000, "in the parts fleet and floor, if the limit of open files allows them"),
     Option("kill", None, "the restart uses SIGKILL, not a graceful shutdown", None),
     Option("peers", "rabbitmq", "or none; also PEERS", lambda text: one_of(text, "rabbitmq", "none")),
 ]
-SUITE = Suite.of(__doc__, [throughput, fanout, fleet], OPTIONS, check=lambda _: generator())
+SUITE = Suite.of(__doc__, [throughput, fanout, fleet, floor], OPTIONS, check=lambda _: generator())

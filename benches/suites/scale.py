@@ -13,7 +13,7 @@ from clients import declare_all
 from clusters import MEMBERS
 from figures import report
 from members import Members
-from meters import process_seconds, resident_mib
+from meters import cpu_percent, resident_mib
 from suite import Given, Option, Suite
 
 TIMES, MOST_TIMES = 10, 12
@@ -31,12 +31,6 @@ class Cost:
     cpu_s: float
     mib: float
     seconds: float
-
-
-def idle_percent(cluster: Members, seconds: float) -> float:
-    before = process_seconds(cluster.pids)
-    time.sleep(seconds)
-    return 100 * (process_seconds(cluster.pids) - before) / seconds
 
 
 @contextlib.contextmanager
@@ -97,10 +91,10 @@ def idle(given: Given, folder: Path) -> None:
     """the CPU and memory that idle connections add, with one channel each and evenly spread heartbeats"""
     with members.running(given.broker, folder, MEMBERS) as cluster:
         time.sleep(SETTLE_S)
-        percent, mib = idle_percent(cluster, 5), resident_mib(cluster.pids)
+        percent, mib = cpu_percent(cluster.pids, 5), resident_mib(cluster.pids)
         with connected(cluster, given.count, "-opening", f"{HEARTBEATS_S}s") as served:
             served()
-            report(f"{given.count} idle connections: CPU", [idle_percent(cluster, 5) - percent for _ in range(3)], "% of a core", 2)
+            report(f"{given.count} idle connections: CPU", [cpu_percent(cluster.pids, 5) - percent for _ in range(3)], "% of a core", 2)
             report(f"{given.count} idle connections: memory", [(resident_mib(cluster.pids) - mib) * 1024 / given.count], "KiB each", 20)
 
 
