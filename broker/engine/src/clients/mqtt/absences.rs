@@ -45,6 +45,8 @@ struct Absence {
 #[derive(Default)]
 pub(in crate::clients) struct Absences {
     cursor: ClientId,
+    /// The metadata's index when the last walk began. If that found nobody absent, only a change needs another.
+    walked_at: Option<u64>,
     /// By the last holder. What a walk does not move from `earlier` to `seen` is forgotten.
     seen: BTreeMap<SessionId, Absence>,
     earlier: BTreeMap<SessionId, Absence>,
@@ -94,6 +96,11 @@ impl Absences {
         }
         let serves = cluster.lease_fresh(cx) && cluster.registered() && cluster.why_closed().is_none();
         let Some(meta) = cluster.metadata().filter(|_| serves) else { return };
+        let index = cluster.meta_applied;
+        if self.cursor == ClientId::default() && self.walked_at.replace(index) == Some(index) && self.earlier.is_empty()
+        {
+            return;
+        }
         let (mut work, mut changes, mut copies) = (0, Vec::new(), Vec::new());
         for (id, session) in meta.mqtt_sessions_after(&std::mem::take(&mut self.cursor)) {
             let holder = session.holder;
