@@ -50,6 +50,8 @@ async fn a_member_moves_once_the_zone_has_been_in_service_without_a_break() {
             set_node(&world, "True", json!({}));
             world.run(3).await;
             assert_eq!(world.status().leaving, None);
+            let advice = world.status().condition(ConditionType::ZoneFaultTolerant).expect("set").message.clone();
+            assert!(advice.contains("the operator moves a member") && !advice.contains("set members"), "{advice}");
         }
         run_until(&world, |status| status.leaving.is_some()).await;
         // The scheduler would prefer this node, and a new operator knows only the status.

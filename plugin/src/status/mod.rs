@@ -81,7 +81,8 @@ struct Answer {
 pub async fn run(connection: &Connection, output: Output, arguments: Arguments) -> Result<Exit> {
     let cluster = connection.cluster(arguments.cluster.as_deref()).await?;
     let (names, name) = (cluster.names(), cluster.name_any());
-    let pods = connection.pods(&names).await?;
+    let mut pods = connection.pods(&names).await?;
+    pods.retain(|pod| !has_left(pod, &cluster));
     let (answers, operator, backups, schedules, restores, recoveries, topology) = tokio::join!(
         ask(connection, &names, &pods),
         Operator::find(connection),
@@ -95,6 +96,13 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         report::of(&Facts { cluster, pods, operator, answers, backups, schedules, restores, recoveries, topology });
     output.print(&report, &screen::of(&report, Timestamp::now()))?;
     Ok(if report.well { Exit::Done } else { Exit::Bad })
+}
+
+/// The pod of a removed member stays `Terminating` for as long as its node is down.
+fn has_left(pod: &Pod, cluster: &MessageQueueCluster) -> bool {
+    let members = cluster.status.as_ref().map(|status| &status.members).filter(|members| !members.is_empty());
+    pod.metadata.deletion_timestamp.is_some()
+        && members.is_some_and(|all| all.iter().all(|it| it.name != pod.name_any()))
 }
 
 /// The screen is of use without these objects, too.

@@ -210,6 +210,10 @@ fn waits_for(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Finding> 
     let mut found: Vec<Finding> = conditions.map(|it| Finding::new(&it.reason, &it.message)).collect();
     let held = status.decisions.iter().filter(|decision| decision.outcome == DecisionOutcome::Held);
     found.extend(held.map(|it| Finding::new(&it.reason, &it.message)));
+    for failure in status.rebalance_failures.values() {
+        let message = format!("{}; the next attempt is at {}", failure.message, failure.retry_at);
+        found.push(Finding::new("RebalanceFailed", message));
+    }
     let mut add = |short: &str, name: String, conditions: &[Condition]| {
         let ready = conditions.iter().find(|it| it.type_ == ConditionType::Ready.to_string());
         let (reason, message) = ready.map_or(("Pending", "not begun"), |it| (&it.reason, &it.message));

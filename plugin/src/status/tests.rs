@@ -100,6 +100,22 @@ fn add(facts: &mut Facts, condition: Value) {
 }
 
 #[test]
+fn a_failed_move_is_shown_but_not_the_pod_that_it_has_left_behind() {
+    let mut facts = well();
+    let failure = json!({ "d": { "count": 1, "message": "given up", "retryAt": "2026-12-24T11:00:00Z" } });
+    facts.cluster.status.get_or_insert_default().rebalance_failures =
+        serde_json::from_value(failure).expect("failures");
+    assert!(report::of(&facts).well && shown(&facts).contains("2026-12-24T11:00:00Z"));
+    let ended = json!("2026-12-24T09:00:00Z");
+    for (name, deleted, expected) in
+        [("orders-3-0", &ended, true), ("orders-3-0", &Value::Null, false), (PODS[0], &ended, false)]
+    {
+        let pod = json!({ "metadata": { "name": name, "deletionTimestamp": deleted } });
+        assert_eq!(has_left(&serde_json::from_value(pod).expect("a pod"), &facts.cluster), expected, "{name}");
+    }
+}
+
+#[test]
 fn a_cluster_that_is_well_takes_a_few_lines() {
     let expected = "\
 orders in shop is well

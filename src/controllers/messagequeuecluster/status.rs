@@ -515,7 +515,8 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
     events.extend(of_archives.collect::<Vec<_>>());
     for (zone, failure) in &after.rebalance_failures {
         if before.rebalance_failures.get(zone) != Some(failure) {
-            events.push(event(EventType::Warning, &Reason::RebalanceFailed.to_string(), &failure.message));
+            let note = format!("{}; the next attempt is at {}", failure.message, failure.retry_at);
+            events.push(event(EventType::Warning, &Reason::RebalanceFailed.to_string(), &note));
         }
     }
     let held = newly_held(before, after).into_iter().filter(|held| events.iter().all(|said| said.note != held.note));

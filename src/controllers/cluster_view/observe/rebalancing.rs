@@ -20,6 +20,8 @@ const LIST_EVERY: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Debug, Default)]
 pub struct RebalanceFacts {
+    /// Whether the operator moves a member, or waits for a zone to do so.
+    pub is_intended: bool,
     /// The move that evens out the zones, once its zone has been in service for long enough.
     pub due: Option<ZoneMove>,
     /// Why the zone of the move in progress is no longer a target.
@@ -41,7 +43,7 @@ pub(super) async fn observe(
     let uid = mqc.uid().unwrap_or_default();
     let mut since = ctx.remembered(&uid, |memory| std::mem::take(&mut memory.zones_in_service));
     if let Some(zone) = mqc.status.as_ref().and_then(|status| status.leaving.as_ref()?.target_zone.as_ref()) {
-        return RebalanceFacts { due: None, target_problem: target_problem(ctx, mqc, zone).await };
+        return RebalanceFacts { is_intended: true, due: None, target_problem: target_problem(ctx, mqc, zone).await };
     }
     let (spec, names) = (&mqc.spec.placement, mqc.names());
     let Some(after) = spec.rebalance_after_seconds.filter(|_| !mqc.spec.hibernate) else {
@@ -66,12 +68,14 @@ pub(super) async fn observe(
         since.iter().filter(is_due).map(|(zone, _)| zone).min_by_key(rank).cloned()
     };
     // The wait may last for ever, so nodes are only listed afresh to confirm a move.
-    let mut zone = choose(nodes::as_known(ctx, LIST_EVERY).await);
+    let known = nodes::as_known(ctx, LIST_EVERY).await;
+    let is_intended = known.is_some();
+    let mut zone = choose(known);
     if zone.is_some() {
         zone = choose(nodes::all(ctx).await);
     }
     ctx.remembered(&uid, |memory| memory.zones_in_service = since);
-    RebalanceFacts { due: zone.map(|zone| ZoneMove { member, zone }), target_problem: None }
+    RebalanceFacts { is_intended, due: zone.map(|zone| ZoneMove { member, zone }), target_problem: None }
 }
 
 async fn target_problem(ctx: &Context, mqc: &MessageQueueCluster, zone: &String) -> Option<&'static str> {

@@ -48,7 +48,7 @@ pub fn begin(
     }
     let name = cluster.names.pod(member);
     let why = format!("zone {zone} is in service and has too few members (placement.rebalanceAfterSeconds)");
-    let said = Blocker { reason: Reason::Scaling, message: format!("{name} is replaced: {why}") };
+    let said = Blocker { reason: Reason::Scaling, message: format!("{name} is being replaced: {why}") };
     Some((
         Leave {
             name,

@@ -290,6 +290,9 @@ fn beginning(p: &Picture<'_>) -> (Reason, String) {
     match (p.archives.unmet.first(), &p.plan.restore) {
         (Some(unmet), _) => unmet.clone(),
         (None, Some(restore)) => (restore.state.reason, restore.state.message.clone()),
+        (None, None) if p.was_founded && matches!(p.plan.guard, BootstrapGuard::Record { .. }) => {
+            (Reason::JoiningMembers, "marking new volumes with the cluster's id".into())
+        }
         (None, None) => (Reason::Bootstrapping, "bootstrapping the cluster".into()),
     }
 }
@@ -650,7 +653,7 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
     distinct.sort_unstable();
     distinct.dedup();
     if distinct.len() < 3 {
-        return no(Reason::TooFewZones, too_few_zones(distinct.len(), cluster.members.len()));
+        return no(Reason::TooFewZones, too_few_zones(p, distinct.len(), cluster.members.len()));
     }
     if let Some(why) = would_stop(answers.iter().map(|(_, health)| *health)) {
         return no(Reason::ReplicasNotSpread, why);
@@ -665,11 +668,17 @@ pub fn zone_fault_tolerant(p: &Picture<'_>) -> Verdict {
 }
 
 /// Advises to add a member and remove one, or the reverse in a cluster that has as many members as the spec allows.
-fn too_few_zones(zones: usize, members: usize) -> String {
+fn too_few_zones(p: &Picture<'_>, zones: usize, members: usize) -> String {
     let for_now = if members < MOST_MEMBERS { members + 1 } else { members - 1 };
-    let are = counted(zones, "zone");
+    let advice = match p.observed.rebalance.is_intended {
+        true => "the operator moves a member once another zone has been in service for placement.rebalanceAfterSeconds; status.leaving shows a move, and status.rebalanceFailures the next attempt after a failed one".to_owned(),
+        false => format!(
+            "make sure that 3 zones have nodes for members. Then set placement.rebalanceAfterSeconds, or set members to {for_now}, and to {members} again once Ready is True"
+        ),
+    };
     format!(
-        "members are in {are}; a majority survives the loss of a zone only with 3 or more: make sure that 3 zones have nodes for members, set members to {for_now}, and to {members} again once Ready is True: one member leaves the zone with the most, and a new one starts in the zone with the fewest"
+        "members are in {}; a majority survives the loss of a zone only with 3 or more: {advice}",
+        counted(zones, "zone")
     )
 }
 

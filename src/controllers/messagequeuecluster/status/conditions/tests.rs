@@ -718,6 +718,13 @@ fn a_member_on_a_silent_node_is_reported_with_what_comes_next() {
 }
 
 #[test]
+fn a_running_cluster_with_a_new_volume_is_not_called_bootstrapping() {
+    let mut scene = Scene::of(json!({}));
+    scene.plan.guard = BootstrapGuard::Record { cluster_id: "id".into(), founder: None, adopted: false };
+    assert_eq!(ready(&scene.picture()).reason, Reason::JoiningMembers);
+}
+
+#[test]
 fn too_few_zones_are_reported_with_a_way_to_spread_the_members() {
     for (members, for_now) in [(3, 4), (5, 6), (9, 8)] {
         let mut scene = Scene::of(json!({ "members": members }));
