@@ -19,8 +19,8 @@ const UNDER_WAY_BYTES: usize = 16 << 20;
 /// Each group may always have this many bytes under way, so that small messages do not wait for large ones to other
 /// queues.
 const UNHINDERED_BYTES: usize = 4 << 10;
-/// So many bytes of copies for this member's transient queues wait for the next round. The other members then get
-/// theirs first, and deliver them meanwhile.
+/// A larger fan-out to this member's transient queues waits for the next round. The other members then get their
+/// copies first, and all deliver in parallel.
 const PUT_OFF_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Default)]

@@ -51,7 +51,7 @@ const REPLACED_WITHIN: Duration = Duration::from_secs(1);
 /// that the host is gone.
 const UNANSWERED: Duration = Duration::from_secs(120);
 
-/// Those of AMQP 0-9-1, AMQP 1.0, MQTT and STOMP. If the same bytes end a message, it is only late by a tick.
+/// The heartbeats of AMQP 0-9-1, AMQP 1.0, MQTT and STOMP. Other data that match are only delayed by one tick.
 const HEARTBEATS: [&[u8]; 4] = [b"\x08\0\0\0\0\0\0\xce", b"\0\0\0\x08\x02\0\0\0", b"\xc0\0", b"\n"];
 
 /// How the core reaches one client.

@@ -45,7 +45,7 @@ struct Absence {
 #[derive(Default)]
 pub(in crate::clients) struct Absences {
     cursor: ClientId,
-    /// The metadata's index when the last walk began. If that found nobody absent, only a change needs another.
+    /// The metadata index at the start of the last walk. While no client is absent, the next walk waits for a new one.
     walked_at: Option<u64>,
     /// By the last holder. What a walk does not move from `earlier` to `seen` is forgotten.
     seen: BTreeMap<SessionId, Absence>,
