@@ -115,7 +115,7 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 .PHONY: test
 test: ## what CI runs
 	@echo "make test takes 30 to 70 minutes on two cores the first time."
-	@tests/stages install-console compile "cluster-programs&" test-rust "sim SEEDS=50&" test-chart test-compat \
+	@tests/stages install-console compile "cluster-programs&" "sim SEEDS=50&" test-rust test-chart test-compat \
 	  "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
 .PHONY: test-all
@@ -217,8 +217,8 @@ docs: ## the manual as a site in target/site; fails on a broken link or anchor, 
 
 .PHONY: test-tutorials
 test-tutorials: ## the commands of the tutorials that need no Kubernetes, and their output; BROKER=program
-	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python tests/manual/tutorials $(or $(BROKER),$(BIN)/holdfast-broker)
+	$(if $(BROKER),,cargo build --locked --profile try -p holdfast-node)
+	$(CACHE)/python/bin/python tests/manual/tutorials $(or $(BROKER),target/try/holdfast-broker)
 
 .PHONY: test-authentication
 test-authentication: ## tokens, single sign-on and LDAP with a real OpenID provider, browser and slapd: all, or CASE=test_ldap
