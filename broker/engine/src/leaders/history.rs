@@ -149,7 +149,7 @@ impl Leaders {
             for (queue, stats) in machine.queues() {
                 sum.ready += stats.ready;
                 sum.unacked += stats.unacked;
-                if let Some(sample) = present(machine, queue).filter(|_| with_queues) {
+                if with_queues && let Some(sample) = present(machine, queue) {
                     let most_steps = (KEPT_MS / QUEUE_STEP_MS) as u32;
                     history.queues.entry(queue).or_default().record(queue_step as u32, &sample, most_steps);
                 }
