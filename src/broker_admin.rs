@@ -14,7 +14,7 @@ use futures::{FutureExt, TryFutureExt, future::BoxFuture};
 pub use holdfast_admin::{
     ADMIN_PORT, Alarm, ApplySourceRequest, ArchiveBackup, ArchiveBackupRequest, ArchiveGap, ArchivePoint, ArchiveState,
     ArchiveStatus, Barrier, BarrierRequest, BarrierTotals, Bootstrap, Credentials, ExpectedMember, Failover, Group,
-    GroupCounts, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingGroup, Move, NamedQueues,
+    GroupCounts, HandOver, HandOverStage, Health, KnownMember, MemberState, MissingGroup, Move, MoveState, NamedQueues,
     PersonNeeded, PlannedCluster, PlannedGroup, PlannedPosition, PlannedQueue, Promotion, Queue, Rebalance,
     RecoveryPlan, Replica, RestoreProgress, RestoreState, SourceOrder, SourceProgress, SourceStage, SourceTrouble,
     Superseded, Survey, Until, Without, ZoneFault, begun_under,

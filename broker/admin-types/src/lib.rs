@@ -30,7 +30,9 @@ pub use backup::{Barrier, BarrierRequest, BarrierTotals, Hold, HoldRenewal, Hold
 pub use canary::{CANARY_FEATURE, Canary, CanaryState};
 pub use groups::{Drain, Drained, Group, Groups, Replica, Transfer, Without};
 pub use health::{Alarm, Failover, GroupCounts, Health, KnownMember, MemberState, ProviderHealth, ZoneFault};
-pub use membership::{Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, Rebalance, Replication};
+pub use membership::{
+    Bootstrap, ExpectedMember, ExpectedMembers, KnownMembers, Move, MoveState, Rebalance, Replication,
+};
 pub use policies::{ListedPolicy, Policies, Policy};
 pub use process::{WantedWatermark, Watermark};
 pub use profile::{Profile, Profiles};

@@ -61,7 +61,7 @@ pub struct Replication {
 pub struct Rebalance {
     /// The members that were asked to leave. This cannot be undone.
     pub leaving: Vec<String>,
-    /// Groups that are moving or have just moved.
+    /// At most 100 running and held moves, then the next ones, then the last 20 finished ones.
     pub moves: Vec<Move>,
     /// How many groups of queues do not have their target replicas.
     pub unsettled: usize,
@@ -86,10 +86,24 @@ pub struct Move {
     pub from: Vec<String>,
     /// The members that should have one.
     pub to: Vec<String>,
-    /// `next`, `running`, `held` or `done`.
-    pub state: String,
+    pub state: MoveState,
     /// The present step, or the reason why the move is held.
     pub why: String,
     /// When the move was first permitted, in milliseconds since 1970; 0 if it was not yet.
     pub since_ms: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum MoveState {
+    /// The move has not begun. It is planned next, to spread replicas more evenly.
+    Next,
+    Running,
+    /// The move is blocked, and is tried again every few seconds.
+    Held,
+    Done,
+    /// A state that only a newer broker has.
+    #[default]
+    #[serde(other)]
+    Unknown,
 }

@@ -93,3 +93,11 @@ fn bodies_have_no_field_that_a_released_broker_refuses() {
     let freeze = Freeze { seconds: 5, even_with_majority: false };
     assert_eq!(json!(freeze), json!({ "seconds": 5, "evenWithMajority": false }));
 }
+
+#[test]
+fn the_states_of_a_move_keep_their_names() {
+    use holdfast_admin::MoveState::{self, Done, Held, Next, Running, Unknown};
+    let names = serde_json::json!(["next", "running", "held", "done"]);
+    assert_eq!(serde_json::to_value([Next, Running, Held, Done]).unwrap(), names);
+    assert_eq!(serde_json::from_str::<[MoveState; 2]>(r#"["held", "paused"]"#).unwrap(), [Held, Unknown]);
+}

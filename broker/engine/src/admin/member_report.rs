@@ -229,7 +229,7 @@ impl Member {
             queues: it.queues,
             from: it.from,
             to: it.to,
-            state: it.state.as_str().to_owned(),
+            state: if it.state == MoveState::Held { "held" } else { "running" }.to_owned(),
             why: it.why,
             since_ms: it.since_ms,
         };

@@ -182,7 +182,7 @@ impl Cluster {
     pub(super) fn group_report(&self, group: GroupId, status: GroupStatus) -> GroupReport {
         let name = |member: MemberId| self.name_of(member).unwrap_or_else(|| member.to_string());
         let unknown = |member: &ReplicaId, voter| ReplicaReport {
-            member: member.member,
+            member_id: member.member.0,
             name: name(member.member),
             voter,
             matched: 0,
@@ -193,7 +193,7 @@ impl Cluster {
             voters.chain(status.learners.iter().map(|member| unknown(member, false))).collect()
         } else {
             let known = status.peers.iter().map(|peer| ReplicaReport {
-                member: peer.replica.member,
+                member_id: peer.replica.member.0,
                 name: name(peer.replica.member),
                 voter: peer.voter,
                 matched: peer.matched,
@@ -202,7 +202,7 @@ impl Cluster {
             known.collect()
         };
         GroupReport {
-            group,
+            id: group.0,
             queues: self.queue_names(group),
             voters_expected: self.metadata().map_or(0, |meta| meta.voters_expected(group)),
             leader: status.leader.map(name),
@@ -214,7 +214,7 @@ impl Cluster {
             in_sync_replicas: status
                 .me_leading
                 .then(|| self.host.as_ref().map_or(0, |it| it.voters_known_in_sync(group))),
-            min_in_sync_replicas: self.metadata().map_or(0, |meta| meta.group_min_in_sync_replicas(group)),
+            min_in_sync_replicas: self.metadata().map_or(0, |meta| meta.group_min_in_sync_replicas(group) as usize),
             replicas,
         }
     }

@@ -16,7 +16,7 @@ pub(crate) mod queue_plan;
 mod stream_pages;
 
 use holdfast_admin_types::LostProgress;
-use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::ids::GroupId;
 use holdfast_queue::in_place::RestoreStep;
 use holdfast_queue::meta::{EffectivePolicy, NewPolicy, PolicyKind};
 use holdfast_queue::queue::LostBatch;
@@ -26,7 +26,8 @@ use barrier::{BarrierReport, BarrierRequest};
 use queue_plan::{QueuePlan, QueueScope};
 
 pub use holdfast_admin_types::{
-    Alarm, Failover, GroupCounts, Health, KnownMember, MemberState, QueueReplica, ZoneFault,
+    Alarm, Failover, Group as GroupReport, GroupCounts, Health, KnownMember, MemberState, Move as MoveReport,
+    MoveState, QueueReplica, Rebalance as RebalanceReport, Replica as ReplicaReport, ZoneFault,
 };
 pub use holdfast_queue::meta::ExpectedMember;
 pub use holdfast_queue::queue::StreamStart;
@@ -185,65 +186,6 @@ pub enum AdminReply {
     Management(Box<ManagementReply>),
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum MoveState {
-    /// The move has not begun. It is planned next, to spread replicas more evenly.
-    Next,
-    Running,
-    /// The move is blocked, and is tried again every few seconds.
-    Held,
-    Done,
-}
-
-impl MoveState {
-    /// Returns the state's name in the admin API.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Next => "next",
-            Self::Running => "running",
-            Self::Held => "held",
-            Self::Done => "done",
-        }
-    }
-}
-
-/// A group that is changing its replicas.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MoveReport {
-    pub group: GroupId,
-    /// The group's queues, as `vhost/name`.
-    pub queues: Vec<String>,
-    /// The names of the members that have a replica now.
-    pub from: Vec<String>,
-    /// The names of the members that should have a replica.
-    pub to: Vec<String>,
-    pub state: MoveState,
-    /// The present step, the reason why the move is blocked, or the purpose of the move.
-    pub why: String,
-    /// When the leader of group 0 first permitted the move, in milliseconds since 1970 by its wall clock; 0 if it has
-    /// not yet.
-    pub since_ms: u64,
-}
-
-/// The answer of `GET /v1/rebalance`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RebalanceReport {
-    /// The running and held moves, at most 100, then the next ones, then the last 20 finished ones.
-    pub moves: Vec<MoveReport>,
-    /// The number of groups that do not have their target replicas, not counting group 0.
-    pub unsettled: usize,
-    /// The number of these groups that wait for their turn.
-    pub waiting: usize,
-    /// Whether group 0 has its target replicas.
-    pub metadata_settled: bool,
-    /// The names of members that are leaving.
-    pub leaving: Vec<String>,
-    /// Whether replicas are being moved to spread them more evenly over zones and members. If not, the reason.
-    pub replicas: String,
-    /// What is being done for groups that are not led by their preferred leader, or the reason why nothing is done.
-    pub leaders: String,
-}
-
 /// The answer to a request that was refused or failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AdminError {
@@ -278,40 +220,6 @@ pub struct UserReport {
     pub tags: Vec<String>,
     /// The virtual hosts in which the user has permissions.
     pub vhosts: Vec<String>,
-}
-
-/// One voter or learner of a group, as its leader sees it.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ReplicaReport {
-    pub member: MemberId,
-    pub name: String,
-    pub voter: bool,
-    /// The highest index that is known to be on the replica's disk; 0 if this member does not lead the group.
-    pub matched: u64,
-    /// The number of entries that the replica is behind; 0 if unknown.
-    pub lag: u64,
-}
-
-/// One group of `GET /v1/groups`.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct GroupReport {
-    pub group: GroupId,
-    /// The group's queues, as `vhost/name`; empty for group 0.
-    pub queues: Vec<String>,
-    /// The number of voters that the group should have, given the expected members; 0 if this member has no metadata
-    /// yet.
-    pub voters_expected: usize,
-    pub leader: Option<String>,
-    pub leading: bool,
-    pub term: u64,
-    pub commit: u64,
-    pub applied: u64,
-    pub quarantined: bool,
-    /// The number of voters that answer and are nearly up to date. `None` if this member does not lead the group.
-    pub in_sync_replicas: Option<usize>,
-    /// The minimum number of copies before a message of its queues is confirmed; 0 means a majority.
-    pub min_in_sync_replicas: u32,
-    pub replicas: Vec<ReplicaReport>,
 }
 
 /// One policy of `GET /v1/policies`.

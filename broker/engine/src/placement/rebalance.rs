@@ -130,7 +130,7 @@ impl Cluster {
         let info = meta.and_then(|meta| meta.group(group));
         let state = if known.note.held { MoveState::Held } else { MoveState::Running };
         MoveReport {
-            group,
+            group: group.0,
             queues: self.queue_names(group),
             from: self
                 .names_of(info.map(|it| it.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),

@@ -82,7 +82,7 @@ fn draining_moves_leaderships_to_other_members() {
     let Ok(AdminReply::Groups(groups)) = cluster.admin(now, AdminAction::Groups { limit: 10 }) else {
         panic!("no groups");
     };
-    let group = groups.iter().find(|group| group.group == GroupId(1)).expect("the queue's group");
+    let group = groups.iter().find(|group| group.id == 1).expect("the queue's group");
     assert_eq!((group.queues.clone(), group.leading), (vec!["//q".to_owned()], true));
     assert_eq!((group.leader.clone(), group.replicas.len()), (Some(format!("m{now}")), 3));
     let Ok(AdminReply::Groups(one)) = cluster.admin(now, AdminAction::Groups { limit: 1 }) else { panic!("no groups") };

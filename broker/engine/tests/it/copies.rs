@@ -53,7 +53,7 @@ fn connection_close() -> Method {
 
 fn report(cluster: &mut Cluster, member: usize) -> GroupReport {
     match cluster.admin(member, AdminAction::Groups { limit: 10 }) {
-        Ok(AdminReply::Groups(groups)) => groups.into_iter().find(|group| group.group == QUEUE).expect("here"),
+        Ok(AdminReply::Groups(groups)) => groups.into_iter().find(|group| group.id == QUEUE.0).expect("here"),
         other => panic!("{other:?} instead of groups"),
     }
 }

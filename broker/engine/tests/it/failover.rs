@@ -360,7 +360,7 @@ fn a_damaged_replica_does_not_count_as_in_sync() {
     let (broken, _, leader) = others(&cluster);
     let in_sync = |cluster: &mut Cluster| match cluster.admin(leader, AdminAction::Groups { limit: 10 }) {
         Ok(AdminReply::Groups(groups)) => {
-            groups.into_iter().find(|one| one.group == QUEUE).expect("it").in_sync_replicas
+            groups.into_iter().find(|one| one.id == QUEUE.0).expect("it").in_sync_replicas
         }
         other => panic!("{other:?}"),
     };

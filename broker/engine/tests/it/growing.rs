@@ -27,7 +27,7 @@ fn founded_alone() -> (Cluster, Client) {
 fn report(cluster: &mut Cluster, member: usize) -> GroupReport {
     let reply = cluster.admin(member, AdminAction::Groups { limit: 10 });
     let Ok(AdminReply::Groups(groups)) = reply else { panic!("{reply:?} instead of groups") };
-    groups.into_iter().find(|group| group.group == QUEUE).expect("the queue's group")
+    groups.into_iter().find(|group| group.id == QUEUE.0).expect("the queue's group")
 }
 
 fn voters(cluster: &Cluster) -> usize {

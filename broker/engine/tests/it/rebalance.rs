@@ -324,7 +324,7 @@ fn moves_without_progress_let_others_go_first() {
     let members: Vec<u64> = voters_of(&cluster, OTHER).into_iter().map(|(member, _)| member).collect();
     assert_eq!(members, [0, 1, 3], "{:#?}", report(&mut cluster));
     let moves = report(&mut cluster).moves;
-    let waits = moves.iter().find(|one| one.group == QUEUE).expect("it is on its way");
+    let waits = moves.iter().find(|one| one.group == QUEUE.0).expect("it is on its way");
     assert!(waits.why.contains("others go first"), "{waits:?}");
     cluster.losses.clear();
     cluster.wait("all have moved", |cluster| {

@@ -127,7 +127,7 @@ async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
     let mut critical = Vec::new();
     // The first group is that of the metadata.
     let groups = management.ask(ask::Groups { limit: 1 }).await?;
-    let metadata = groups.iter().filter(|group| group.group == GroupId::META).flat_map(|group| &group.replicas);
+    let metadata = groups.iter().filter(|group| group.id == GroupId::META.0).flat_map(|group| &group.replicas);
     if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
         critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));
     }

@@ -4,12 +4,12 @@
 mod archive;
 pub mod backup;
 mod dispatch;
+mod health;
 pub mod in_place;
 pub mod policies;
 pub mod process;
 mod queue_recovery;
 pub mod recovery;
-mod replies;
 pub mod restore;
 pub mod routes;
 pub mod source;

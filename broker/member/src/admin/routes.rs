@@ -19,7 +19,7 @@ use holdfast_queue::meta::LinkCommand;
 use serde::de::DeserializeOwned;
 
 use super::dispatch::{Answer, Refusal, Serve, done, reply, surprise};
-use super::replies;
+use super::health::with_process;
 use crate::archive::source::Source;
 use crate::backup::received::Received;
 use crate::config::host_and_port;
@@ -113,7 +113,7 @@ async fn get_health(
     headers: HeaderMap,
 ) -> Answer<calls::GetHealth> {
     let disk = disk.get().await;
-    let health = replies::health(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
+    let health = with_process(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
     let identity_providers = metrics.as_ref().map(|it| it.providers.health()).unwrap_or_default();
     let canary = metrics.and_then(|metrics| Some(metrics.canary.get()?.report()));
     reply(Health { canary, identity_providers, source: source.and_then(|source| source.health()), ..health })
@@ -157,7 +157,7 @@ pub(super) fn limit_of(query: Option<&str>, default: usize) -> Result<usize, Ref
 async fn get_groups(State(admin): Shared, headers: HeaderMap, RawQuery(query): RawQuery) -> Answer<calls::GetGroups> {
     let limit = limit_of(query.as_deref(), GROUPS_LIMIT)?;
     let groups = admin.ask(&headers, ask::Groups { limit }).await?;
-    reply(Groups { groups: groups.into_iter().map(replies::group).collect() })
+    reply(Groups { groups })
 }
 
 async fn transfer(
@@ -266,7 +266,7 @@ async fn remove_member(
 }
 
 async fn get_rebalance(State(admin): Shared, headers: HeaderMap) -> Answer<calls::GetRebalance> {
-    reply(replies::rebalance(admin.ask(&headers, ask::Rebalance {}).await?))
+    reply(admin.ask(&headers, ask::Rebalance {}).await?)
 }
 
 async fn release_machine_version(State(admin): Shared, headers: HeaderMap) -> Answer<calls::ReleaseMachineVersion> {

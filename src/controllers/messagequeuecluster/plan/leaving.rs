@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{DeletionPolicy, MessageQueueClusterStatus, Reason},
-    broker_admin::{ExpectedMember, Rebalance},
+    broker_admin::{ExpectedMember, MoveState, Rebalance},
     controllers::blocker::Blocker,
 };
 
@@ -275,7 +275,7 @@ fn moving(name: &str, observed: &ObservedCluster) -> String {
         mib => format!(" ({} left, with {mib} MiB of messages)", health.groups.total),
     });
     let moves = observed.leaving.moves.as_ref().map(|Rebalance { moves, .. }| moves.as_slice()).unwrap_or_default();
-    let held = moves.iter().find(|it| it.state == "held" && it.from.iter().any(|from| from == name));
+    let held = moves.iter().find(|it| it.state == MoveState::Held && it.from.iter().any(|from| from == name));
     let held = held.map(|it| format!("; {} waits: {}", queues(&it.queues), explained(&it.why, observed)));
     let held = held.unwrap_or_default();
     format!("{name} is leaving the cluster: its replicas move to the other members{left}{held}")

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{ConditionType, MessageQueueClusterStatus, Reason, RebalanceFailure},
+    broker_admin::MoveState,
     controllers::{blocker::Blocker, elapsed},
 };
 
@@ -102,7 +103,7 @@ pub fn give_up(
 /// Brokers spread replicas to a new zone unasked. Waiting for that keeps the move reversible while they copy.
 pub fn is_copying(observed: &ObservedCluster) -> bool {
     let mut moves = observed.leaving.moves.iter().flat_map(|rebalance| &rebalance.moves);
-    moves.any(|it| matches!(it.state.as_str(), "next" | "running"))
+    moves.any(|it| matches!(it.state, MoveState::Next | MoveState::Running))
 }
 
 fn is_ready(observed: &ObservedCluster, number: u32) -> bool {

@@ -41,7 +41,7 @@ impl Cluster {
         let here: Vec<_> = voters.into_iter().flatten().map(|voter| voter.member).collect();
         let there = here.iter().map(|member| if member == from { *to } else { *member }).collect();
         MoveReport {
-            group: *group,
+            group: group.0,
             queues: self.queue_names(*group),
             from: self.names_of(here),
             to: self.names_of(there),

@@ -1,7 +1,7 @@
 //! Removing members: what is observed, and the next step.
 
 use super::*;
-use crate::broker_admin::{Move, Rebalance};
+use crate::broker_admin::{Move, MoveState, Rebalance};
 
 type Change = fn(&mut ObservedCluster);
 
@@ -176,7 +176,7 @@ fn the_status_names_the_queue_that_delays_a_leaving_member() {
         let held = Move {
             queues: vec!["//orders".into()],
             from: vec!["demo-2-0".into()],
-            state: "held".into(),
+            state: MoveState::Held,
             why: "the disk of member 2 is nearly full".into(),
             ..Move::default()
         };
