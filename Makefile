@@ -114,7 +114,7 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 # Clippy holds Cargo's lock, so no stage after it may compile.
 .PHONY: test
 test: ## what CI runs
-	@echo "make test takes 30 to 70 minutes on two cores the first time."
+	@echo "make test takes 25 to 60 minutes on two cores the first time."
 	@tests/stages install-console compile "cluster-programs&" "sim SEEDS=50&" test-rust test-chart test-compat \
 	  "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
@@ -271,7 +271,7 @@ mutants: ## the simulator's test of itself: within how many seeds each planted b
 
 .PHONY: programs
 programs:
-	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: 5 to 25 minutes on two cores the first time."
+	@test -e $(BIN)/holdfast-broker || echo "Compiling the programs: 5 to 15 minutes on two cores the first time."
 	$(COMPILE) $(PROGRAMS:%=--bin %)
 
 build image plugin release test-release: BUILD = release
