@@ -66,7 +66,7 @@ help: ## list the commands
 	  test "$$title" = "$${group%=*}" || printf '%b%s:\n' "$${title:+\n}" "$${group%=*}"; \
 	  title=$${group%=*}; names="^  ($${group#*=})[[:space:]]"; \
 	  sed -nE "/$$names/p" <<<"$$rest"; rest=$$(sed -E "/$$names/d" <<<"$$rest"); \
-	done | expand -t 20
+	done | expand -t 22
 
 .PHONY: install
 install: ## install what the project needs on a new machine (Debian, as root)
@@ -400,7 +400,7 @@ e2e-upgrade: cluster-images ## an operator that `make previous` built is upgrade
 
 .PHONY: demo
 ifeq ($(CLUSTER),existing)
-demo: ## the main job on a cluster of its own (CLUSTER=existing IMAGE=… OPERATOR_IMAGE=… for yours)
+demo: ## kill two leaders under load on a local Kubernetes, and count lost messages (CLUSTER=existing IMAGE=… OPERATOR_IMAGE=… for yours)
 	@test -n "$(IMAGE)" -a -n "$(OPERATOR_IMAGE)" || { echo "CLUSTER=existing needs IMAGE= and OPERATOR_IMAGE=, a broker and an operator image that your cluster can pull (make image builds both)"; exit 2; }
 	$(COMPILE) --bin holdfast-e2e
 	$(E2E) --broker-image "$(IMAGE)" --operator-image "$(OPERATOR_IMAGE)" demo --existing
