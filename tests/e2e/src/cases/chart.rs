@@ -68,8 +68,8 @@ async fn upgrade_skips_deleted_namespaces(namespace: &str) -> Result<()> {
 
 /// Leaves out the objects of other projects, whose CRDs are not installed.
 async fn accepts(example: &str, namespace: &str) -> Result<()> {
-    let is_foreign =
-        |text: &str| ["cert-manager.io/v1", "argoproj.io/v1", "fluxcd.io/v"].iter().any(|it| text.contains(it));
+    let foreign = ["cert-manager.io/v1", "argoproj.io/v1", "fluxcd.io/v", "keda.sh/v1"];
+    let is_foreign = |text: &str| foreign.iter().any(|it| text.contains(it));
     let known: Vec<&str> = example.split("\n---\n").filter(|text| !is_foreign(text)).collect();
     if !known.is_empty() {
         let create = ["create", "--dry-run=server", "--validate=strict", namespace, "--filename=-"];
