@@ -144,6 +144,8 @@ impl Restore<'_> {
             return Err("the leaders count a diverged replica as a copy".into());
         }
         self.restart(&[0, 1, 2])?;
+        // A replica knows its queue's name once it has replayed its log. No member has heard of another by then.
+        self.pass(1)?;
         self.check_kept()?;
         self.publish("orders", 3)?;
         self.publish("idle", 3)?;

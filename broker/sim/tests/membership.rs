@@ -41,7 +41,7 @@ fn queues_with_two_replicas_recover_from_a_lost_disk_by_themselves() {
 
 #[test]
 fn a_disk_that_was_copied_later_is_kept_until_it_is_given_up() {
-    for seed in 1..=3 {
+    for seed in 1..=8 {
         if let Err(failure) = Drawn::Diverged.play(seed, None, &Cut::default(), None) {
             panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
         }
