@@ -253,8 +253,13 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
     let healed_us = world.now_us;
     world.note("the faults have stopped".to_owned());
     let damage = world.look_at_everything()?;
+    let life = |world: &World| world.rotten().map(|member| world.processes[member].life);
+    let told = life(world);
     while world.step(healed_us + plan.promises.serves_within_us)? {}
-    world.is_repaired(&damage)?;
+    // An earlier disk fault can still end the process. The next one knows nothing of the damage until its scrub.
+    if life(world) == told {
+        world.is_repaired(&damage)?;
+    }
     for (place, client) in world.clients.iter().enumerate() {
         if world.damaged.is_some() && world.damaged == world.member_of(place) {
             continue;
