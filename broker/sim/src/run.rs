@@ -8,7 +8,7 @@ use crate::invariants::{apart, converged, differences, space_is_bounded};
 use crate::ledger::Verdict;
 use crate::mutants::Mutation;
 use crate::nemesis;
-use crate::plan::{Cut, Plan, Profile, SECOND_US};
+use crate::plan::{Cut, MOVES_WITHIN_US, Plan, Profile, SECOND_US};
 use crate::process::Process;
 use crate::rng::Rng;
 use crate::world::{MEMBERS, Repairs, World};
@@ -82,6 +82,11 @@ impl Run {
     pub fn plan(&self) -> Plan {
         let mut plan = self.profile.plan(self.seed);
         plan.cut(&self.cut);
+        if self.mutation.is_some_and(Mutation::is_panic) {
+            // Panics continue after the other faults. The replica then waits for its checkpoint, and an idle simulated
+            // disk does only one background task a second.
+            plan.promises.serves_within_us = plan.promises.serves_within_us.max(MOVES_WITHIN_US);
+        }
         plan
     }
 
