@@ -19,6 +19,7 @@ use super::board::Board;
 use crate::kafka::book::{Book, LOG, TABLE};
 
 const TIMEOUT_MS: i32 = 1_000;
+const DELETE_RETENTION_MS: u64 = 2_000;
 const BACKOFF_US: u64 = 50_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -135,11 +136,12 @@ impl Client {
             let configs = configs.iter().map(|(key, value)| ((*key).into(), Some((*value).into()))).collect();
             NewTopic { name: name.into(), partitions, replicas: -1, configs, ..NewTopic::default() }
         };
+        let retention = DELETE_RETENTION_MS.to_string();
         let compacted = [
             ("cleanup.policy", "compact"),
             ("segment.ms", "500"),
             ("min.cleanable.dirty.ratio", "0"),
-            ("delete.retention.ms", "2000"),
+            ("delete.retention.ms", retention.as_str()),
         ];
         let topics = vec![topic(LOG, 2, &[("retention.ms", "-1")]), topic(TABLE, 1, &compacted)];
         let request = CreateTopicsRequest { topics, timeout_ms: TIMEOUT_MS, validate_only: false };

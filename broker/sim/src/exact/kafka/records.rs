@@ -9,8 +9,8 @@ use holdfast_kafka::messages::{
 };
 use holdfast_kafka::records::{Builder, Compression, Unpacked};
 
-use super::{Client, Stop, TIMEOUT_MS, call, check, only};
-use crate::kafka::book::{PARTITIONS, Partition, Record};
+use super::{Client, DELETE_RETENTION_MS, Stop, TIMEOUT_MS, call, check, only};
+use crate::kafka::book::{PARTITIONS, Partition, Record, TABLE};
 
 const KEYS: u64 = 120;
 
@@ -109,8 +109,16 @@ pub(super) async fn read(client: &Client) -> Result<(), String> {
     let [first, second, _] = followed;
     for mut position in PARTITIONS.map(|it| at(it, 0)).into_iter().chain([first, second]) {
         let end = client.retry(async || end_of(client, position.partition).await).await?;
-        while position.next < end {
-            client.retry(async || position.fetch(client).await).await?;
+        loop {
+            let began_us = client.link.now_us();
+            while position.next < end {
+                client.retry(async || position.fetch(client).await).await?;
+            }
+            // As in Kafka, a scan that outlasts `delete.retention.ms` can miss a tombstone.
+            if position.partition.0 != TABLE || client.link.now_us() - began_us < DELETE_RETENTION_MS * 1000 {
+                break;
+            }
+            position = at(position.partition, 0);
         }
         client.book().check_read(position.partition, position.from, &position.read)?;
     }
