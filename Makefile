@@ -106,7 +106,7 @@ lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScr
 .PHONY: lint-console
 lint-console: ## format, lints and types of the console's JavaScript
 	@test -d $(CONSOLE_CHECKS) || { echo "what checks JavaScript is missing: run make install-console"; exit 2; }
-	$(CONSOLE_CHECKS)/.bin/biome check --config-path=tests/console broker/management/console
+	$(CONSOLE_CHECKS)/.bin/biome check --config-path=tests/console broker/program/management/console
 	$(CONSOLE_CHECKS)/.bin/tsc -p tests/console
 
 .PHONY: quick

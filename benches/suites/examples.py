@@ -1,4 +1,4 @@
-"""The suites that run a Rust example of broker/node or broker/engine. The Makefile says which one each needs."""
+"""The suites that run a Rust example of broker/program/node or broker/engine. The Makefile says which one each needs."""
 
 import json
 import os

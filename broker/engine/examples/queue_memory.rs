@@ -15,8 +15,8 @@ mod whole_member;
 
 use std::process::ExitCode;
 
+use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, Method, ShortStr};
 
 use whole_member::{BODY_BYTES, CONSUMER, Driver, PUBLISHER};
 

@@ -17,9 +17,9 @@ mod whole_member;
 use std::process::ExitCode;
 use std::time::{Duration, Instant as Clock};
 
+use holdfast_amqp_codec::{Method, ShortStr};
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::Instant;
-use holdfast_wire::{Method, ShortStr};
 
 use whole_member::{CONSUMER, Driver, Longest, PUBLISHER};
 

@@ -16,8 +16,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest, MemberEntry};
 use holdfast_journal::{FileSystem, HoldingFileSystem, StoredFile};
-use holdfast_offline::holds::{MANIFEST, contents, read_file, verify};
-use holdfast_offline::restore::HoldCopy;
+use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
+use holdfast_recovery::restore::HoldCopy;
 
 use crate::client::Role;
 use crate::disk::SimDisk;

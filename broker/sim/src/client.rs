@@ -1,6 +1,6 @@
 //! A small AMQP client without I/O, for producers and consumers that keep the ledger.
 //!
-//! The client exchanges real AMQP frames through `holdfast-wire`. When its connection ends, or a reply takes too long,
+//! The client exchanges real AMQP frames through `holdfast-amqp-codec`. When its connection ends, or a reply takes too long,
 //! the client reports that, and the world connects it to the next member.
 
 mod amqp1;
@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use bytes::{Bytes, BytesMut};
-use holdfast_wire::{
+use holdfast_amqp_codec::{
     ContentHeader, FieldTable, Frame, FrameDecoder, FrameKind, LongStr, Method, PROTOCOL_HEADER, ShortStr,
 };
 

@@ -1,13 +1,13 @@
 //! Restores a virtual host into a running cluster, with pauses and crashes between the steps. Its messages have a TTL
 //! or a delay that ends meanwhile. Each must still take its route, exactly once.
 
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 use holdfast_engine::admin::{AdminAction, Declared, ManagementAction};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_queue::meta::{Binding, Destination};
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue, ShortStr};
 
 use crate::nemesis::{self, Strike, Who};
 use crate::plan::SECOND_US;

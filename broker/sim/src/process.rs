@@ -11,10 +11,10 @@ use holdfast_engine::{
 use holdfast_journal::{
     Batch, Chore, EntryReader, Journal, JournalConfig, JournalReader, Op, Recovered, Upkeep, Written,
 };
-use holdfast_offline::holds::KnownSums;
 use holdfast_queue::ids::{BootId, GroupId};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{Machine, MachineVersion};
+use holdfast_recovery::holds::KnownSums;
 use holdfast_replica::HostConfig;
 
 use crate::disk::SimDisk;

@@ -8,10 +8,10 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::{FileSystem, HoldingFileSystem, Journal, JournalConfig, StoredFile};
-use holdfast_offline::holds::{MANIFEST, contents, read_file};
-use holdfast_offline::restore::{HoldCopy, NewCluster, Restored, build, check};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::ExpectedMember;
+use holdfast_recovery::holds::{MANIFEST, contents, read_file};
+use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, build, check};
 
 use crate::client::Role;
 use crate::disk::SimDisk;

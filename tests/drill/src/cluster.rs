@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use holdfast_admin::AdminClient;
 use holdfast_e2e::kubernetes::{eventually, run};
 use holdfast_e2e::load::{Endpoints, fixed_endpoints};
-use holdfast_member::config::TlsFiles;
-use holdfast_member::security::authority::Authority;
-use holdfast_member::security::tls::Certificates;
+use holdfast_server::config::TlsFiles;
+use holdfast_server::security::authority::Authority;
+use holdfast_server::security::tls::Certificates;
 use http::Method;
 use serde_json::{Value, json};
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
 use bytes::{Bytes, BytesMut};
-use holdfast_wire::{FieldTable, FrameDecoder, FrameKind, Method, PROTOCOL_HEADER, PlainLogin, ShortStr};
+use holdfast_amqp_codec::{FieldTable, FrameDecoder, FrameKind, Method, PROTOCOL_HEADER, PlainLogin, ShortStr};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 

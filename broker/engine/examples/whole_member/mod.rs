@@ -6,13 +6,13 @@ use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{ContentHeader, FieldTable, Method, PlainLogin, ShortStr};
 use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCredentials};
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{AdminRequestId, ConnId, Encoded, Encoding, Input, Member, MemberConfig, Output, Start};
 use holdfast_journal::{Batch, Chore, Done, Journal, JournalConfig, RealFileSystem};
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_wire::{ContentHeader, FieldTable, Method, PlainLogin, ShortStr};
 use rustix::time::{ClockId, clock_gettime};
 
 pub const BODY_BYTES: usize = 100;
@@ -233,7 +233,7 @@ impl Driver {
     pub fn log_in(&mut self, conn: ConnId) {
         let peer = format!("client {}", conn.0);
         self.input(Input::ClientConnected { conn, peer, tls_subject: None, plain_port: true });
-        self.input(Input::ClientBytes { conn, bytes: Bytes::from_static(&holdfast_wire::PROTOCOL_HEADER) });
+        self.input(Input::ClientBytes { conn, bytes: Bytes::from_static(&holdfast_amqp_codec::PROTOCOL_HEADER) });
         let [start_ok, tune_ok, open] = PlainLogin::guest().methods();
         self.input(Input::ClientBytes { conn, bytes: start_ok.to_frame(0) });
         self.settle();
@@ -248,9 +248,9 @@ impl Driver {
             let (exchange, routing_key) = (ShortStr::default(), ShortStr::truncated("q"));
             Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut frames);
             ContentHeader::encode(1, BODY_BYTES as u64, &[0x10, 0, 2], &mut frames);
-            holdfast_wire::write_body_frame(1, BODY_BYTES, &mut frames);
+            holdfast_amqp_codec::write_body_frame(1, BODY_BYTES, &mut frames);
             frames.extend_from_slice(&[b'x'; BODY_BYTES]);
-            holdfast_wire::write_frame_end(&mut frames);
+            holdfast_amqp_codec::write_frame_end(&mut frames);
         }
         let goal = self.member.metrics().published + messages;
         for round in 1.. {

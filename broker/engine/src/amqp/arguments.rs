@@ -1,8 +1,8 @@
 //! Converts arguments and refusals between the protocol and the state machines.
 
+use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, ReplyCode};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_session::Refusal;
-use holdfast_wire::{FieldArray, FieldTable, FieldValue, ReplyCode};
 
 pub fn arguments_of(table: &FieldTable) -> Arguments {
     Arguments(table.iter().map(|(name, value)| (name.to_string(), value_of(value))).collect())

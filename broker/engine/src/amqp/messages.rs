@@ -1,9 +1,9 @@
 //! What a message costs in memory, and the headers and properties that decide its routes.
 
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::{Codec, Message};
 use holdfast_session::Refusal;
-use holdfast_wire::{FieldTable, FieldValue, Properties, ReplyCode, ShortStr};
 
 /// The bytes that budgets and batches count for each message besides its body, properties, exchange and routing key.
 pub(crate) const OVERHEAD_BYTES: usize = 128;

@@ -2,7 +2,7 @@
 
 use crate::protocol::barrier::Place;
 pub use holdfast_admin_types::BarrierRequest;
-use holdfast_formats::manifest::Manifest;
+use holdfast_manifests::manifest::Manifest;
 
 /// The result of a barrier, for the admin API.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

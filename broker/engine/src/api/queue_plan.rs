@@ -1,8 +1,8 @@
 //! The plan for a forced recovery of queues, which `safekeeping/queue_recovery` makes. The plan for a whole cluster
 //! describes queues, copies and losses with the same types.
 
-use holdfast_formats::survey::is_zero;
-pub(crate) use holdfast_formats::survey::{Outcome, Position, QueueSurvey};
+use holdfast_manifests::survey::is_zero;
+pub(crate) use holdfast_manifests::survey::{Outcome, Position, QueueSurvey};
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::groups::GroupIncarnation;

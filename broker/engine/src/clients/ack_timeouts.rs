@@ -6,13 +6,13 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{ConsumerId, QueueId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::Delivery;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::Refusal;
-use holdfast_wire::ReplyCode;
 
 use crate::clients::consuming::{Consumer, place_of};
 use crate::clients::sessions::Client;

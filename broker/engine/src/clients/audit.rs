@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
 use holdfast_queue::meta::mqtt::ClientId;
 use holdfast_queue::meta::{Binding, CANARY_VHOST, Destination, MetaMachine};
 use holdfast_session::dialect::links::LinkCall;
 use holdfast_session::mqtt::{Connect, MqttCall};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
-use holdfast_wire::{FieldTable, ReplyCode, ShortStr};
 
 use crate::amqp::arguments::arguments_of;
 use crate::clients::endpoint::Endpoint;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use holdfast_access::Identity;
+use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, MemberId, QueueId, SessionId};
@@ -13,7 +14,6 @@ use holdfast_queue::meta::{
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::mqtt::without_share;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
-use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::amqp::reply_address::REPLY_QUEUE;

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId};
 #[cfg(feature = "mutants")]
@@ -11,7 +12,6 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{Delivery, Outcome, QueueCommand, QueueEffect, Span};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::ChannelId;
-use holdfast_wire::{FieldTable, FieldValue, Properties, ShortStr};
 
 use crate::amqp::messages::detached;
 use crate::clients::ack_timeouts::{AckTimeout, Holders};

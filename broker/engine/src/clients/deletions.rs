@@ -11,6 +11,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, QueueId, SessionId};
 use holdfast_queue::meta::{MetaCommand, Placement};
@@ -18,7 +19,6 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
-use holdfast_wire::ReplyCode;
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;

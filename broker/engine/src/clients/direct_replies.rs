@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_amqp_codec::{BasicProperties, Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{BootId, MemberId};
 #[cfg(feature = "mutants")]
@@ -12,7 +13,6 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Delivery, Publish, Refusal, Reply};
-use holdfast_wire::{BasicProperties, Properties, ReplyCode, ShortStr};
 
 use crate::amqp::messages::Copies;
 use crate::amqp::reply_address::{MOST_REPLY_NAMES, REPLY_QUEUE, ReplyAddress, reply_key};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{ConsumerId, GroupId, QueueId};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Publish, Refusal, Reply};
-use holdfast_wire::ReplyCode;
 
 use crate::clients::{Clients, Commands, Connections};
 use crate::cluster::Cluster;

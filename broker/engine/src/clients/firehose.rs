@@ -4,13 +4,13 @@
 //! Copies are not confirmed to anybody. They are dropped if their queues cannot take them, so that tracing never slows
 //! down the traced clients.
 
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::Publication;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::TRACE_EXCHANGE;
 use holdfast_queue::queue::{Delivery, QueueCommand};
 use holdfast_session::ChannelId;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached};

@@ -6,10 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{GroupId, SessionId};
 use holdfast_queue::queue::QueueMachine;
 use holdfast_session::{Call, ChannelId, Refusal, Request};
-use holdfast_wire::ReplyCode;
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::consuming::BACKLOG_BYTES;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, Incarnation};
 use holdfast_queue::meta::MetaMachine;
@@ -13,7 +14,6 @@ use holdfast_queue::queue::{Delivery, Provenance, QueueCommand};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Outcome, Publish, Settle};
 use holdfast_shovel::once::{CAPABILITY, CONSUMER_ARGUMENT, DUPLICATE, Mark};
-use holdfast_wire::{FieldTable, FieldValue, Properties};
 use sha2::{Digest, Sha256};
 
 use crate::clients::Connections;

@@ -1,10 +1,10 @@
 //! What AMQP 1.0 links ask of the metadata.
 
+use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::{Destination, Permission, QueueType};
 use holdfast_session::dialect::links::{Bound, Declaration, LinkCall, QueueFacts};
 use holdfast_session::{Call, Refusal, Reply};
-use holdfast_wire::{FieldTable, ReplyCode, ShortStr};
 
 use crate::amqp::arguments::{refusal_of, table_of};
 use crate::clients::calls::Caller;

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Source};
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Credentials, Mechanism, Refusal};
-use holdfast_wire::{ReplyCode, ShortStr};
 
 use crate::clients::refused_log_ins::RefusedLogIns;
 use crate::clients::sessionless::Notice;

@@ -1,10 +1,10 @@
 //! Sessions in which the management API moves messages. A moved message was published before, so its `CC` header makes
 //! no copies again, and its `user_id` was checked then. Other clients cannot open such a session.
 
+use holdfast_amqp_codec::{FieldValue, ReplyCode};
 use holdfast_queue::Publication;
 use holdfast_queue::meta::{InternalQueue, MetaMachine, Permission, QueueOperation, TOPICS_EXCHANGE};
 use holdfast_session::Refusal;
-use holdfast_wire::{FieldValue, ReplyCode};
 
 use crate::amqp::arguments::refusal_of;
 use crate::clients::INTERNAL_PEER;

@@ -1,10 +1,10 @@
 //! Tells the management API which message of a queue it has got, so that it can find the messages that a person has
 //! chosen. MQTT sessions recognise redeliveries with QoS 2 in the same way. No client gets it.
 
+use holdfast_amqp_codec::{FieldValue, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::MessageRef;
 use holdfast_session::mqtt::PLACE_HEADER;
-use holdfast_wire::{FieldValue, Properties};
 
 use crate::clients::INTERNAL_PEER;
 use crate::clients::sessions::Client;

@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::VecDeque;
 
+use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::{InternalQueue, MetaMachine, Permission, TOPICS_EXCHANGE};
@@ -14,7 +15,6 @@ use holdfast_queue::queue::mqtt::Mark;
 use holdfast_queue::queue::{Provenance, QueueCommand};
 use holdfast_queue::{Machine, MachineVersion, Publication, RouteError};
 use holdfast_session::{ChannelId, Publish, Refusal};
-use holdfast_wire::{Properties, ReplyCode, ShortStr};
 
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached, property_of};

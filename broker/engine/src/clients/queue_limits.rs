@@ -8,10 +8,10 @@
 //! them, because they end by themselves: with their clients or, if they are not durable, with the members.
 //! [`crate::clients::short_lived`] limits those for each connection.
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::meta::{Binding, Destination, MetaMachine};
 use holdfast_queue::time::Duration;
 use holdfast_session::Refusal;
-use holdfast_wire::ReplyCode;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
 use holdfast_queue::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, LostReason, Mechanism, Refusal, Reply, Request, Settle};
-use holdfast_wire::{ReplyCode, ShortStr};
 
 use crate::clients::consuming::{BACKLOG_BYTES, Consumer};
 use crate::clients::direct_replies::ReplyConsumer;

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::meta::{MetaMachine, Permission};
 use holdfast_session::Refusal;
-use holdfast_wire::ReplyCode;
 
 use crate::clients::consuming::Consumer;
 use crate::clients::logins::{Logins, Pending};

@@ -12,12 +12,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_queue::ids::{GroupId, QueueId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
-use holdfast_wire::{Properties, ReplyCode};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::copies::Target;

@@ -2,8 +2,8 @@
 //! connects or opens a channel, this member asks the others. Clients that do so at the same moment may exceed the
 //! limit.
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
-use holdfast_wire::ReplyCode;
 
 use crate::clients::endpoint::Endpoint;
 use crate::clients::{Connections, INTERNAL_PEER, Logins};

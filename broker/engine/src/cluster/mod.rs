@@ -60,7 +60,7 @@ use alarms::AlarmState;
 use clocks::Clocks;
 use diverged::Diverged;
 use gate::Gate;
-pub use holdfast_formats::identity;
+pub use holdfast_manifests::identity;
 use hosts::Hosts;
 use identity::Identity;
 use join::AfterIdentity;

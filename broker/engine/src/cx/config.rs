@@ -1,4 +1,4 @@
-use holdfast_formats::identity::MemberUuid;
+use holdfast_manifests::identity::MemberUuid;
 use holdfast_queue::MachineVersion;
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub struct MemberConfig {
     /// The addresses of other members by their names, if they may differ from those in the metadata. The latter are
     /// then not dialled: the cluster of which this one is a copy may run there.
     pub advertise_others: BTreeMap<String, String>,
-    /// See [`holdfast_formats::identity::LastBoot::site`].
+    /// See [`holdfast_manifests::identity::LastBoot::site`].
     pub site: u32,
     /// The port of AMQP without TLS. A link whose URI names `localhost` with this port needs no socket.
     pub amqp_port: u16,

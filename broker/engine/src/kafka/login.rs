@@ -2,13 +2,13 @@
 //! before its token expires (KIP-368).
 
 use bytes::Bytes;
+use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
 use holdfast_kafka::{Code, sasl};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Credentials, Mechanism, Refusal};
-use holdfast_wire::ShortStr;
 
 use super::connection::send;
 use super::serving::{Serving, User};

@@ -29,13 +29,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use backlogs::Backlog;
 use bytes::Bytes;
 use death::Death;
+use holdfast_amqp_codec::{FieldTable, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::{DeadLetterTarget, MetaMachine};
 use holdfast_queue::queue::{DeadLetter, DeathReason, QueueCommand, QueueMachine, QueueReply, Room, Span};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion, Publication};
-use holdfast_wire::{FieldTable, Properties};
 use under_way::{Stored, UnderWay};
 
 use crate::amqp::arguments::arguments_of;

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_amqp_codec::Properties;
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_wire::Properties;
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -1,7 +1,7 @@
 //! The messages between members about a barrier.
 
 use bytes::Bytes;
-pub use holdfast_formats::manifest::Place;
+pub use holdfast_manifests::manifest::Place;
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::GroupId;
 

@@ -1,7 +1,7 @@
 //! The ids of groups, and their incarnations.
 
-pub(crate) use holdfast_formats::survey::GroupIncarnation;
 use holdfast_journal::GroupKey;
+pub(crate) use holdfast_manifests::survey::GroupIncarnation;
 use holdfast_queue::ids::{BootId, GroupId, Incarnation, QueueId};
 use holdfast_queue::meta::{MetaMachine, Placement};
 

@@ -1,5 +1,5 @@
 //! What keeps data when replication is not enough: backups, restores and forced recovery. What needs no running member
-//! is in `holdfast-offline`.
+//! is in `holdfast-recovery`.
 //!
 //! | file | holds |
 //! |---|---|

@@ -10,7 +10,7 @@ use crate::protocol::barrier::Place;
 pub enum HoldOrder {
     /// Hold the journal's files as they are once all earlier batches are durable ([`holdfast_journal::Journal::hold`]),
     /// and report [`HoldNews::Held`]. After that, on another thread, write the note
-    /// (`holdfast_offline::holds::set_note`), read the files (`holdfast_offline::holds::describe`), and report
+    /// (`holdfast_recovery::holds::set_note`), read the files (`holdfast_recovery::holds::describe`), and report
     /// [`HoldNews::Described`].
     Make {
         barrier: u64,

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_amqp_codec::ShortStr;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::{Component, LinkParameter, MetaMachine, Upstreams};
 use holdfast_queue::queue::QueueMachine;
@@ -11,7 +12,6 @@ use holdfast_shovel::parameters::{self, Invalid};
 use holdfast_shovel::plan::{LinkKind, LinkName, Plan, Upstream};
 use holdfast_shovel::status::Trouble;
 use holdfast_shovel::uri::Uri;
-use holdfast_wire::ShortStr;
 
 use crate::amqp::arguments::table_of;
 use crate::shovels::definitions::Definition;

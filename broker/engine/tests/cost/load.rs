@@ -1,10 +1,12 @@
 //! A publisher that waits for confirms and a consumer that acknowledges, on durable queues. Member 0 leads the first.
 
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{
+    ContentHeader, FieldTable, FieldValue, FrameDecoder, FrameKind, Method, PlainLogin, ShortStr,
+};
 use holdfast_engine::{ConnId, Input};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{ContentHeader, FieldTable, FieldValue, FrameDecoder, FrameKind, Method, PlainLogin, ShortStr};
 
 use super::trio::{Gauge, Trio};
 
@@ -63,7 +65,7 @@ impl Client {
     pub fn logged_in(trio: &mut Trio, conn: ConnId, at: usize) -> Client {
         let mut client = Client { conn, at, decoder: FrameDecoder::new(), last_tag: 0 };
         trio.input(at, Input::ClientConnected { conn, peer: "client".into(), tls_subject: None, plain_port: true });
-        client.send(trio, &holdfast_wire::PROTOCOL_HEADER);
+        client.send(trio, &holdfast_amqp_codec::PROTOCOL_HEADER);
         let login = PlainLogin { frame_max: FRAME_MAX, ..PlainLogin::guest() };
         for method in login.methods() {
             client.call(trio, 0, method);
@@ -198,10 +200,10 @@ fn message(routing_key: ShortStr, body_bytes: usize) -> BytesMut {
     let exchange = ShortStr::from_static(EXCHANGE);
     Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut out);
     ContentHeader::encode(1, body_bytes as u64, &[0x10, 0, 2], &mut out);
-    for piece in holdfast_wire::body_frames(&vec![b'x'; body_bytes].into(), FRAME_MAX) {
-        holdfast_wire::write_body_frame(1, piece.len(), &mut out);
+    for piece in holdfast_amqp_codec::body_frames(&vec![b'x'; body_bytes].into(), FRAME_MAX) {
+        holdfast_amqp_codec::write_body_frame(1, piece.len(), &mut out);
         out.extend_from_slice(&piece);
-        holdfast_wire::write_frame_end(&mut out);
+        holdfast_amqp_codec::write_frame_end(&mut out);
     }
     out
 }

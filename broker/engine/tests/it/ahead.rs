@@ -2,9 +2,9 @@
 //! stopped.
 
 use crate::test_cluster::{Client, Cluster, declare};
+use holdfast_amqp_codec::Method;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 /// The leader of group 0, and the two other members.
 fn members(cluster: &Cluster) -> (usize, usize, usize) {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use holdfast_amqp_codec::FieldValue;
 use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
 use holdfast_engine::{Input, Memory};
 use holdfast_queue::MachineVersion;
-use holdfast_wire::FieldValue;
 
 use crate::shovels::{declare_with, publish};
 use crate::test_cluster::recovery::QUEUE;

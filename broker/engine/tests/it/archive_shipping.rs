@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use holdfast_amqp_codec::Method;
 use holdfast_archive::{Kind, Piece, Plan, Range, Reader, Target};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{ArchiveLane, ArchiveSettings, Input, MaxBacklog};
@@ -10,7 +11,6 @@ use holdfast_journal::{Space, Upkeep};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
-use holdfast_wire::Method;
 
 use crate::test_cluster::{Client, Cluster, archive_settings, short};
 

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_amqp_codec::FieldValue;
 use holdfast_archive::{Target, names};
 use holdfast_engine::admin::ArchiveState;
 use holdfast_engine::{ArchiveSettings, Budgets};
 use holdfast_queue::MachineVersion;
-use holdfast_wire::FieldValue;
 
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Cluster, archive_settings};
@@ -115,7 +115,7 @@ fn format_2_begins_with_machine_version_10_and_its_parts_go_with_their_stream() 
     assert_eq!(cluster.archived_messages(QUEUE, &Target::Latest), Some(49));
 
     let queue = crate::test_cluster::short("s");
-    let delete = holdfast_wire::Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false };
+    let delete = holdfast_amqp_codec::Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false };
     cluster.client(0).call(&mut cluster, 1, delete);
     (0..2).for_each(|_| pass_day(&mut cluster, 1));
     assert_eq!(of_format_2(&cluster, names::SHARED), BTreeSet::new());

@@ -1,11 +1,11 @@
 //! The primary's side of a switchover and of a failover: hand-over, fencing and the tail.
 
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_archive::{Claim, Commit, Fault, Promotion, Salt, Standing, Target};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, ArchiveState, HandOverStage, ManagementAction};
 use holdfast_engine::{ArchiveLane, ArchiveSettings};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Client, Cluster, archive_settings, short};

@@ -1,9 +1,9 @@
 //! Clients that use several queues, some of which have no live replica.
 
 use crate::test_cluster::{Cluster, short};
+use holdfast_amqp_codec::Method;
 use holdfast_engine::Budgets;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 /// Regression: after 16 gets from an unavailable queue, each on a new channel, the client got nothing from any other
 /// queue.

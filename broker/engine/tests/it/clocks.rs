@@ -2,12 +2,12 @@
 
 use crate::limits::{count, expect_declared, publish_for};
 use crate::test_cluster::{Client, Cluster};
+use holdfast_amqp_codec::FieldValue;
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, ManagementReply};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::FieldValue;
 
 const QUEUE: GroupId = GroupId(1);
 const HOUR: i64 = 3_600_000;

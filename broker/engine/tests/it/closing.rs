@@ -3,9 +3,9 @@
 use crate::test_cluster::recovery::{QUEUE, on_some};
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
 use bytes::BytesMut;
+use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{ContentHeader, FieldTable, FieldValue, Method};
 
 /// Many more messages than may be under way to one consumer.
 const MESSAGES: u32 = 4_000;

@@ -2,12 +2,12 @@
 //! so many is refused.
 
 use crate::test_cluster::{Client, Cluster, publish_frames};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply, GroupReport};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const QUEUE: GroupId = GroupId(1);
 

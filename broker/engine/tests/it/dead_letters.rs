@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 
 use crate::test_cluster::{Client, Cluster, bind, exchange};
 use bytes::BytesMut;
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::Upkeep;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, ShortStr};
 
 fn short(text: &str) -> ShortStr {
     ShortStr::truncated(text)

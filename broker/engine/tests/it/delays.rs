@@ -4,12 +4,12 @@ use crate::limits::expect_declared;
 use crate::test_cluster::{Client, Cluster, bind, consume, short};
 use crate::waiting_letters::counts;
 use bytes::BytesMut;
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 
 pub(crate) fn declare_exchange(client: &mut Client, cluster: &mut Cluster, name: &str, rule: &str) {
     let declare = Method::ExchangeDeclare {

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use holdfast_amqp_codec::Method;
 use holdfast_engine::{Address, Budgets, Input, Listener, ListenerClient, Protocol};
 use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
-use holdfast_wire::Method;
 
 use crate::test_cluster::{Client, Cluster};
 

@@ -4,9 +4,9 @@ use crate::limits::expect_declared;
 use crate::management::clients;
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
 use bytes::BytesMut;
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 use holdfast_engine::Budgets;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method};
 
 const HERE: &str = "amq.rabbitmq.reply-to";
 

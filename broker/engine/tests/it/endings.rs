@@ -1,9 +1,9 @@
 //! Channels and connections leave no state behind when they end.
 
 use crate::test_cluster::{Cluster, consume, declare, short};
+use holdfast_amqp_codec::Method;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 #[test]
 fn deleted_queues_leave_no_sequences_behind() {

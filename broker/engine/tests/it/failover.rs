@@ -1,12 +1,12 @@
 //! Leaders and members fail while client sessions go on.
 
 use crate::test_cluster::{Cluster, consume, declare, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::Input;
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_journal::{Corruption, Recovered};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const QUEUE: GroupId = GroupId(1);
 

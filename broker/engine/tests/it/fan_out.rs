@@ -1,9 +1,9 @@
 //! The copies of a message for many queues leave under a budget.
 
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames};
+use holdfast_amqp_codec::Method;
 use holdfast_engine::Budgets;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 const QUEUES: usize = 20;
 const BODY_BYTES: usize = 100_000;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_amqp_codec::{FieldTable, Method};
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, LinkReport};
 use holdfast_queue::MachineVersion;
@@ -11,7 +12,6 @@ use holdfast_queue::meta::{ApplyTo, Component, LinkCommand, NewPolicy, PolicyKin
 use holdfast_queue::time::Duration;
 use holdfast_shovel::plan::LinkKind;
 use holdfast_shovel::status::State;
-use holdfast_wire::{FieldTable, Method};
 use serde_json::json;
 
 use crate::shovels::{refusing, wait_for_state};

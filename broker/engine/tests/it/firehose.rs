@@ -1,9 +1,9 @@
 //! Message tracing: which copies go to the exchange `amq.rabbitmq.trace`, and what they say.
 
 use crate::test_cluster::{Client, Cluster, bind, declare, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 fn trace(cluster: &mut Cluster, is_on: bool) {
     let action = ManagementAction::SetTracing { vhost: "/".into(), is_on };

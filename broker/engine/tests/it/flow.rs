@@ -2,11 +2,11 @@
 
 use crate::test_cluster::{Client, Cluster, consume, declare, publish_frames, short};
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{ContentHeader, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_engine::{Budgets, Input, Memory};
 use holdfast_journal::{Space, Upkeep};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{ContentHeader, Method};
 
 const MIB: usize = 1 << 20;
 
@@ -413,9 +413,9 @@ fn incomplete_messages_cost_the_largest_sender_its_connection() {
         Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut out);
         ContentHeader::encode(1, 100 << 20, &[0, 0], &mut out);
         for _ in 0..pieces * 4 {
-            holdfast_wire::write_body_frame(1, 125_000, &mut out);
+            holdfast_amqp_codec::write_body_frame(1, 125_000, &mut out);
             out.extend_from_slice(&Bytes::from(vec![1; 125_000]));
-            holdfast_wire::write_frame_end(&mut out);
+            holdfast_amqp_codec::write_frame_end(&mut out);
         }
         client.send_bytes(&mut cluster, out.freeze());
     }

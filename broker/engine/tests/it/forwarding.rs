@@ -4,6 +4,7 @@ use crate::shovels::{HERE, shovel, wait_for_link, wait_for_messages, wait_for_st
 use crate::test_cluster::recovery::{QUEUE, on_some, plan, recover};
 use crate::test_cluster::{Client, Cluster, Regions, bind, consume, declare, exchange, short};
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, Properties};
 use holdfast_engine::SINGLE_CLUSTER_ID;
 use holdfast_engine::admin::{AdminAction, AdminReply, UserCredentials};
 use holdfast_journal::Recovered;
@@ -13,7 +14,6 @@ use holdfast_queue::time::Duration;
 use holdfast_shovel::once::{Mark, Once, Ticket};
 use holdfast_shovel::plan::{AckMode, LinkKind, LinkName};
 use holdfast_shovel::status::State;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method, Properties};
 
 fn once() -> Once {
     Once::new(&LinkName { vhost: "/".into(), name: "link".into(), kind: LinkKind::Shovel }, AckMode::OnConfirm)
@@ -68,9 +68,9 @@ fn frames((exchange, key): (&str, &str), properties: &Properties, body: &str) ->
     let (exchange, routing_key) = (short(exchange), short(key));
     Method::BasicPublish { exchange, routing_key, mandatory: true, immediate: false }.encode(1, &mut out);
     ContentHeader::encode(1, body.len() as u64, properties.as_bytes(), &mut out);
-    holdfast_wire::write_body_frame(1, body.len(), &mut out);
+    holdfast_amqp_codec::write_body_frame(1, body.len(), &mut out);
     out.extend_from_slice(body.as_bytes());
-    holdfast_wire::write_frame_end(&mut out);
+    holdfast_amqp_codec::write_frame_end(&mut out);
     out.freeze()
 }
 

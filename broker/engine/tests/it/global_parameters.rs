@@ -2,12 +2,12 @@
 
 use crate::test_cluster::Cluster;
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, AdminReply, GlobalParametersReport, ManagementAction, ManagementReply,
 };
 use holdfast_queue::MachineVersion;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldValue, Method};
 
 fn set(name: &str, value: &str) -> AdminAction {
     AdminAction::Manage(ManagementAction::SetGlobalParameter { name: name.into(), value: value.into() })

@@ -1,8 +1,8 @@
 //! Clients that close their socket without waiting for a response.
 
 use crate::test_cluster::{Client, Cluster, bind, consume, declare, short};
+use holdfast_amqp_codec::Method;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 fn drain(cluster: &mut Cluster, queue: &str) -> Vec<String> {
     cluster.run(Duration::from_secs(2));

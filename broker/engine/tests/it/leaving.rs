@@ -1,13 +1,13 @@
 //! Members that leave the cluster or are replaced by blank disks, while clients are still connected to them.
 
 use crate::test_cluster::{Cluster, bind};
+use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminReply, ExpectedMember};
 use holdfast_journal::Recovered;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 /// Sets a policy that places all queues on the first three members.
 fn place_on_three(cluster: &mut Cluster) {

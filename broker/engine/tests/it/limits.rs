@@ -3,12 +3,12 @@
 use crate::test_cluster::recovery::set_policy;
 use crate::test_cluster::{Client, Cluster, bind, exchange, short};
 use bytes::BytesMut;
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 
 const QUEUE: GroupId = GroupId(1);
 
@@ -74,9 +74,9 @@ pub(crate) fn publish_for(client: &mut Client, cluster: &mut Cluster, queue: &st
         Method::BasicPublish { exchange: short(""), routing_key: short(queue), mandatory: false, immediate: false };
     publish.encode(1, &mut out);
     ContentHeader::encode(1, body.len() as u64, properties.as_bytes(), &mut out);
-    holdfast_wire::write_body_frame(1, body.len(), &mut out);
+    holdfast_amqp_codec::write_body_frame(1, body.len(), &mut out);
     out.extend_from_slice(body.as_bytes());
-    holdfast_wire::write_frame_end(&mut out);
+    holdfast_amqp_codec::write_frame_end(&mut out);
     client.send_bytes(cluster, out.freeze());
 }
 

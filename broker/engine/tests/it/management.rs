@@ -2,6 +2,7 @@
 
 use crate::test_cluster::{Cluster, bind, declare, short};
 use holdfast_access::Identity;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{
     AdminAction, AdminErrorKind, AdminReply, ClientsReport, ManagementAction, ManagementReply, PathEnd,
     PermissionRecord, QueueDetail, Vhosts, Which,
@@ -9,7 +10,6 @@ use holdfast_engine::admin::{
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::NewUser;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 pub(crate) fn ask(cluster: &mut Cluster, at: usize, action: ManagementAction) -> ManagementReply {
     match cluster.admin(at, AdminAction::Manage(action)) {

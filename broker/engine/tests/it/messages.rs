@@ -2,9 +2,9 @@
 
 use crate::test_cluster::{Cluster, consume, declare, short};
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method, ShortStr};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldArray, FieldTable, FieldValue, Method, ShortStr};
 
 #[test]
 fn bootstrap_forms_a_cluster_and_can_be_repeated() {

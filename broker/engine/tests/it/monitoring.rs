@@ -4,13 +4,13 @@ use crate::management::{ask, clients, queues};
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
 use bytes::BytesMut;
 use holdfast_access::Identity;
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{
     ClientsReport, ConsumerActivity, ManagementAction, ManagementReply, MemberCounters, QueueDetail, QueueUsage, Vhosts,
 };
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 
 /// Adds arguments to a `queue.declare` or a `basic.consume`.
 fn with<const N: usize>(mut method: Method, entries: [(&str, FieldValue); N]) -> Method {

@@ -2,10 +2,10 @@
 
 use crate::test_cluster::streams::{consume_with, from};
 use crate::test_cluster::{Client, Cluster, bind, exchange, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::{Budgets, Input, Memory};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const STREAM: GroupId = GroupId(1);
 

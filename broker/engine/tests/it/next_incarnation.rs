@@ -4,11 +4,11 @@ use crate::test_cluster::recovery::{
     QUEUE, TwoAway, expect_messages, on_some, plan, recover, set_policy, two_of_three_away,
 };
 use crate::test_cluster::{Cluster, short};
+use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
 use holdfast_journal::{Corruption, Recovered};
-use holdfast_offline::recovery::Outcome;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
+use holdfast_recovery::recovery::Outcome;
 
 /// The queue's leader, the member with the other replica, and the member without one.
 fn places(cluster: &Cluster) -> (usize, usize, usize) {

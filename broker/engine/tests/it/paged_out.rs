@@ -2,9 +2,9 @@
 
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const QUEUE: GroupId = GroupId(1);
 

@@ -1,5 +1,6 @@
 //! The points of an archive: their pace, their pause, and which groups are behind. The simulator checks their contents.
 
+use holdfast_amqp_codec::Method;
 use holdfast_archive::Point;
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply};
@@ -7,7 +8,6 @@ use holdfast_engine::backup::BarrierRequest;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::Method;
 
 use crate::test_cluster::{Cluster, archive_settings, declare};
 

@@ -1,13 +1,13 @@
 //! Policies that change while their queues are in use.
 
 use crate::test_cluster::{Cluster, bind, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueReport};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const QUEUE: GroupId = GroupId(1);
 

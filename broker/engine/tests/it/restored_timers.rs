@@ -1,12 +1,12 @@
 //! TTLs, delays and `x-expires` do not run in a restore in place before it is complete.
 
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method};
 use holdfast_engine::admin::AdminAction;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_queue::meta::{MetaMachine, Vhost};
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue, Method};
 
 use crate::delays::declare_exchange;
 use crate::limits::expect_declared;

@@ -2,11 +2,11 @@
 
 use crate::test_cluster::{Client, Cluster, consume, declare, short};
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, Method};
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, Method};
 
 fn connection_close() -> Method {
     Method::ConnectionClose { reply_code: 200, reply_text: short("bye"), class_id: 0, method_id: 0 }

@@ -1,9 +1,9 @@
 //! Each connection has an allowance for consumers, and for queues, exchanges and bindings that end by themselves.
 
 use crate::test_cluster::{Client, Cluster, bind, consume, declare, exchange, short};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::{Budgets, Input, Memory};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const ALLOWANCE_BYTES: usize = 128 << 10;
 

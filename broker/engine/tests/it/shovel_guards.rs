@@ -1,13 +1,13 @@
 //! What links may do, and how much they may hold.
 
 use bytes::BytesMut;
+use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_engine::Budgets;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, PermissionRecord};
 use holdfast_queue::meta::{Author, Component, Limits, NewUser};
 use holdfast_queue::time::Duration;
 use holdfast_shovel::guard::Standing;
 use holdfast_shovel::status::State;
-use holdfast_wire::{ContentHeader, FieldTable, FieldValue, Method};
 use serde_json::json;
 
 use crate::shovels::{HERE, shovel, wait_for_link, wait_for_messages, wait_for_state};

@@ -1,6 +1,7 @@
 //! Where links run, when they stop, and what they report. `shovel_guards` has their rights and limits.
 
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{ContentHeader, FieldArray, FieldTable, FieldValue, Method, Properties};
 use holdfast_archive::Target;
 use holdfast_engine::admin::{AdminAction, AdminReply, ArchiveState, HandOverStage, LinkReport};
 use holdfast_engine::{Input, Memory};
@@ -9,7 +10,6 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, Pause};
 use holdfast_queue::time::Duration;
 use holdfast_shovel::status::State;
-use holdfast_wire::{ContentHeader, FieldArray, FieldTable, FieldValue, Method, Properties};
 use serde_json::{Value, json};
 
 use crate::test_cluster::recovery::QUEUE;

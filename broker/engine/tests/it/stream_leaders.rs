@@ -3,13 +3,13 @@
 use crate::limits::expect_declared;
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster};
+use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::queue::Stream;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldValue, Method};
 
 const STREAM: GroupId = GroupId(1);
 

@@ -4,10 +4,10 @@ use crate::management::{ask, clients};
 use crate::test_cluster::streams::{Arguments, consume_with, from};
 use crate::test_cluster::{Client, Cluster, short};
 use holdfast_access::Identity;
+use holdfast_amqp_codec::{FieldArray, FieldValue, Method};
 use holdfast_engine::admin::{ManagementAction, ManagementReply, StreamStart};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldArray, FieldValue, Method};
 
 const STREAM: GroupId = GroupId(1);
 const READER: (&str, &str) = ("s", "c");

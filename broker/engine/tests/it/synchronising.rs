@@ -4,11 +4,11 @@ use crate::test_cluster::recovery::{plan, recover};
 use crate::test_cluster::{Client, Cluster};
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply, QueueAction, QueueReport};
 use holdfast_journal::Recovered;
-use holdfast_offline::recovery::Outcome;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
+use holdfast_recovery::recovery::Outcome;
 
 const QUEUE: GroupId = GroupId(1);
 

@@ -1,9 +1,9 @@
 //! Limits of users and virtual hosts, and topic permissions.
 
 use crate::test_cluster::{Client, Cluster, bind, declare};
+use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction};
 use holdfast_queue::meta::{Limits, QueueType, TopicPermission, VhostDetails};
-use holdfast_wire::Method;
 
 fn manage(cluster: &mut Cluster, action: ManagementAction) {
     assert_eq!(cluster.admin(0, AdminAction::Manage(action)), Ok(AdminReply::Done));

@@ -1,8 +1,8 @@
 use crate::limits::expect_declared;
 use crate::test_cluster::{Client, Cluster, bind, exchange};
+use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldValue, Method};
 
 fn select(client: &mut Client, cluster: &mut Cluster) {
     assert_eq!(client.call(cluster, 1, Method::TxSelect {}), Method::TxSelectOk {});

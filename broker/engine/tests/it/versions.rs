@@ -1,13 +1,13 @@
 //! Members of two builds in one cluster, during a rolling upgrade.
 
 use crate::test_cluster::{Cluster, declare};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
-use holdfast_wire::{FieldTable, FieldValue, Method};
 
 const OLD: MachineVersion = MachineVersion::OLDEST;
 const NEW: MachineVersion = MachineVersion::NEWEST;

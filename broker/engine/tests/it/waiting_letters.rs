@@ -6,13 +6,13 @@ use crate::limits::expect_declared;
 use crate::management::queues;
 use crate::test_cluster::{Client, Cluster, bind, declare, short};
 use bytes::BytesMut;
+use holdfast_amqp_codec::{FieldValue, Method};
 use holdfast_engine::admin::{AdminAction, AdminReply};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldValue, Method};
 
 /// More than may be under way at a time, so that some are parked.
 const MANY: u64 = 1_200;

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use holdfast_archive::{Head, Promotion, Standing, TOLERANCE_MS, Target};
-use holdfast_offline::restore::ArchiveRestore;
 use holdfast_queue::Machine;
+use holdfast_recovery::restore::ArchiveRestore;
 
 use super::Archived;
 use super::audit::Audited;

@@ -3,7 +3,7 @@
 
 use holdfast_archive::{Claim, Error, Promotion};
 use holdfast_journal::JournalConfig;
-use holdfast_offline::restore::{ArchiveRestore, Claiming, SourceError, Standby};
+use holdfast_recovery::restore::{ArchiveRestore, Claiming, SourceError, Standby};
 
 use super::store::{Caller, SimStore};
 use crate::disk::SimDisk;

@@ -1,7 +1,7 @@
 //! Clients that stay for a short time only: those that create queues and delete them, and those that take messages one
 //! by one.
 
-use holdfast_wire::{Method, ShortStr};
+use holdfast_amqp_codec::{Method, ShortStr};
 
 use super::{CHANNELS_PER_CLIENT, Client, Role};
 use crate::ledger::{Ledger, MessageId};

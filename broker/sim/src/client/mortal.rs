@@ -1,6 +1,6 @@
 //! A queue that expires, as do its messages, but only long after any run has ended.
 
-use holdfast_wire::{FieldTable, FieldValue};
+use holdfast_amqp_codec::{FieldTable, FieldValue};
 
 /// Only a wrong clock makes this queue lose anything.
 pub const MORTAL: &str = "mortal";

@@ -3,7 +3,7 @@
 
 use super::Client;
 use crate::ledger::Ledger;
-use holdfast_wire::Method;
+use holdfast_amqp_codec::Method;
 
 /// The most deliveries that the client accepts at a time.
 pub(super) const PREFETCH: u16 = 20;

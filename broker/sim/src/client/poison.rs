@@ -1,7 +1,7 @@
 //! Messages that no consumer ever acknowledges. Their queue dead-letters them, and each must reach the dead-letter
 //! queue exactly once.
 
-use holdfast_wire::{FieldTable, FieldValue};
+use holdfast_amqp_codec::{FieldTable, FieldValue};
 
 use crate::ledger::MessageId;
 

@@ -1,6 +1,6 @@
 //! What a producer publishes, and how it handles confirms, refusals and returns.
 
-use holdfast_wire::{BasicProperties, ContentHeader, Method, ShortStr, write_body_frame, write_frame_end};
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, ShortStr, write_body_frame, write_frame_end};
 
 use super::{
     CHANNEL, CHANNELS_PER_CLIENT, Client, LARGE_BODIES_PERCENT, LARGEST_BODY_BYTES, Role, SMALL_BODY_BYTES, WINDOW,

@@ -2,7 +2,7 @@
 //! acknowledges it once the other has the confirm of a successor in another queue. No member can see that the two belong
 //! together.
 
-use holdfast_wire::Method;
+use holdfast_amqp_codec::Method;
 
 use super::{Client, mover::PREFETCH};
 use crate::ledger::{Ledger, MessageId};

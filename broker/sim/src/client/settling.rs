@@ -1,6 +1,6 @@
 //! How consumers settle the messages that they have received.
 
-use holdfast_wire::Method;
+use holdfast_amqp_codec::Method;
 
 use super::{ACKS_PER_SYNC, Client, Fate, POISONED, Role};
 use crate::ledger::{Ledger, MessageId};

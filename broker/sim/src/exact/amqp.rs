@@ -7,7 +7,9 @@ use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
 
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, Method, ShortStr, write_body_frame, write_frame_end};
+use holdfast_amqp_codec::{
+    BasicProperties, ContentHeader, FieldTable, Method, ShortStr, write_body_frame, write_frame_end,
+};
 
 use super::wire::{Channel as Opened, Got, Outcome, Pending, Wire};
 use crate::ledger::{MessageId, encode_body};

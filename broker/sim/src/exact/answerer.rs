@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use holdfast_wire::FieldTable;
+use holdfast_amqp_codec::FieldTable;
 
 use super::amqp::{Amqp, Channel, Stop, To, declare};
 use super::asker::{REQUESTS, answers_to};

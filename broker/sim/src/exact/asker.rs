@@ -6,7 +6,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use holdfast_wire::{BasicProperties, FieldTable, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::board::Board;

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use holdfast_wire::{FieldTable, Method, ShortStr};
+use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop};
 use super::board::{Board, Leads};

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::{FieldTable, FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Stop};
 use super::wire::Got;

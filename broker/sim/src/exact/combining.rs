@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::Limit;

@@ -3,7 +3,7 @@
 //! transaction that was not committed may be there. If a commit has acknowledged a message, all queues must have what
 //! the same commit publishes.
 
-use holdfast_wire::{FieldTable, Method};
+use holdfast_amqp_codec::{FieldTable, Method};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::{Book, Limit};

@@ -1,6 +1,6 @@
 //! The only consumer of a queue: it must receive as many messages as its prefetch allows, in order, and no more.
 
-use holdfast_wire::{FieldTable, Method, ShortStr};
+use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, declare};
 use super::book::Book;

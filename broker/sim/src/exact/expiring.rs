@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;

@@ -8,7 +8,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To, consume, declare};
 use super::board::Board;

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::{FieldTable, FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;

@@ -1,7 +1,7 @@
 //! The only user of a queue: it publishes, gets, settles, purges, causes channel errors and opens the channel again,
 //! and always knows what the queue holds.
 
-use holdfast_wire::{BasicProperties, FieldTable, Method, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To, declare};
 use super::book::{Book, Limit};

@@ -1,7 +1,7 @@
 //! Several consumers of several queues that share the prefetch of their channel. Together they must not receive more
 //! than the prefetch allows, and each message must be delivered in the end, whichever queue it is in.
 
-use holdfast_wire::{FieldTable, Method};
+use holdfast_amqp_codec::{FieldTable, Method};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::Book;

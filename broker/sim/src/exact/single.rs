@@ -4,7 +4,7 @@
 
 use std::cmp::Reverse;
 
-use holdfast_wire::{FieldTable, FieldValue};
+use holdfast_amqp_codec::{FieldTable, FieldValue};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::Book;

@@ -1,7 +1,7 @@
 //! Readers of streams: one that begins anywhere and is sometimes slow, one that publishes a result for each message, and
 //! one that reads everything once the run ends.
 
-use holdfast_wire::{FieldValue, Method};
+use holdfast_amqp_codec::{FieldValue, Method};
 
 use super::amqp::{Channel, Stop};
 use super::lasted;

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_wire::{FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{FieldValue, Method, ShortStr};
 
 use super::amqp::{Channel, Stop};
 use super::stream_reader::{LOOKS_FOR_US, offset_of};

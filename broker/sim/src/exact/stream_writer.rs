@@ -3,7 +3,7 @@
 use std::cell::{RefCell, RefMut};
 use std::rc::Rc;
 
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::board::Board;

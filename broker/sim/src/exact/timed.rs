@@ -5,7 +5,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use holdfast_wire::{FieldTable, FieldValue, Method};
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::board::Board;

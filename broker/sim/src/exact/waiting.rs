@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_wire::{BasicProperties, FieldTable, FieldValue, Method, ShortStr};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::{Bytes, BytesMut};
-use holdfast_kafka::frames::Frames;
-use holdfast_wire::{
+use holdfast_amqp_codec::{
     ContentHeader, FieldTable, FieldValue, Frame, FrameDecoder, FrameKind, LongStr, Method, PROTOCOL_HEADER, ReplyCode,
     ShortStr,
 };
+use holdfast_kafka::frames::Frames;
 
 use crate::ledger::{MessageId, decode_body};
 use crate::rng::Rng;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use holdfast_engine::admin::AdminAction;
 use holdfast_engine::backup::{BarrierRequest, Manifest};
 use holdfast_journal::HoldingFileSystem;
-use holdfast_offline::holds::{MANIFEST, contents, read_file, verify};
-use holdfast_offline::restore::HoldCopy;
+use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
+use holdfast_recovery::restore::HoldCopy;
 
 use super::book::{Book, Owed, Stream};
 use crate::disk::SimDisk;

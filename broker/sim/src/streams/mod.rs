@@ -15,8 +15,8 @@ pub mod book;
 mod plan;
 
 use holdfast_journal::{Journal, JournalConfig, Scrutiny, inspect_with_reader};
-use holdfast_offline::recovery;
 use holdfast_queue::ids::GroupId;
+use holdfast_recovery::recovery;
 
 pub use plan::plan;
 pub(crate) use plan::{Kind, replicas};

@@ -4,7 +4,7 @@ use holdfast_engine::Input;
 use holdfast_engine::backup::{HoldNews, HoldOrder, Place};
 use holdfast_journal::conformance::forgetting_holds;
 use holdfast_journal::{FileSystem, HeldFile, HoldingFileSystem};
-use holdfast_offline::holds::{self, HoldNote};
+use holdfast_recovery::holds::{self, HoldNote};
 
 use super::{Event, World};
 use crate::disk::SimDisk;

@@ -5,7 +5,7 @@ use holdfast_journal::conformance::{run_chore, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, FileSystem, Finding, HoldingFileSystem, Journal, JournalConfig, JournalError, Op,
 };
-use holdfast_offline::holds::{HoldNote, remove_expired, set_note};
+use holdfast_recovery::holds::{HoldNote, remove_expired, set_note};
 use holdfast_sim::disk::SimDisk;
 
 use crate::damage::filled;

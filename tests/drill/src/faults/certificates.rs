@@ -6,9 +6,9 @@ use anyhow::{Context as _, Result, bail};
 use holdfast_e2e::kubernetes::eventually;
 use holdfast_e2e::load::fixed_endpoints;
 use holdfast_e2e::relay::{Encryption, Relay};
-use holdfast_member::config::TlsFiles;
-use holdfast_member::security::authority::Authority;
-use holdfast_member::security::tls::Certificates;
+use holdfast_server::config::TlsFiles;
+use holdfast_server::security::authority::Authority;
+use holdfast_server::security::tls::Certificates;
 use http::Method;
 
 use crate::client::Client;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use holdfast_e2e::kubernetes::eventually;
-use holdfast_member::clock::{utc, wall_ms};
+use holdfast_server::clock::{utc, wall_ms};
 
 use crate::member::Member;
 use crate::run::Run;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::Identity;
+use holdfast_amqp_codec::Properties;
 use holdfast_queue::Publication;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, QueueId, SessionId};
@@ -12,7 +13,6 @@ use holdfast_queue::meta::{MetaCommand, MetaMachine, Permission};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::Instant;
 use holdfast_session::mqtt::EXCHANGE;
-use holdfast_wire::Properties;
 
 use super::claims::{may_use, name_client};
 use crate::amqp::arguments::arguments_of;

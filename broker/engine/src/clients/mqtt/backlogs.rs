@@ -1,12 +1,12 @@
 //! Clean sessions whose clients fall behind. Their queues are in this member's memory, and must block no publisher. The
 //! oldest messages are dropped if the client would get them with QoS 0. Other messages go only with the connection.
 
+use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{MessageRef, SessionId};
 use holdfast_queue::queue::mqtt::MqttRequest;
 use holdfast_queue::queue::{QueueCommand, QueueMachine};
 use holdfast_session::Refusal;
-use holdfast_wire::ReplyCode;
 
 use super::MqttSessions;
 use super::conversions::session_message;

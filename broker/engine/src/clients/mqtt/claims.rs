@@ -1,6 +1,7 @@
 //! A connection claims its client id in the metadata, and releases it when it ends.
 
 use holdfast_access::Identity;
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::mqtt::{ClientId, SessionCommand, Will};
 use holdfast_queue::meta::{Binding, ClientIdInKeys, Destination, MetaCommand, MetaMachine, Permission};
@@ -8,7 +9,6 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::Refusal;
 use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, without_share};
-use holdfast_wire::{ReplyCode, ShortStr};
 
 use super::{MqttSessions, Next, declare_retained, stored_message};
 use crate::amqp::arguments::table_of;

@@ -1,5 +1,6 @@
 //! Converts between the types of an MQTT session and those of the state machines.
 
+use holdfast_amqp_codec::{Properties, ShortStr};
 use holdfast_queue::codec::{Codec, Message};
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::meta::MetaMachine;
@@ -8,7 +9,6 @@ use holdfast_queue::queue::mqtt::{self as stored, PacketId as Stored};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId, Place};
 use holdfast_session::{Reply, dialect};
-use holdfast_wire::{Properties, ShortStr};
 
 use crate::waiting::MqttThen;
 

@@ -19,6 +19,7 @@ mod retaining;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{Incarnation, QueueId, SessionId};
 use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
@@ -28,7 +29,6 @@ use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::Instant;
 use holdfast_session::mqtt::{Facts, MqttCall, MqttReply, Storage};
 use holdfast_session::{ChannelId, Refusal, Reply};
-use holdfast_wire::{ReplyCode, ShortStr};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::consuming::BACKLOG_BYTES;

@@ -1,11 +1,11 @@
 //! What `basic.consume` may ask of a stream, and the calls that streams refuse. The codes are those of RabbitMQ.
 
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode, ShortStr};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::interval_ms;
 use holdfast_queue::queue::StreamStart;
 use holdfast_session::Refusal;
-use holdfast_wire::{FieldTable, FieldValue, ReplyCode, ShortStr};
 
 use crate::cluster::Cluster;
 use crate::protocol::streams::Filter;

@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use holdfast_amqp_codec::{FieldValue, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_wire::{FieldValue, Properties};
 
 use crate::cx::Cx;
 use crate::protocol::streams::{Filter, Place, Record, StreamId, Stretch};

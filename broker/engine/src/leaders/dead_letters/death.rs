@@ -1,8 +1,8 @@
 //! Writes the headers of a dead letter, in which RabbitMQ's clients find the message's history.
 
+use holdfast_amqp_codec::{FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::queue::DeathReason;
-use holdfast_wire::{FieldArray, FieldTable, FieldValue, Properties, ShortStr};
 
 const HISTORY: &str = "x-death";
 
@@ -131,7 +131,7 @@ impl DeadLettered {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use holdfast_wire::BasicProperties;
+    use holdfast_amqp_codec::BasicProperties;
 
     fn message(headers: &[(&str, FieldValue)]) -> Message {
         let properties = BasicProperties {

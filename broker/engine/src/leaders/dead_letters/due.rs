@@ -1,10 +1,10 @@
 //! Publishes messages that a delayed exchange has kept for their `x-delay`. They leave the exchange's queue as dead
 //! letters do, and are routed by the exchange's present bindings.
 
+use holdfast_amqp_codec::{FieldTable, FieldValue, Properties};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaMachine;
-use holdfast_wire::{FieldTable, FieldValue, Properties};
 
 use super::routes_of;
 use crate::amqp::messages::{Copies, detached};

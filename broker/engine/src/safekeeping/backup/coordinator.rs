@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_formats::manifest::{Cut, Manifest, MemberPart, MissingGroup};
+use holdfast_manifests::manifest::{Cut, Manifest, MemberPart, MissingGroup};
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 

@@ -23,7 +23,7 @@ pub use crate::protocol::barrier::Place;
 pub use crate::seam::holds::{HoldNews, HoldOrder};
 pub(crate) use coordinator::Coordination;
 pub use coordinator::is_hold_name;
-pub use holdfast_formats::manifest::{
+pub use holdfast_manifests::manifest::{
     FORMAT, FileEntry, GroupEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, MissingGroup, PlaceEntry,
     QueueEntry, StateEntry, StreamEntry, Totals,
 };

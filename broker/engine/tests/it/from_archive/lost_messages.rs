@@ -4,9 +4,9 @@ use holdfast_admin_types::LostProgress;
 use holdfast_archive::Plan;
 use holdfast_engine::admin::{AdminAction, AdminErrorKind, AdminReply};
 use holdfast_journal::JournalReader;
-use holdfast_offline::restore::{Failover, LostKind, LostQueue};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::queue::{LostBatch, QueueMachine};
+use holdfast_recovery::restore::{Failover, LostKind, LostQueue};
 
 use super::*;
 use crate::delays;

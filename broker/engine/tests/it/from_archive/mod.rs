@@ -6,20 +6,20 @@ mod primary;
 
 use std::collections::BTreeMap;
 
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method};
 use holdfast_archive::{Draft, Error, Fault, Promotion, Salt, Target, Turn, names};
 use holdfast_engine::Input;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_journal::{Batch, EntryReader, Journal, JournalConfig, Op, Recovered, Scrutiny, inspect_with_reader};
-use holdfast_offline::restore::{
-    ArchiveRestore, Claiming, NewCluster, SourceError, Standby, check_founder, is_finished, metadata_at, queue_names,
-    read_groups,
-};
 use holdfast_queue::Machine;
 use holdfast_queue::codec::message_at;
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::{Component, ExpectedMember, LinkCommand, Pause};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{FieldTable, FieldValue, Method};
+use holdfast_recovery::restore::{
+    ArchiveRestore, Claiming, NewCluster, SourceError, Standby, check_founder, is_finished, metadata_at, queue_names,
+    read_groups,
+};
 
 use crate::shovels::{HERE, shovel};
 use crate::test_cluster::{Cluster, short};

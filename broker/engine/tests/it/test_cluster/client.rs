@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use bytes::{Bytes, BytesMut};
-use holdfast_engine::{ConnId, Input};
-use holdfast_queue::time::Duration;
-use holdfast_wire::{
+use holdfast_amqp_codec::{
     ContentHeader, FieldTable, Frame, FrameDecoder, FrameKind, Method, PlainLogin, Properties, ShortStr,
 };
+use holdfast_engine::{ConnId, Input};
+use holdfast_queue::time::Duration;
 
 use super::{Cluster, consume, declare, publish_frames};
 
@@ -28,7 +28,7 @@ pub struct Client {
     /// The largest frame, as negotiated at log-in.
     pub frame_max: u32,
     /// A client property besides the capabilities.
-    pub property: Option<(&'static str, holdfast_wire::FieldValue)>,
+    pub property: Option<(&'static str, holdfast_amqp_codec::FieldValue)>,
     /// What the broker has said of itself at log-in.
     pub server_properties: FieldTable,
     /// All publishes up to number `confirmed` are confirmed, and so are those in `single`.
@@ -125,15 +125,15 @@ impl Client {
 
     /// Logs in, and returns the last answer: open-ok or a close.
     pub fn try_log_in(&mut self, cluster: &mut Cluster, user: &str, password: &str, vhost: &str) -> Method {
-        self.send_bytes(cluster, Bytes::from_static(&holdfast_wire::PROTOCOL_HEADER));
+        self.send_bytes(cluster, Bytes::from_static(&holdfast_amqp_codec::PROTOCOL_HEADER));
         let Method::ConnectionStart { server_properties, .. } = self.method(cluster).1 else { panic!("no start") };
         self.server_properties = server_properties;
         let capabilities = FieldTable::from_entries([
-            ("authentication_failure_close", holdfast_wire::FieldValue::Bool(true)),
-            ("consumer_cancel_notify", holdfast_wire::FieldValue::Bool(true)),
-            ("connection.blocked", holdfast_wire::FieldValue::Bool(true)),
+            ("authentication_failure_close", holdfast_amqp_codec::FieldValue::Bool(true)),
+            ("consumer_cancel_notify", holdfast_amqp_codec::FieldValue::Bool(true)),
+            ("connection.blocked", holdfast_amqp_codec::FieldValue::Bool(true)),
         ]);
-        let capabilities = holdfast_wire::FieldValue::Table(capabilities.expect("short names"));
+        let capabilities = holdfast_amqp_codec::FieldValue::Table(capabilities.expect("short names"));
         let properties = [("capabilities", capabilities)].into_iter().chain(self.property.clone());
         let client_properties = FieldTable::from_entries(properties).expect("short names");
         let (frame_max, heartbeat_s) = (self.frame_max, self.heartbeat_s);
@@ -176,10 +176,10 @@ impl Client {
         let (exchange, routing_key) = (short(""), short(queue));
         Method::BasicPublish { exchange, routing_key, mandatory: false, immediate: false }.encode(1, &mut out);
         ContentHeader::encode(1, body.len() as u64, &[0x10, 0, 2], &mut out);
-        for piece in holdfast_wire::body_frames(&Bytes::copy_from_slice(body.as_bytes()), 131_072) {
-            holdfast_wire::write_body_frame(1, piece.len(), &mut out);
+        for piece in holdfast_amqp_codec::body_frames(&Bytes::copy_from_slice(body.as_bytes()), 131_072) {
+            holdfast_amqp_codec::write_body_frame(1, piece.len(), &mut out);
             out.extend_from_slice(&piece);
-            holdfast_wire::write_frame_end(&mut out);
+            holdfast_amqp_codec::write_frame_end(&mut out);
         }
         self.send_bytes(cluster, out.freeze());
     }

@@ -1,10 +1,10 @@
 //! Sets and watches the shovels and federation links of a test cluster.
 
+use holdfast_amqp_codec::Method;
 use holdfast_engine::admin::{
     AdminAction, AdminError, AdminReply, LinkReport, ManagementAction, ManagementReply, Vhosts,
 };
 use holdfast_queue::meta::{Author, Component, LinkCommand, LinkParameter, ParameterName};
-use holdfast_wire::Method;
 use serde_json::Value;
 
 use super::{Cluster, declare};

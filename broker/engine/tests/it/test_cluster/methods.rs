@@ -1,6 +1,6 @@
 use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{ContentHeader, FieldTable, FieldValue, Method};
 use holdfast_queue::time::Duration;
-use holdfast_wire::{ContentHeader, FieldTable, FieldValue, Method};
 
 use super::{Client, Cluster, short};
 
@@ -54,9 +54,9 @@ pub fn publish_frames(exchange: &str, key: &str, mandatory: bool, body: &str) ->
     Method::BasicPublish { exchange, routing_key, mandatory, immediate: false }.encode(1, &mut out);
     ContentHeader::encode(1, body.len() as u64, &[0x10, 0, 2], &mut out);
     if !body.is_empty() {
-        holdfast_wire::write_body_frame(1, body.len(), &mut out);
+        holdfast_amqp_codec::write_body_frame(1, body.len(), &mut out);
         out.extend_from_slice(body.as_bytes());
-        holdfast_wire::write_frame_end(&mut out);
+        holdfast_amqp_codec::write_frame_end(&mut out);
     }
     out.freeze()
 }

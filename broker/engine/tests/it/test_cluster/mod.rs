@@ -19,6 +19,7 @@ pub mod streams;
 use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
+use holdfast_amqp_codec::FrameDecoder;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, AdminRequest, ExpectedMember, UserCredentials};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{
@@ -29,7 +30,6 @@ use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_wire::FrameDecoder;
 
 pub use archive::{TestArchive, archive_settings};
 pub use client::{Client, short};

@@ -1,6 +1,6 @@
 //! Clients of streams.
 
-use holdfast_wire::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
+use holdfast_amqp_codec::{BasicProperties, ContentHeader, FieldTable, FieldValue, Method};
 
 use super::{Client, Cluster, consume, declare, short};
 

@@ -1,8 +1,0 @@
-//! What a running member (`holdfast-engine`) and the offline tools (`holdfast-offline`) both read and write. Neither of
-//! those crates depends on the other, so they compile in parallel.
-
-pub mod identity;
-pub mod manifest;
-mod place;
-pub mod survey;
-mod uuid;

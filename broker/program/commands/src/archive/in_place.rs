@@ -1,0 +1,247 @@
+//! A restore in place that reads an archive. The metadata and the wanted queues are read first, so nothing is sent
+//! unless all of it is whole.
+//!
+//! Messages are sent by their position in the queue, so a repeated command must read the same point. The id of the
+//! restore, which the cluster keeps, therefore ends with the number of the point.
+
+use std::collections::BTreeSet;
+
+use holdfast_archive::{Archive, Head, Plan, Promotion, Standing, Target, time_text};
+use holdfast_journal::{JournalReader, RealFileSystem};
+use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::in_place::RestoreStep;
+use holdfast_queue::meta::{MetaMachine, Placement, QueueInfo, Vhost};
+use holdfast_recovery::restore::{OpenQueue, metadata_at, read_groups};
+use holdfast_server::failure::{ExitKind, Failure};
+
+use super::options::failure;
+use super::point::{Chosen, described, named};
+use super::queues_text;
+use super::work_dir::WorkDir;
+use crate::backup::in_place::{Scope, SourceArgs, StreamsLeftOut, topic_refusal, vhost_of};
+use crate::backup::loader::{Loader, refuse_incomplete};
+use crate::members::small_runtime;
+
+/// Separates the parts of an id. An argument of a command cannot contain it.
+const SEPARATOR: char = '\0';
+
+/// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
+const NOT_FOR_A_COPY: [&str; 5] =
+    ["x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy"];
+
+/// A queue of the archive.
+struct Wanted<'a> {
+    id: QueueId,
+    info: &'a QueueInfo,
+    group: GroupId,
+}
+
+/// The name of a restore, as in `--id`.
+pub fn name_in(id: &str) -> &str {
+    id.split(SEPARATOR).next().unwrap_or(id)
+}
+
+pub fn restore(url: &str, args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure> {
+    // The store blocks, so only the calls to the cluster run in the runtime.
+    let runtime = small_runtime()?;
+    let mut loader = Loader::new(&args.cluster)?;
+    let target = args.origin.target.target();
+    let (archive, mut head) = args.origin.store.open(url, &target)?;
+    args.origin.target.wait_for_time(&archive, &mut head)?;
+    let name = args.id.clone().unwrap_or_else(|| format!("{}: {}", head.author.cluster_id, scope.names()));
+    let asked = if args.after_failover { "after the failover".into() } else { target_text(&target) };
+    let id_begins = format!("{name}{SEPARATOR}{asked}{SEPARATOR}");
+    let fixed = runtime.block_on(point_of_earlier_run(&mut loader, scope, &id_begins))?;
+    let (claimed, tail) = args
+        .after_failover
+        .then(|| failover_in(&archive, &head, args.origin.target.allow_partial))
+        .transpose()?
+        .unzip();
+    let mut plan = archive.plan(&head, &fixed.or(tail).map_or(target.clone(), Target::Point), true).map_err(failure)?;
+    if let Target::Time(time_ms) = target {
+        plan.short_ms = time_ms.saturating_sub(plan.point.time_ms);
+    }
+    let source = described(&plan);
+    if fixed.is_some() {
+        eprintln!("an earlier run of this restore has chosen {source}");
+    }
+
+    let lacks_tail = tail.is_some_and(|last| !is_tail_whole(&head) || plan.point.point < last);
+    if lacks_tail && !args.origin.target.allow_partial {
+        let problem = "an earlier run of this restore began before the former primary had archived all that it had";
+        return Err(Failure::new(ExitKind::Data, problem, "restore under another name, which then gets all of it"));
+    }
+
+    let meta = metadata_at(&archive, &plan).map_err(failure)?;
+    // That a queue is not there says little about a point that is not the one asked for.
+    let allow_partial = args.origin.target.allow_partial;
+    Chosen::new(&plan, &meta, |_| false).accept(allow_partial)?;
+    let content = vhost_of(&meta, scope.vhost, &source).map_err(not_at_that_time)?;
+    let all = meta.vhost(scope.vhost).into_iter().flat_map(|vhost| &vhost.queues);
+    let streams = StreamsLeftOut::of(scope, all.filter(|(_, id)| meta.is_stream(**id)).map(|(name, _)| name.as_str()))?;
+    let wanted = wanted(&meta, scope, &source)?;
+    let groups: BTreeSet<GroupId> = wanted.iter().map(|one| one.group).collect();
+    let chosen = Chosen::new(&plan, &meta, |group| groups.contains(&group)).accept(allow_partial)?;
+    let forwards = |id: QueueId| meta.dead_letter_target(id).is_some() || meta.delayed_exchange(id).is_some();
+    let sources: BTreeSet<&str> =
+        wanted.iter().filter(|one| forwards(one.id)).map(|one| one.info.name.as_str()).collect();
+    let work_dir = WorkDir::within(args.work_dir.as_deref())?;
+    let mut queues = read(&archive, &plan, claimed.as_ref(), wanted, &work_dir)?;
+    // Dead letters and delayed messages need their target queues, even empty ones.
+    let needs_targets: bool =
+        queues.iter().any(|(info, messages)| !messages.is_empty() && sources.contains(info.name.as_str()));
+    if claimed.is_some() && scope.queue.is_none() && !needs_targets {
+        queues.retain(|(_, messages)| !messages.is_empty());
+    }
+
+    let id = format!("{id_begins}{}", plan.point.point);
+    // The successor has the links already.
+    let links = Some(&meta).filter(|_| claimed.is_none());
+    runtime.block_on(send(&mut loader, scope, &id, content, &meta, links, queues))?;
+    let backup = args.origin.target.backup_name(&plan);
+    let (mut result, mut in_words) = loader.result(&backup, &source);
+    chosen.add_to(&mut result, &mut in_words);
+    streams.add_to(&mut result, &mut in_words);
+    match (loader.messages, claimed) {
+        _ if lacks_tail => {
+            result["tailIncomplete"] = true.into();
+            in_words += "\nthe former primary may have more: once it has archived all, repeat under another name"
+        }
+        (0, Some(_)) => in_words += "\nthe failover has lost none of these messages",
+        (0, None) => {
+            in_words += "\nfor what was purged before that point, restore an earlier --time under another name"
+        }
+        _ => {}
+    }
+    args.report(&result, &in_words);
+    Ok(())
+}
+
+fn target_text(target: &Target) -> String {
+    match target {
+        Target::Latest => "latest".into(),
+        Target::Time(time_ms) => format!("time {time_ms}"),
+        Target::Point(point) => format!("point {point}"),
+        Target::Backup(name) => format!("backup {name}"),
+    }
+}
+
+async fn point_of_earlier_run(loader: &mut Loader, scope: &Scope<'_>, id_begins: &str) -> Result<Option<u64>, Failure> {
+    let target = scope.target("");
+    let id = if loader.is_restored(&target).await? { loader.id_of(&target).await? } else { None };
+    Ok(id.and_then(|id| id.strip_prefix(id_begins)?.parse().ok()))
+}
+
+/// After a switchover the former primary has nothing to add.
+pub(super) fn is_tail_whole(head: &Head) -> bool {
+    matches!(&head.standing, Standing::Claimed { claim, tail_archived }
+        if *tail_archived || claim.promotion == Promotion::Switchover)
+}
+
+/// The point from which the successor went on, and the number of the former primary's last one.
+pub(super) fn failover_in(archive: &Archive, head: &Head, allow_partial: bool) -> Result<(Plan, u64), Failure> {
+    let Standing::Claimed { claim, .. } = &head.standing else {
+        let problem = "no standby has taken over from the cluster that writes this archive";
+        return Err(Failure::new(ExitKind::Data, problem, "name the archive of the former primary"));
+    };
+    if !is_tail_whole(head) && !allow_partial {
+        return Err(Failure::new(
+            ExitKind::Temporary,
+            format!("the former primary has not archived all that it had after {}", time_text(claim.point.time_ms)),
+            "start it, let it reach the store, and repeat; --allow-partial brings what the archive has so far",
+        ));
+    }
+    let claimed = archive.plan(head, &Target::Point(claim.point.point), true).map_err(failure)?;
+    Ok((claimed, head.newest.unwrap_or(claim.point).point))
+}
+
+fn not_at_that_time(failure: Failure) -> Failure {
+    let remedy =
+        format!("give a time after it was declared and before it was deleted; at that point {}", failure.remedy);
+    Failure { remedy, ..failure }
+}
+
+fn wanted<'a>(meta: &'a MetaMachine, scope: &Scope<'_>, source: &str) -> Result<Vec<Wanted<'a>>, Failure> {
+    let all = || meta.vhost(scope.vhost).into_iter().flat_map(|vhost| &vhost.queues);
+    let mut wanted = Vec::new();
+    for (_, id) in all().filter(|(name, _)| scope.queue.is_none_or(|(asked, _)| asked == *name)) {
+        let Some(info) = meta.queue(*id).filter(|_| !meta.is_stream(*id)) else { continue };
+        match info.placement {
+            Placement::Replicated { group } => {
+                refuse_incomplete(meta, info)?;
+                wanted.push(Wanted { id: *id, info, group });
+            }
+            Placement::Transient { .. } if scope.queue.is_some() => {
+                let problem = format!("queue '{}' in vhost '{}' was exclusive or not durable", info.name, info.vhost);
+                return Err(Failure::new(
+                    ExitKind::Data,
+                    problem,
+                    "nothing: an archive has only the messages of durable queues",
+                ));
+            }
+            Placement::Transient { .. } => {}
+        }
+    }
+    let Some((name, _)) = scope.queue.filter(|_| wanted.is_empty()) else { return Ok(wanted) };
+    if meta.is_super_stream(scope.vhost, name) {
+        return Err(topic_refusal(name, scope.vhost));
+    }
+    let others = named(all().map(|(name, _)| format!("'{name}'")).collect());
+    let others = if others.count == 0 { "no queue".into() } else { queues_text(&others) };
+    let problem = format!("{source} has no queue '{name}' in vhost '{}'", scope.vhost);
+    Err(not_at_that_time(Failure::new(ExitKind::Data, problem, format!("the vhost has {others}"))))
+}
+
+type Messages = OpenQueue<JournalReader<RealFileSystem>>;
+
+/// Reads the queues into the work directory. With `claimed`, they keep only the messages that came after that point.
+fn read<'a>(
+    archive: &Archive,
+    plan: &Plan,
+    claimed: Option<&Plan>,
+    wanted: Vec<Wanted<'a>>,
+    work_dir: &WorkDir,
+) -> Result<Vec<(&'a QueueInfo, Messages)>, Failure> {
+    let has_moved = |group: &GroupId| claimed.is_none_or(|it| it.places.get(group) != plan.places.get(group));
+    let groups = wanted.iter().map(|one| one.group).filter(has_moved);
+    let (mut groups, reader) = read_groups(work_dir.journal()?, archive, plan, groups).map_err(failure)?;
+    let open = |Wanted { id, info, group }| {
+        let mut messages = OpenQueue::archived(groups.get_mut(&group), id, reader.clone());
+        // A forced recovery uses indexes again. Then all messages come, since that loses none.
+        let places = claimed.and_then(|it| it.places.get(&group)).zip(plan.places.get(&group));
+        if let Some((before, _)) = places.filter(|(before, after)| before.incarnation == after.incarnation) {
+            messages.keep_above(before.index);
+        }
+        (info, messages)
+    };
+    Ok(wanted.into_iter().map(open).collect())
+}
+
+async fn send(
+    loader: &mut Loader,
+    scope: &Scope<'_>,
+    id: &str,
+    content: Vhost,
+    meta: &MetaMachine,
+    links_of: Option<&MetaMachine>,
+    queues: Vec<(&QueueInfo, Messages)>,
+) -> Result<(), Failure> {
+    if scope.queue.is_none() {
+        loader.step(RestoreStep::BeginVhost { target: scope.target(id), content: content.clone() }).await?;
+        if let Some(meta) = links_of {
+            loader.add_links(&scope.target(id), meta, scope.vhost).await?;
+        }
+    }
+    for (info, _) in &queues {
+        let mut info = QueueInfo::clone(info);
+        info.arguments.0.retain(|(name, _)| scope.queue.is_none() || !NOT_FOR_A_COPY.contains(&name.as_str()));
+        loader.begin(&scope.target_of(&info.name, id), &info).await?;
+    }
+    for (info, messages) in queues {
+        loader.fill(&scope.target_of(&info.name, id), messages).await?;
+    }
+    match scope.queue {
+        None => loader.complete_vhost(scope.target(id), content, meta, scope.vhost).await,
+        Some(_) => Ok(()),
+    }
+}

@@ -1,0 +1,87 @@
+//! `holdfast-broker archive` and `standby`, and what `restore` does with an archive.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `options` | the options that name a store and a point |
+//! | `point` | what a restore says about its point, and when it refuses one |
+//! | `listing` | `archive list` and `archive verify`, which read only the store |
+//! | `writer` | `archive backup`, `release` and `hand-over`, which ask the cluster that writes the archive |
+//! | `demotion` | `archive check-demotion`: may a former primary drop its data? |
+//! | `standby` | `standby status`, `promote` and `cancel` |
+//! | `in_place` | `restore queue` and `restore vhost` with `--archive` |
+//! | `lost_messages` | `restore lost-messages` |
+//! | `work_dir` | where they keep what they have read |
+
+mod demotion;
+pub(crate) mod in_place;
+mod listing;
+pub(crate) mod lost_messages;
+pub(crate) mod options;
+pub(crate) mod point;
+pub mod standby;
+mod work_dir;
+mod writer;
+
+use std::fmt::Display;
+use std::io::Write;
+
+use clap::Subcommand;
+use holdfast_admin::{ArchivePoint, NamedQueues};
+use holdfast_archive::time_text;
+use holdfast_server::failure::Failure;
+
+use crate::members::small_runtime;
+
+/// The subcommands of `archive`.
+#[derive(Debug, Subcommand)]
+pub enum ArchiveCommand {
+    /// Show the point-in-time recovery window, gaps and backups, and which standby has taken over.
+    List(listing::ListArgs),
+    /// Read every object that the archive keeps, and name those that are damaged or missing.
+    Verify(listing::ListArgs),
+    /// Back up a running cluster to its archive, and wait until that completes. The backup is kept until it is
+    /// released.
+    Backup(writer::BackupArgs),
+    /// Let the retention of a running cluster remove a backup from its archive.
+    Release(writer::ReleaseArgs),
+    /// Make a running cluster close its clients and store a last point, so that a standby takes over without a loss.
+    HandOver(writer::HandOverArgs),
+    /// Check that a former primary can drop its data and follow its successor. It only reads the two archives.
+    CheckDemotion(demotion::CheckArgs),
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// See [`holdfast_server::failure::ExitKind`].
+pub fn archive(command: &ArchiveCommand) -> Result<(), Failure> {
+    match command {
+        ArchiveCommand::List(args) => listing::list(args),
+        ArchiveCommand::Verify(args) => listing::verify(args),
+        ArchiveCommand::Backup(args) => small_runtime()?.block_on(writer::backup(args)),
+        ArchiveCommand::Release(args) => small_runtime()?.block_on(writer::release(args)),
+        ArchiveCommand::CheckDemotion(args) => demotion::check(args),
+        ArchiveCommand::HandOver(args) => small_runtime()?.block_on(writer::hand_over(args)),
+    }
+}
+
+/// Prints lines. It is no error if their reader has ended, as `head` does.
+fn print(lines: impl IntoIterator<Item = impl Display>) {
+    let _ = lines.into_iter().try_for_each(|line| writeln!(std::io::stdout(), "{line:#}"));
+}
+
+/// A point with its time, as `--time` and `--point` take them.
+pub(crate) fn point_text(point: u64, time_ms: u64) -> String {
+    format!("{} (point {point})", time_text(time_ms))
+}
+
+fn reported_point_text(point: Option<ArchivePoint>) -> String {
+    point.map_or("no point".into(), |it| point_text(it.point, it.time_ms))
+}
+
+pub(crate) fn queues_text(queues: &NamedQueues) -> String {
+    match queues.count.saturating_sub(queues.names.len() as u64) {
+        0 => queues.names.join(", "),
+        more => format!("{} and {more} more", queues.names.join(", ")),
+    }
+}

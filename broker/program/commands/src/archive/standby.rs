@@ -1,0 +1,206 @@
+//! `holdfast-broker standby status|promote|cancel`: they ask the member that follows an archive.
+
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use holdfast_admin::{
+    ApplySourceRequest, Bootstrap, Credentials, ExpectedMember, Promotion, SourceOrder, SourceProgress, SourceStage,
+    SourceTrouble, Until, calls,
+};
+use holdfast_archive::time_text;
+use holdfast_queue::meta;
+use holdfast_server::failure::{ExitKind, Failure};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use super::{print, queues_text, reported_point_text};
+use crate::backup::push::AccessArgs;
+use crate::backup::restore::{Format, parse_member};
+use crate::members::{Members, small_runtime};
+
+/// A promoted member answers only for a moment before its process ends.
+const LOOK_EVERY: Duration = Duration::from_millis(100);
+
+/// The subcommands of `standby`.
+#[derive(Debug, Subcommand)]
+pub enum StandbyCommand {
+    /// Show which point of the archive a standby has reached, and what blocks it.
+    Status(StatusArgs),
+    /// Make a standby the primary permanently. Without a failover it waits for `archive hand-over` at the primary, and
+    /// loses nothing.
+    Promote(PromoteArgs),
+    /// Cancel a pending promotion, such as one that waits for a hand-over. The standby keeps following.
+    Cancel(StatusArgs),
+}
+
+/// How to reach the standby.
+#[derive(Debug, Args)]
+struct StandbyArgs {
+    /// The admin API of the member that follows the archive.
+    #[arg(long, value_name = "https://HOST:PORT")]
+    to: String,
+    #[command(flatten)]
+    access: AccessArgs,
+    /// The output format.
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    output: Format,
+}
+
+/// `standby status` and `standby cancel`.
+#[derive(Debug, Args)]
+pub struct StatusArgs {
+    #[command(flatten)]
+    standby: StandbyArgs,
+}
+
+/// `standby promote`.
+#[derive(Debug, Args)]
+pub struct PromoteArgs {
+    /// Do not wait for the primary: continue from the last archived point. The last seconds are lost, and the primary
+    /// rejects clients once it reaches the bucket.
+    #[arg(long)]
+    failover: bool,
+    /// As --failover, if the bucket cannot be reached either: continue from what the standby has. Until the bucket is
+    /// back, nothing stops the former primary from serving.
+    #[arg(long, conflicts_with = "failover")]
+    forced_failover: bool,
+    /// Accept a failover to a point at which queues are behind.
+    #[arg(long)]
+    allow_partial: bool,
+    /// The id of the new cluster: a unique string, and `clusterId` if its configuration has one.
+    #[arg(long, value_name = "ID")]
+    cluster_id: String,
+    /// Each member of the new cluster with its peer address, the standby too. The others have empty directories.
+    #[arg(long = "member", value_name = "NAME=HOST:PORT[,ZONE]", value_parser = parse_member, required = true)]
+    members: Vec<meta::ExpectedMember>,
+    #[command(flatten)]
+    standby: StandbyArgs,
+}
+
+/// Runs the command.
+///
+/// # Errors
+/// See [`ExitKind`].
+pub fn standby(command: &StandbyCommand) -> Result<(), Failure> {
+    let standby = match command {
+        StandbyCommand::Status(args) | StandbyCommand::Cancel(args) => &args.standby,
+        StandbyCommand::Promote(args) => &args.standby,
+    };
+    let mut member = Members::new(std::slice::from_ref(&standby.to), &standby.access)?;
+    let progress = small_runtime()?.block_on(async {
+        let progress = member.ask(|| calls::GetSource {}).await?;
+        let follows = progress.order.as_ref().is_some_and(|order| order.until == Until::Promoted);
+        if !follows && progress.promotion.is_none() {
+            let remedy = "give the member with `source.standby: true` in its configuration and an empty directory";
+            return Err(Failure::new(ExitKind::Config, format!("{} is no standby", standby.to), remedy));
+        }
+        match command {
+            StandbyCommand::Status(_) => Ok(progress),
+            StandbyCommand::Promote(args) => promote(args, &mut member).await,
+            StandbyCommand::Cancel(_) => match cancel(&mut member).await? {
+                progress if progress.stage != SourceStage::Done => Ok(progress),
+                _ => Err(Failure::new(ExitKind::Config, "the standby is promoted", "nothing: that cannot be undone")),
+            },
+        }
+    })?;
+    match standby.output {
+        Format::Json => print([json!(progress)]),
+        Format::Text => print(in_words(&progress)),
+    }
+    Ok(())
+}
+
+async fn promote(args: &PromoteArgs, member: &mut Members) -> Result<SourceProgress, Failure> {
+    let body = request(args);
+    let mut progress = member.ask(|| calls::ApplySource { body: body.clone() }).await?;
+    let (mut since, mut bytes_read) = (Instant::now(), progress.bytes_read);
+    while progress.stage != SourceStage::Done {
+        let why = progress.message.clone().unwrap_or("it is founding the cluster".into());
+        let refused = |remedy| Failure::new(ExitKind::Data, format!("the standby is not promoted: {why}"), remedy);
+        if progress.trouble == Some(SourceTrouble::NeedsAllowPartial) {
+            cancel(member).await?;
+            return Err(refused("add --allow-partial to accept that"));
+        }
+        if progress.stage != SourceStage::Founding {
+            return Err(refused("see `standby status`"));
+        }
+        if progress.trouble.is_some() {
+            member.attempts.failed(&why);
+        } else if progress.bytes_read != bytes_read {
+            (since, bytes_read) = (Instant::now(), progress.bytes_read);
+        }
+        if since.elapsed() >= member.attempts.patience {
+            let remedy = "it keeps trying until `standby cancel`; run the command again to wait longer";
+            return Err(Failure::new(ExitKind::Temporary, format!("the standby is not promoted yet: {why}"), remedy));
+        }
+        sleep(LOOK_EVERY).await;
+        progress = member.ask(|| calls::GetSource {}).await?;
+    }
+    Ok(progress)
+}
+
+async fn cancel(member: &mut Members) -> Result<SourceProgress, Failure> {
+    let body = SourceOrder { until: Until::Promoted, allow_partial: false, cancel_promotion: true };
+    member.ask(|| calls::ReadSource { body: body.clone() }).await
+}
+
+fn request(args: &PromoteArgs) -> ApplySourceRequest {
+    let member = |it: &meta::ExpectedMember| ExpectedMember {
+        name: it.name.clone(),
+        address: it.address.clone(),
+        zone: Some(it.zone.clone()).filter(|zone| !zone.is_empty()),
+    };
+    let promotion = match (args.failover, args.forced_failover) {
+        (true, _) => Promotion::Failover,
+        (_, true) => Promotion::ForcedFailover,
+        _ => Promotion::Switchover,
+    };
+    // Without a user and a number of replicas, both stay as the archive has them.
+    let bootstrap = Bootstrap {
+        cluster_id: args.cluster_id.clone(),
+        members: args.members.iter().map(member).collect(),
+        user: Credentials { name: String::new(), password: String::new() },
+        default_replication_factor: 0,
+        default_min_in_sync_replicas: 0,
+    };
+    let (name, allow_partial) = (args.cluster_id.clone(), args.allow_partial);
+    ApplySourceRequest { bootstrap, promotion: Some(promotion), name, allow_partial }
+}
+
+fn in_words(progress: &SourceProgress) -> Vec<String> {
+    let point = reported_point_text(progress.point);
+    let source = progress.source_cluster_id.as_deref().unwrap_or("the archive");
+    let mut lines = match progress.stage {
+        SourceStage::Done => {
+            let (cluster, at) =
+                (progress.cluster_id.as_deref().unwrap_or_default(), progress.founded_at_ms.map(time_text));
+            let lost = match progress.promotion {
+                Some(Promotion::Switchover) => "nothing durable was lost",
+                _ => "what came later is lost here; `restore lost-messages` brings it once it is archived",
+            };
+            vec![
+                format!("promoted to cluster {cluster} at {}, from {point} of {source}", at.unwrap_or_default()),
+                lost.into(),
+            ]
+        }
+        _ if progress.point.is_none() => vec![format!("reading {source}: {} bytes so far", progress.bytes_read)],
+        stage => {
+            let doing = if stage == SourceStage::Founding { "being promoted to succeed" } else { "following" };
+            vec![format!("{doing} {source}: it has {point}, {:.1} s old", progress.lag_ms as f64 / 1000.0)]
+        }
+    };
+    if progress.point.is_some() {
+        lines.push(format!("{} queues with {} messages at that point", progress.queues, progress.messages));
+    }
+    if progress.queues_behind.count > 0 {
+        lines.push(format!("behind: {}", queues_text(&progress.queues_behind)));
+    }
+    if progress.handed_over && progress.stage == SourceStage::Following {
+        lines.push("the primary has handed over: `standby promote` loses nothing".into());
+    }
+    if progress.unfenced {
+        lines.push("the store lacks the claim, so the former primary may still serve".into());
+    }
+    lines.extend(progress.message.clone());
+    lines
+}

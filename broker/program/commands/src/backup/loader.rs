@@ -1,0 +1,210 @@
+//! Sends the steps of a restore in place to the running cluster.
+
+use std::time::Duration;
+
+use holdfast_admin::{Encoded, StepDone, calls};
+use holdfast_journal::EntryReader;
+use holdfast_queue::in_place::{RestoreStep, RestoreTarget};
+use holdfast_queue::meta::{Limits, MetaMachine, QueueInfo, Vhost};
+use holdfast_recovery::restore::OpenQueue;
+use holdfast_server::failure::{ExitKind, Failure};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+use crate::members::{ClusterArgs, Members, NotFound, RETRY_EVERY, Trouble};
+
+/// Approximate size of the messages in one step.
+pub const STEP_BYTES: usize = 256 << 10;
+/// The id of no restore: an argument of a command cannot contain this character.
+const ID_OF_NONE: &str = "\0";
+/// How often the progress is printed.
+const TELL_EVERY: Duration = Duration::from_secs(2);
+/// How often members are asked for the id of a restore that the cluster is known to have.
+const ID_ATTEMPTS: usize = 10;
+
+pub struct Loader {
+    members: Members,
+    began: Instant,
+    told: Option<Instant>,
+    /// What this command has restored.
+    queues: u64,
+    pub messages: u64,
+}
+
+fn call(step: &RestoreStep) -> calls::RestoreInPlace {
+    calls::RestoreInPlace { body: Encoded(step.to_bytes()) }
+}
+
+/// Refuses a queue that a restore in place had not completed in these metadata.
+pub fn refuse_incomplete(meta: &MetaMachine, queue: &QueueInfo) -> Result<(), Failure> {
+    let in_part = |name: &str| meta.restoring(&queue.vhost, name).is_some_and(|mark| !mark.complete);
+    if in_part(&queue.name) || in_part("") {
+        let what = format!("queue '{}' in vhost '{}'", queue.name, queue.vhost);
+        let problem = format!("{what} was itself being restored at the cut, and is there in part");
+        return Err(Failure::new(ExitKind::Data, problem, "use another backup, or restore other queues"));
+    }
+    Ok(())
+}
+
+impl Loader {
+    pub fn new(args: &ClusterArgs) -> Result<Self, Failure> {
+        Ok(Self { members: args.members()?, began: Instant::now(), told: None, queues: 0, messages: 0 })
+    }
+
+    /// Sends a step until it is answered.
+    pub async fn step(&mut self, step: RestoreStep) -> Result<(), Failure> {
+        self.members.ask(|| call(&step)).await.map(drop)
+    }
+
+    /// The same for a step whose target another command may still have to create.
+    async fn later_step(&mut self, step: RestoreStep) -> Result<StepDone, Failure> {
+        self.members.answer(|| call(&step), NotFound::Passes).await?
+    }
+
+    /// Creates a queue. Clients cannot use it yet.
+    pub async fn begin(&mut self, target: &RestoreTarget, queue: &QueueInfo) -> Result<(), Failure> {
+        let (target, arguments) = (target.clone(), queue.arguments.clone());
+        self.step(RestoreStep::BeginQueue { target, auto_delete: queue.auto_delete, arguments }).await
+    }
+
+    /// Adds the shovels, upstreams and sets that `vhost` has in these metadata to the virtual host that is restored.
+    pub async fn add_links(&mut self, target: &RestoreTarget, meta: &MetaMachine, vhost: &str) -> Result<(), Failure> {
+        for (_, component, name, parameter) in meta.link_parameters().filter(|(of, ..)| *of == vhost) {
+            let (target, name, parameter) = (target.clone(), name.to_owned(), parameter.clone());
+            self.step(RestoreStep::Link { target, component, name, parameter }).await?;
+        }
+        Ok(())
+    }
+
+    /// Opens a virtual host for clients, after adding its restrictions: a user without topic permissions may use all topics.
+    /// Its limits come after its queues, which may be more than they allow.
+    pub async fn complete_vhost(
+        &mut self,
+        target: RestoreTarget,
+        content: Vhost,
+        meta: &MetaMachine,
+        vhost: &str,
+    ) -> Result<(), Failure> {
+        for permission in meta.topic_permissions().filter(|it| it.vhost == vhost) {
+            self.step(RestoreStep::TopicPermission { target: target.clone(), permission }).await?;
+        }
+        let limits = meta.vhost_limits(vhost);
+        if limits != Limits::default() {
+            self.step(RestoreStep::Limits { target: target.clone(), limits }).await?;
+        }
+        self.step(RestoreStep::CompleteVhost { target, content }).await
+    }
+
+    /// Sends the messages that the queue lacks, and completes it.
+    pub async fn fill<R: EntryReader>(
+        &mut self,
+        target: &RestoreTarget,
+        mut queue: OpenQueue<R>,
+    ) -> Result<(), Failure> {
+        let total = queue.len();
+        let mut last = Instant::now();
+        let unreadable = |error: holdfast_recovery::restore::RestoreError| {
+            Failure::new(ExitKind::Data, error.to_string(), "use another copy or disk; what was sent is whole")
+        };
+        self.told = None;
+        'asked: loop {
+            let answer = self.later_step(RestoreStep::Progress { target: target.clone() }).await?;
+            let mut there = answer.messages.unwrap_or_default();
+            while answer.complete != Some(true) && there < total {
+                let messages = queue.read(there, STEP_BYTES).map_err(unreadable)?;
+                let step = RestoreStep::Messages { target: target.clone(), first: there, messages };
+                match self.members.once(call(&step), NotFound::Passes).await {
+                    Ok(answer) if answer.complete == Some(true) => break,
+                    Ok(answer) => there = answer.messages.unwrap_or_default(),
+                    Err(Trouble::Refused(failure)) => return Err(failure),
+                    Err(Trouble::Passing(why)) if last.elapsed() >= self.members.attempts.patience => {
+                        return Err(self.members.out_of_patience(&why));
+                    }
+                    // Before the next attempt, another member is asked how much was stored.
+                    Err(Trouble::Passing(why)) => {
+                        self.members.attempts.failed(&why);
+                        sleep(RETRY_EVERY).await;
+                        continue 'asked;
+                    }
+                }
+                last = Instant::now();
+                self.tell(target, there, total);
+            }
+            if answer.complete != Some(true) {
+                self.later_step(RestoreStep::CompleteQueue { target: target.clone(), messages: total }).await?;
+            }
+            self.queues += 1;
+            self.messages += total;
+            return Ok(());
+        }
+    }
+
+    /// Waits until another command has completed the queue.
+    pub async fn wait_for(&mut self, target: &RestoreTarget) -> Result<(), Failure> {
+        let (mut last, mut seen) = (Instant::now(), None);
+        loop {
+            let answer = self.later_step(RestoreStep::Progress { target: target.clone() }).await?;
+            if answer.complete == Some(true) {
+                return Ok(());
+            }
+            let there = answer.messages;
+            if seen != there {
+                (last, seen) = (Instant::now(), there);
+            }
+            if last.elapsed() >= self.members.attempts.patience {
+                let why = format!("queue '{}' does not get on, which another loader brings", target.name);
+                return Err(self.members.out_of_patience(&why));
+            }
+            sleep(RETRY_EVERY).await;
+        }
+    }
+
+    fn tell(&mut self, target: &RestoreTarget, there: u64, total: u64) {
+        if self.told.is_none_or(|at| at.elapsed() >= TELL_EVERY) {
+            println!("queue '{}' in vhost '{}': {there} of {total} messages", target.name, target.vhost);
+            self.told = Some(Instant::now());
+        }
+    }
+
+    /// What was restored: as JSON, and in words. `source` describes the backup.
+    pub fn result(&self, backup: &str, source: &str) -> (Value, String) {
+        let (queues, messages, seconds) = (self.queues, self.messages, self.began.elapsed().as_secs_f64());
+        (
+            json!({ "backup": backup, "queues": queues, "messages": messages, "seconds": seconds }),
+            format!("{queues} queues with {messages} messages of {source} are there, after {seconds:.1} s"),
+        )
+    }
+
+    /// Whether any restore has created the target.
+    pub async fn is_restored(&mut self, target: &RestoreTarget) -> Result<bool, Failure> {
+        // If so, the cluster refuses this step, which otherwise does nothing. A majority decides on the step. A question
+        // about the progress would be answered by a single member, which might not know of the restore yet.
+        let step = RestoreStep::Abandon { target: RestoreTarget { id: ID_OF_NONE.into(), ..target.clone() } };
+        Ok(self.members.answer(|| call(&step), NotFound::IsFinal).await?.is_err())
+    }
+
+    /// The id of the restore that has created the target. `None` if no member tells it, as older ones do not.
+    pub async fn id_of(
+        &mut self,
+        RestoreTarget { vhost, name, .. }: &RestoreTarget,
+    ) -> Result<Option<String>, Failure> {
+        for _ in 0..ID_ATTEMPTS {
+            let of_queue = || calls::GetQueueRestore { vhost: vhost.clone(), name: name.clone() };
+            let of_vhost = || calls::GetVhostRestore { vhost: vhost.clone() };
+            let answer = match name.is_empty() {
+                true => self.members.answer(of_vhost, NotFound::IsFinal).await?,
+                false => self.members.answer(of_queue, NotFound::IsFinal).await?,
+            };
+            if let Ok(found) = answer {
+                return Ok(Some(found.id));
+            }
+            sleep(RETRY_EVERY).await;
+        }
+        Ok(None)
+    }
+
+    /// Deletes what an incomplete restore has left.
+    pub async fn abandon(&mut self, target: RestoreTarget) -> Result<(), Failure> {
+        self.step(RestoreStep::Abandon { target }).await
+    }
+}

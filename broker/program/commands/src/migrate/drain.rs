@@ -1,0 +1,387 @@
+//! Gives the queues their turns, a few at a time, until the old cluster has nothing left that can be moved.
+
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use holdfast_server::failure::{ExitKind, Failure};
+use tokio::sync::watch;
+
+use super::cluster::Cluster;
+use super::counts::{Counts, Row};
+use super::findings::{Obstacle, Source};
+use super::guards::{Hold, hold, needs_slow_figures};
+use super::names::{counted, grouped};
+use super::progress::{Progress, Totals};
+use super::queues::{COUNTED, Queue, by_name};
+use super::shovels::{EXCHANGES, LEFT_RUNNING, SHOVELS, Shovels, place_of};
+use super::survey::add_statistics;
+use super::turn::{Link, Pace, Turn, Verdict};
+
+const STEP: Duration = Duration::from_millis(250);
+/// All queues are counted at most this often, and for at most a fifth of the time.
+const COUNT_EVERY: Duration = Duration::from_secs(1);
+/// RabbitMQ's count of a quorum queue is up to five seconds old. A shovel that is deleted stops within that time, too.
+const SETTLE: Duration = Duration::from_secs(6);
+/// Dead letters may arrive in a queue after its turn. One that needs more turns than these has publishers.
+const MOST_TURNS: u32 = 3;
+/// When this many shovels of a virtual host have been down for the same cause, its other queues are not tried.
+const ALIKE: usize = 3;
+
+struct Move {
+    source: Source,
+    /// What the queue had until its first turn.
+    before: u64,
+    moved: u64,
+    /// Whether its shovel has run for a time that this run did not see.
+    has_moved_more: bool,
+    turn: Option<Turn>,
+    turns: u32,
+    /// No turn begins before this.
+    rests_until: Instant,
+    /// Since when a guard holds it back.
+    held_since: Option<Instant>,
+    /// Why it does not move.
+    cause: Option<String>,
+    is_given_up: bool,
+}
+
+impl Move {
+    fn new(source: Source, now: Instant) -> Self {
+        let before = source.queue.messages();
+        Self {
+            source,
+            before,
+            moved: 0,
+            has_moved_more: false,
+            turn: None,
+            turns: 0,
+            rests_until: now,
+            held_since: None,
+            cause: None,
+            is_given_up: false,
+        }
+    }
+
+    fn is_drained(&self) -> bool {
+        self.source.obstacle.is_none()
+    }
+
+    fn wants_turn(&self, pace: Pace) -> bool {
+        let may = self.is_drained() && !self.is_given_up && (pace.follows || self.turns < MOST_TURNS);
+        may && self.turn.is_none() && self.source.queue.ready() > 0
+    }
+
+    fn set_cause(&mut self, cause: Option<String>, progress: &mut Progress) {
+        // The counts in the cause of a full queue change all the time.
+        let is_new = self.cause.is_none() || self.cause != cause && self.held_since.is_none();
+        if let Some(cause) = cause.as_ref().filter(|_| is_new) {
+            progress.tell(&format!("{}: {cause}", self.source.name));
+        }
+        self.cause = cause;
+    }
+
+    /// With `--follow` the queue is tried again later.
+    fn give_up(&mut self, cause: String, pace: Pace, progress: &mut Progress) {
+        self.set_cause(Some(cause), progress);
+        self.rests_until = Instant::now() + pace.patience;
+        self.is_given_up = !pace.follows;
+    }
+}
+
+pub struct Drain<'a> {
+    old: &'a Cluster,
+    shovels: Shovels<'a>,
+    pace: Pace,
+    moves: Vec<Move>,
+    progress: Progress,
+    /// When the last count of all queues began, and when the next is due.
+    counted_at: Instant,
+    count_at: Instant,
+    /// When a shovel was last seen.
+    busy_at: Instant,
+    /// From then on, RabbitMQ's slow figures include all that was published before this run.
+    figures_at: Instant,
+}
+
+impl<'a> Drain<'a> {
+    pub fn new(old: &'a Cluster, shovels: Shovels<'a>, sources: Vec<Source>, pace: Pace) -> Self {
+        let now = Instant::now();
+        let moves = sources.into_iter().map(|source| Move::new(source, now)).collect();
+        Self {
+            old,
+            shovels,
+            pace,
+            moves,
+            progress: Progress::new(),
+            counted_at: now,
+            count_at: now,
+            busy_at: now,
+            figures_at: now + SETTLE,
+        }
+    }
+
+    /// Drains until all is done or `stop` is true, and removes its shovels.
+    pub async fn run(mut self, stop: watch::Receiver<bool>) -> Result<Counts, Failure> {
+        let drained = self.drain(&stop).await;
+        let was_stopped = *stop.borrow();
+        if was_stopped {
+            self.progress.tell("Stopping the shovels");
+        }
+        self.progress.clear();
+        let cleaned = self.clean_up().await;
+        let cleaned =
+            cleaned.map_err(|failure| Failure { problem: format!("{}. {LEFT_RUNNING}", failure.problem), ..failure });
+        match (drained, cleaned) {
+            (_, Err(failure)) | (Err(failure), _) => Err(failure),
+            _ => self.counts(was_stopped).await,
+        }
+    }
+
+    async fn drain(&mut self, stop: &watch::Receiver<bool>) -> Result<(), Failure> {
+        self.count_all(false).await?;
+        self.take_over().await?;
+        if self.pace.follows {
+            self.progress.tell("Draining until Ctrl-C");
+        }
+        let mut failing_since = None;
+        while !*stop.borrow() && !self.is_done() {
+            match self.step().await {
+                Ok(()) => failing_since = None,
+                // A member may restart meanwhile.
+                Err(failure) if failure.kind != ExitKind::Config => {
+                    if failing_since.is_none() {
+                        self.progress.tell(&format!("{}; trying again", failure.problem));
+                    }
+                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= self.pace.patience {
+                        return Err(failure);
+                    }
+                }
+                Err(failure) => return Err(failure),
+            }
+            self.show();
+            tokio::time::sleep(STEP).await;
+        }
+        Ok(())
+    }
+
+    /// Goes on with the shovels of a run that was killed.
+    async fn take_over(&mut self) -> Result<(), Failure> {
+        let mut left = self.shovels.links().await?;
+        for it in self.moves.iter_mut().filter(|it| it.source.obstacle.is_none()) {
+            let place = place_of(&it.source.name);
+            // The address or the password may have changed.
+            if left.contains_key(&place) && self.shovels.start(&it.source).await?.is_none() {
+                it.turn = left.remove(&place).map(|link| Turn::new(it.source.queue.messages(), link, Instant::now()));
+                (it.turns, it.has_moved_more) = (1, true);
+                self.progress.tell(&format!("{}: taking over the shovel of an earlier run", it.source.name));
+            }
+        }
+        for place in left.keys() {
+            self.shovels.remove(SHOVELS, place).await?;
+        }
+        Ok(())
+    }
+
+    fn running(&self) -> usize {
+        self.moves.iter().filter(|it| it.turn.is_some()).count()
+    }
+
+    fn is_done(&self) -> bool {
+        let is_settled = self.counted_at >= self.busy_at + SETTLE;
+        !self.pace.follows && is_settled && self.running() == 0 && !self.moves.iter().any(|it| it.wants_turn(self.pace))
+    }
+
+    async fn step(&mut self) -> Result<(), Failure> {
+        if self.running() > 0 {
+            self.watch_turns().await?;
+            self.busy_at = Instant::now();
+        }
+        if Instant::now() >= self.count_at {
+            self.count_all(false).await?;
+        }
+        // Those that have waited longest come first.
+        let pace = self.pace;
+        let is_due = |it: &Move| it.wants_turn(pace) && it.rests_until <= self.counted_at;
+        let mut due: Vec<usize> = (0..self.moves.len()).filter(|at| is_due(&self.moves[*at])).collect();
+        due.sort_by_key(|at| self.moves[*at].rests_until);
+        for at in due.into_iter().take(pace.at_once.saturating_sub(self.running())) {
+            self.begin_turn(at).await?;
+        }
+        Ok(())
+    }
+
+    async fn count_all(&mut self, with_streams: bool) -> Result<(), Failure> {
+        let began = Instant::now();
+        let mut queues = by_name(&self.old.get_all(&format!("queues?{COUNTED}")).await?);
+        if with_streams && queues.values().any(|queue| queue.kind() == "stream") {
+            add_statistics(self.old, &mut queues).await?;
+        }
+        for it in &mut self.moves {
+            it.source.queue = queues.remove(&it.source.name).unwrap_or_else(Queue::deleted);
+            if it.turns == 0 {
+                it.before = it.source.queue.messages();
+            }
+        }
+        for (name, queue) in queues.into_iter().filter(|(name, _)| self.shovels.vhosts.contains(&name.vhost)) {
+            // Clients' own queues come and go.
+            if Obstacle::of(&queue).is_none() && queue.messages() > 0 {
+                let mut it =
+                    Move::new(Source { name, queue, obstacle: Some(Obstacle::New), has_own_keys: false }, began);
+                it.set_cause(Some(Obstacle::New.explanation().to_owned()), &mut self.progress);
+                self.moves.push(it);
+            }
+        }
+        (self.counted_at, self.count_at) = (began, began + COUNT_EVERY.max(began.elapsed() * 5));
+        Ok(())
+    }
+
+    async fn begin_turn(&mut self, at: usize) -> Result<(), Failure> {
+        let (pace, it) = (self.pace, &mut self.moves[at]);
+        let Some(new) = self.shovels.cluster.find(&it.source.name.path()).await?.map(Queue) else {
+            it.give_up("Holdfast has no such queue".to_owned(), pace, &mut self.progress);
+            return Ok(());
+        };
+        let old = it.source.queue.clone();
+        if needs_slow_figures(&old, &new) && self.counted_at < self.figures_at {
+            it.rests_until = self.figures_at;
+            return Ok(());
+        }
+        let statistics = match new.limit("max-length-bytes") {
+            Some(_) => Queue(self.old.find(&it.source.name.path()).await?.unwrap_or_default()),
+            None => old.clone(),
+        };
+        let now = Instant::now();
+        if let Some(hold) = hold(&old, &statistics, &new, pace.accepts_loss) {
+            let is_hopeless = matches!(hold, Hold::NeedsConsumer(_)) && new.count("consumers") == Some(0)
+                || it.held_since.is_some_and(|since| now - since >= pace.patience);
+            let (Hold::NeedsConsumer(cause) | Hold::Unknown(cause)) = hold;
+            it.set_cause(Some(cause), &mut self.progress);
+            it.held_since.get_or_insert(now);
+            (it.rests_until, it.is_given_up) = (now + COUNT_EVERY, is_hopeless && !pace.follows);
+            return Ok(());
+        }
+        (it.held_since, it.cause) = (None, None);
+        match self.shovels.start(&it.source).await? {
+            Some(reason) => it.give_up(format!("Holdfast refuses its shovel: {reason}"), pace, &mut self.progress),
+            None => (it.turn, it.turns) = (Some(Turn::new(old.ready(), Link::default(), now)), it.turns + 1),
+        }
+        self.busy_at = now;
+        Ok(())
+    }
+
+    async fn watch_turns(&mut self) -> Result<(), Failure> {
+        let running: Vec<usize> = (0..self.moves.len()).filter(|at| self.moves[*at].turn.is_some()).collect();
+        // The queues are asked first: what has left them by then is pending or forwarded in the links' answer.
+        let paths: Vec<String> =
+            running.iter().map(|at| format!("{}?{COUNTED}", self.moves[*at].source.name.path())).collect();
+        let queues = join_all(paths.iter().map(|path| self.old.find(path))).await;
+        let mut links = self.shovels.links().await?;
+        links.values().try_for_each(|link| self.shovels.check_peer(link))?;
+        let (pace, now) = (self.pace, Instant::now());
+        let mut waiting = self.moves.iter().filter(|it| it.wants_turn(pace) && it.rests_until <= now).count();
+        waiting = waiting.saturating_sub(pace.at_once.saturating_sub(running.len()));
+        for (at, queue) in running.into_iter().zip(queues) {
+            let it = &mut self.moves[at];
+            if let Ok(Some(queue)) = queue {
+                it.source.queue = Queue(queue);
+            }
+            let Some(turn) = &mut it.turn else { continue };
+            it.moved += turn.observe(links.remove(&place_of(&it.source.name)).unwrap_or_default(), now);
+            let verdict = turn.verdict(it.source.queue.count("messages_ready"), pace.patience, now);
+            let (cause, holds_messages) = (turn.link.cause(), turn.link.pending > 0);
+            it.set_cause(cause, &mut self.progress);
+            let ends = match &verdict {
+                Verdict::Moves => false,
+                _ if !pace.follows => true,
+                // Each time that messages are given back counts against their delivery limit.
+                Verdict::Stuck(_) => !holds_messages,
+                Verdict::Empty | Verdict::Overtaken => waiting > 0,
+            };
+            if ends {
+                waiting = waiting.saturating_sub(1);
+                self.end_turn(at, verdict).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn end_turn(&mut self, at: usize, verdict: Verdict) -> Result<(), Failure> {
+        let (pace, it) = (self.pace, &mut self.moves[at]);
+        self.shovels.remove(SHOVELS, &place_of(&it.source.name)).await?;
+        let Some(turn) = it.turn.take() else { return Ok(()) };
+        it.has_moved_more |= verdict == Verdict::Overtaken;
+        let Verdict::Stuck(cause) = verdict else {
+            // With `--follow`, turns end all the time. A stale count can give an empty queue another turn.
+            if !pace.follows && turn.moved > 0 {
+                self.progress.tell(&format!("{}: {} moved", it.source.name, counted(turn.moved, "message")));
+            }
+            let lag = if it.source.queue.kind() == "classic" { Duration::ZERO } else { SETTLE };
+            (it.cause, it.rests_until) = (None, Instant::now() + lag);
+            return Ok(());
+        };
+        it.give_up(cause.clone(), pace, &mut self.progress);
+        let vhost = it.source.name.vhost.clone();
+        let alike = self.moves.iter().filter(|it| it.is_given_up && it.cause.as_ref() == Some(&cause)).count();
+        if turn.link.state == "down" && alike >= ALIKE {
+            for other in self.moves.iter_mut().filter(|it| it.wants_turn(pace) && it.source.name.vhost == vhost) {
+                (other.cause, other.is_given_up) = (Some(cause.clone()), true);
+            }
+        }
+        Ok(())
+    }
+
+    fn show(&mut self) {
+        let drained = || self.moves.iter().filter(|it| it.is_drained());
+        let totals = Totals {
+            moved: drained().map(|it| it.moved).sum(),
+            left: drained().map(|it| it.source.queue.messages()).sum(),
+            queues: drained().count(),
+            empty: drained().filter(|it| it.source.queue.count("messages") == Some(0)).count(),
+        };
+        let line = |it: &Move| {
+            let (turn, name) = (it.turn.as_ref()?, &it.source.name);
+            let cause = it.cause.as_ref().map(|cause| format!(", {cause}")).unwrap_or_default();
+            Some(format!("{name}: {} moved, {} left{cause}", grouped(turn.moved), grouped(it.source.queue.messages())))
+        };
+        self.progress.show(&totals, self.moves.iter().filter_map(line).collect());
+    }
+
+    /// Removes the shovels, and their exchanges once they have stopped.
+    async fn clean_up(&mut self) -> Result<(), Failure> {
+        for place in self.shovels.present(SHOVELS).await? {
+            self.shovels.remove(SHOVELS, &place).await?;
+            self.busy_at = Instant::now();
+        }
+        tokio::time::sleep_until((self.busy_at + SETTLE).into()).await;
+        for place in self.shovels.present(EXCHANGES).await? {
+            self.shovels.remove(EXCHANGES, &place).await?;
+        }
+        Ok(())
+    }
+
+    async fn counts(mut self, was_stopped: bool) -> Result<Counts, Failure> {
+        self.count_all(true).await?;
+        let new = by_name(&self.shovels.cluster.get_all("queues?columns=vhost,name,messages").await?);
+        let row = |it: Move| {
+            let is_cut = it.turn.is_some_and(|turn| turn.moved < turn.expected || turn.link.pending > 0);
+            let has_moved_more = it.has_moved_more || is_cut;
+            let Source { name, queue, obstacle, .. } = it.source;
+            let cause = match (obstacle, it.cause) {
+                (Some(obstacle), _) => obstacle.explanation().to_owned(),
+                (None, Some(cause)) => cause,
+                _ if queue.count("messages").is_none() => {
+                    "RabbitMQ does not count it; check that it is running".to_owned()
+                }
+                _ if queue.ready() == 0 => {
+                    "consumers of RabbitMQ have not acknowledged them, or they are dead letters that wait".to_owned()
+                }
+                _ if was_stopped => "the command was stopped".to_owned(),
+                _ => "publishers still write to it; switch them, or use --follow".to_owned(),
+            };
+            let (left, there) = (queue.count("messages"), new.get(&name).and_then(|new| new.count("messages")));
+            let is_wanted = obstacle.is_none_or(Obstacle::can_be_removed);
+            Row { name, before: it.before, moved: it.moved, has_moved_more, left, there, cause, is_wanted }
+        };
+        Ok(Counts(self.moves.into_iter().map(row).collect()))
+    }
+}

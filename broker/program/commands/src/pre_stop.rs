@@ -1,0 +1,54 @@
+//! `holdfast-broker pre-stop`: before its pod ends, a member transfers its leaderships, and continues to accept
+//! connections until the Service does not include it any more. This has a time limit, and never prevents the pod's end.
+
+use std::time::{Duration, Instant};
+
+use holdfast_admin::{AdminClient, Drain, calls};
+use holdfast_server::config::{Config, host_and_port};
+use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::network::listen::from_here;
+use holdfast_server::security::tls::Certificates;
+
+/// When a pod is deleted, Kubernetes runs this command, and at the same time removes the pod from its Services. Until
+/// every node has noticed the removal, new connections still arrive at this member, and would fail if it had stopped.
+/// So this takes at least `serve_for`, during which the member serves clients.
+pub async fn pre_stop(config: &Config, patience: Duration, serve_for: Duration) -> Result<(), Failure> {
+    let (drained, ()) = tokio::join!(drain(config, patience), tokio::time::sleep(serve_for));
+    drained
+}
+
+/// Asks the local member to drain, until it leads nothing or `patience` is over. While it drains, the member accepts no
+/// leaderships.
+pub(crate) async fn drain(config: &Config, patience: Duration) -> Result<(), Failure> {
+    let until = Instant::now() + patience;
+    let client = local_client(config)?;
+    loop {
+        let left = until.saturating_duration_since(Instant::now());
+        if left.is_zero() {
+            return Err(unfinished("leaderships remain"));
+        }
+        let body = Drain { deadline_ms: left.as_millis() as u64 };
+        match client.ask(calls::DrainLeaders { body }, left + Duration::from_secs(1)).await {
+            Ok(answer) if answer.remaining == 0 => return Ok(()),
+            Ok(_) => {}
+            Err(error) => return Err(unfinished(&error.to_string())),
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Returns a client for the admin API of the local member. `config` is that member's configuration.
+pub(crate) fn local_client(config: &Config) -> Result<AdminClient, Failure> {
+    let off = || Failure::new(ExitKind::Config, "listeners.admin is off", "this command needs the admin listener");
+    let listens = config.listeners.admin.address().ok_or_else(off)?;
+    let (host, _) = host_and_port(&config.advertise.peer).unwrap_or_default();
+    Ok(AdminClient::at(from_here(listens), host, Certificates::load(&config.tls)?.client()?))
+}
+
+fn unfinished(why: &str) -> Failure {
+    Failure::new(
+        ExitKind::Temporary,
+        format!("not all leaderships were handed over: {why}"),
+        "nothing: the other members elect leaders when this one ends",
+    )
+}

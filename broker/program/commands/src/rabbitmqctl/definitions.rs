@@ -1,0 +1,73 @@
+//! Export and import of definitions. The file `-` is the standard output or input.
+
+use std::io::Read;
+
+use holdfast_admin::Answer;
+use holdfast_server::config::text_file;
+use http::Request;
+use serde_json::Value as Json;
+
+use super::changes::read;
+use super::{Api, Asked, Trouble};
+
+/// Carries out the command. Returns what to print.
+pub async fn carry_out(asked: &Asked, api: &Api) -> Result<String, Trouble> {
+    let file = asked.words().first().copied().unwrap_or("-");
+    if asked.command == "import_definitions" {
+        import(api, file).await?;
+    } else {
+        let text = format!("{:#}\n", api.get("definitions").await?);
+        if file == "-" {
+            return Ok(text);
+        }
+        std::fs::write(file, text).map_err(|error| cannot(file, &error))?;
+    }
+    Ok(asked.progress(&format!("{}: done", asked.command)))
+}
+
+async fn import(api: &Api, file: &str) -> Result<(), Trouble> {
+    let (name, bytes) = match file {
+        "-" => {
+            let mut bytes = Vec::new();
+            ("the standard input", std::io::stdin().read_to_end(&mut bytes).map(|_| bytes))
+        }
+        _ => (file, std::fs::read(file)),
+    };
+    let text =
+        text_file::decode(&bytes.map_err(|error| cannot(name, &error))?).map_err(|error| cannot(name, &error))?;
+    if text.trim().is_empty() {
+        return Err(Trouble::usage(format!(
+            "{name} is empty: name a file, or write definitions to the standard input"
+        )));
+    }
+    let body = read(&text)?.to_string().into();
+    let Answer { status, body: answer } =
+        api.member.answer(Request::post("/api/definitions"), body, api.patience).await?;
+    let parsed = serde_json::from_slice::<Json>(&answer);
+    for warning in parsed.iter().filter_map(|it| it["warnings"].as_array()).flatten() {
+        eprintln!("Warning: {}", warning["reason"].as_str().unwrap_or_default());
+    }
+    match parsed {
+        _ if (200..300).contains(&status) => Ok(()),
+        Ok(answer) => Err(Trouble::failed(refusal(&answer))),
+        Err(_) => Err(Trouble::failed(String::from_utf8_lossy(&answer))),
+    }
+}
+
+/// Says why an import has failed, with a line for each refused object.
+pub(crate) fn refusal(answer: &Json) -> String {
+    let Some(refused) = answer["refused"].as_array() else {
+        return answer["reason"].as_str().unwrap_or("the member gave a wrong answer").to_owned();
+    };
+    let line = |object: &Json| {
+        let keys = ["vhost", "component", "name", "user", "source", "destination", "routing_key"];
+        let named = keys.iter().filter(|key| !object[**key].is_null()).map(|key| format!(" {key}={}", object[*key]));
+        let [place, reason] = ["place", "reason"].map(|key| object[key].as_str().unwrap_or_default());
+        format!("\n  {place}{}: {}", named.collect::<String>(), reason.replace(char::is_control, " "))
+    };
+    format!("these objects were not imported, and all others were:{}", refused.iter().map(line).collect::<String>())
+}
+
+fn cannot(file: &str, error: &dyn std::fmt::Display) -> Trouble {
+    Trouble::failed(format!("{file}: {error}"))
+}

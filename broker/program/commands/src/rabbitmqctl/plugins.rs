@@ -1,0 +1,70 @@
+//! `rabbitmq-plugins`. Holdfast has no plugins: what it has of them is built in, and always enabled.
+
+use holdfast_queue::meta::Pattern;
+use holdfast_server::RABBITMQ_VERSION;
+use serde_json::json;
+
+use super::options::Formatter;
+use super::{Asked, Trouble};
+
+/// The plugins whose work a member does.
+pub(crate) const BUILT_IN: [&str; 15] = [
+    "rabbitmq_amqp1_0",
+    "rabbitmq_auth_mechanism_ssl",
+    "rabbitmq_consistent_hash_exchange",
+    "rabbitmq_delayed_message_exchange",
+    "rabbitmq_exchange_federation",
+    "rabbitmq_federation",
+    "rabbitmq_federation_management",
+    "rabbitmq_management",
+    "rabbitmq_management_agent",
+    "rabbitmq_prometheus",
+    "rabbitmq_queue_federation",
+    "rabbitmq_random_exchange",
+    "rabbitmq_shovel",
+    "rabbitmq_shovel_management",
+    "rabbitmq_web_dispatch",
+];
+
+/// The listeners that do a plugin's work.
+pub(crate) fn listeners_of(plugin: &str) -> &'static [&'static str] {
+    match plugin {
+        "rabbitmq_mqtt" => &["mqtt"],
+        "rabbitmq_stomp" => &["stomp"],
+        "rabbitmq_web_mqtt" => &["webMqtt", "mqtt"],
+        "rabbitmq_web_stomp" => &["webStomp", "stomp"],
+        _ => &[],
+    }
+}
+
+/// Carries out the command. Returns what to print.
+pub fn carry_out(asked: &Asked) -> Result<String, Trouble> {
+    let words = asked.words();
+    if asked.command == "list" {
+        return list(asked, words.first().copied().unwrap_or(".*"));
+    }
+    if let Some(listener) = words.iter().find_map(|name| listeners_of(name).first()) {
+        let remedy = "name the plugin in /etc/rabbitmq/enabled_plugins";
+        return Err(Trouble::failed(format!(
+            "listeners are set at the start: {remedy}, or enable spec.listeners.{listener}"
+        )));
+    }
+    let missing: Vec<&str> = words.iter().copied().filter(|name| !BUILT_IN.contains(name)).collect();
+    if !missing.is_empty() {
+        let missing = missing.join(", ");
+        return Err(Trouble::failed(format!("Holdfast does not have {missing}: see `rabbitmq-plugins list`")));
+    }
+    Ok(asked.progress(&format!("Built in, and always enabled: {}", words.join(", "))))
+}
+
+fn list(asked: &Asked, pattern: &str) -> Result<String, Trouble> {
+    let pattern = Pattern::bounded(pattern).map_err(Trouble::usage)?;
+    let names = BUILT_IN.into_iter().filter(|name| pattern.matches(name));
+    if asked.formatter == Formatter::Json {
+        let plugin = |name| json!({ "name": name, "version": RABBITMQ_VERSION, "enabled": "enabled", "running": true });
+        return Ok(format!("{}\n", json!({ "status": "running", "plugins": names.map(plugin).collect::<Vec<_>>() })));
+    }
+    let line =
+        |name: &str| if asked.minimal { format!("{name}\n") } else { format!("[E*] {name:33} {RABBITMQ_VERSION}\n") };
+    Ok(names.map(line).collect())
+}

@@ -1,0 +1,399 @@
+//! Connections, channels and consumers of all members. Users without the tag `monitoring` see only their own
+//! connections.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use axum::routing::get;
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{
+    ChannelPlace, ChannelReport, ClientReport, ClientsReport, ConsumerActivity, ConsumerReport, ManagementAction,
+    PathEnd,
+};
+use holdfast_server::threads::runtimes::long_work;
+use serde_json::{Value as Json, json};
+
+use crate::answers::fields::{Fields, whole};
+use crate::answers::lists::{Asked, Listing, list, long_list, one, turn};
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::requests::caller::Caller;
+use crate::topology::queues::rates_json;
+use crate::{Answer, Management, Shared, done};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/connections", get(connections))
+        .route("/connections/{name}", get(connection).delete(close))
+        .route("/connections/{name}/channels", get(channels_of))
+        .route("/connections/username/{user}", get(connections_of).delete(close_all_of))
+        .route("/vhosts/{vhost}/connections", get(connections_in))
+        .route("/channels", get(channels))
+        .route("/channels/{name}", get(channel))
+        .route("/vhosts/{vhost}/channels", get(channels_in))
+        .route("/consumers", get(consumers))
+        .route("/consumers/{vhost}", get(consumers_in))
+}
+
+/// A client, with the name of the member that serves it.
+type Known = (String, ClientReport);
+type Channel<'a> = (&'a Known, &'a ChannelReport);
+type Consumer<'a> = (&'a Known, &'a ChannelReport, &'a ConsumerReport);
+
+#[derive(Clone, Copy)]
+enum Parts {
+    Channels,
+    Consumers,
+}
+
+impl Management {
+    pub(crate) async fn clients(&self) -> Result<ClientsReport, Refusal> {
+        self.ask(manage::Clients {}).await
+    }
+
+    async fn seen_by(&self, caller: &Caller) -> Result<Vec<Known>, Refusal> {
+        let mut clients = self.clients().await?.clients;
+        clients.retain(|(_, client)| caller.is_monitor() || client.user == caller.identity.name);
+        Ok(clients)
+    }
+
+    /// Lists the connections that the caller sees and that are wanted.
+    async fn list_connections(
+        &self,
+        (caller, asked): (&Caller, &Asked),
+        is_wanted: impl Fn(&ClientReport) -> bool,
+    ) -> Answer {
+        let wanted = async { Ok(self.seen_by(caller).await?.into_iter().filter(|(_, it)| is_wanted(it)).collect()) };
+        long_list(asked, wanted, write_connection).await
+    }
+
+    /// Lists parts of the connections that the caller sees: of those to this virtual host, or of all.
+    async fn list_parts(&self, (caller, asked): (&Caller, &Asked), vhost: Option<&str>, parts: Parts) -> Answer {
+        let listing = Listing::of(&asked.0)?;
+        let _turn = turn().await;
+        let mut clients = self.seen_by(caller).await?;
+        clients.retain(|(_, client)| vhost.is_none_or(|vhost| client.vhost == vhost));
+        long_work(|| match parts {
+            Parts::Channels => listing.answer(&channels_among(&clients).collect::<Vec<_>>(), write_channel),
+            Parts::Consumers => listing.answer(&consumers_among(&clients).collect::<Vec<_>>(), write_consumer),
+        })
+        .await
+    }
+
+    /// The consumers of a queue that the caller sees.
+    pub(crate) async fn consumers_of(&self, caller: &Caller, vhost: &str, queue: &str) -> Result<Vec<Json>, Refusal> {
+        let action = manage::Consumers { vhost: vhost.to_owned(), name: queue.to_owned() };
+        let ClientsReport { mut clients, .. } = self.ask(action).await?;
+        clients.retain(|(_, client)| {
+            client.vhost == vhost && (caller.is_monitor() || client.user == caller.identity.name)
+        });
+        let consumers = consumers_among(&clients).filter(|(_, _, consumer)| consumer.queue == queue);
+        Ok(consumers.map(|consumer| whole(|out| write_consumer(&consumer, out))).collect())
+    }
+
+    async fn named(&self, caller: &Caller, name: &str) -> Result<Known, Refusal> {
+        let mut clients = self.seen_by(caller).await?.into_iter();
+        clients.find(|client| name_of(client) == name).ok_or_else(Refusal::missing)
+    }
+
+    /// Adds to channels of one client where they publish to and consume from.
+    async fn add_paths(
+        &self,
+        asked: (&Caller, &Asked),
+        (member, client): &Known,
+        channels: &mut [Json],
+    ) -> Result<(), Refusal> {
+        let end = PathEnd::Connection { conn: client.conn };
+        let Some(paths) = self.paths(asked, &["publishes", "fills", "deliveries"], end).await? else { return Ok(()) };
+        for json in channels {
+            let number = json["number"].as_u64().and_then(|number| u16::try_from(number).ok()).unwrap_or_default();
+            paths.add_to_channel((member, client.conn, number), json);
+        }
+        Ok(())
+    }
+}
+
+/// The name of a connection: the client's address, and the member that serves it.
+fn connection_name(member: &str, peer: &str) -> String {
+    format!("{peer} -> {member}")
+}
+
+pub(crate) fn name_of((member, client): &Known) -> String {
+    connection_name(member, &client.peer)
+}
+
+/// Host and port of a client's address.
+fn host_and_port(peer: &str) -> (&str, u16) {
+    let (host, port) = peer.rsplit_once(':').unwrap_or((peer, ""));
+    (host.trim_matches(['[', ']']), port.parse().unwrap_or(0))
+}
+
+/// The name that a client has given its connection; empty if it has given none.
+fn own_name(client: &ClientReport) -> &str {
+    client.properties.get("connection_name").and_then(|value| value.as_text()).unwrap_or_default()
+}
+
+/// Describes the channel of a consumer or a publisher. RabbitMQ has no `user_provided_name` here.
+pub(crate) fn channel_details(member: &str, place: &ChannelPlace) -> Json {
+    let ChannelPlace { channel, peer, user, own_name, .. } = place;
+    let (peer_host, peer_port) = host_and_port(peer);
+    let name = connection_name(member, peer);
+    let mut json = json!({
+        "name": format!("{name} ({channel})"),
+        "number": channel,
+        "connection_name": name,
+        "node": member,
+        "peer_host": peer_host,
+        "peer_port": peer_port,
+        "user": user,
+    });
+    if !own_name.is_empty() {
+        json["user_provided_name"] = json!(own_name);
+    }
+    json
+}
+
+fn write_connection(known: &Known, out: &mut Fields) {
+    let (member, client) = known;
+    out.add("name", || name_of(known));
+    out.add("node", || member);
+    out.add("user", || &client.user);
+    out.add("vhost", || &client.vhost);
+    out.add("peer_host", || host_and_port(&client.peer).0);
+    out.add("peer_port", || host_and_port(&client.peer).1);
+    out.add("ssl", || client.tls);
+    out.add("protocol", || client.protocol());
+    out.add("type", || "network");
+    out.add("state", || if client.blocked { "blocked" } else { "running" });
+    out.add("channels", || client.channels.len());
+    out.add_json("client_properties", || tables::to_json(&client.properties));
+    out.add("connected_at", || client.connected_ms);
+    out.add_json("message_stats", || {
+        rates_json([
+            ("publish", client.published),
+            ("deliver_get", client.delivered),
+            ("deliver", client.delivered),
+            ("ack", client.acknowledged),
+        ])
+    });
+    out.add_rate("recv_oct", client.received_bytes);
+    out.add_rate("send_oct", client.sent_bytes);
+    out.add_some("user_provided_name", || Some(own_name(client)).filter(|name| !name.is_empty()));
+    let Some(details) = &client.details else { return };
+    out.add("auth_mechanism", || &details.mechanism);
+    out.add("timeout", || details.heartbeat_s);
+    out.add("frame_max", || details.frame_max);
+    out.add("channel_max", || details.channel_max);
+    let Some(socket) = &details.socket else { return };
+    out.add("host", || host_and_port(&socket.local).0);
+    out.add("port", || host_and_port(&socket.local).1);
+    // As in RabbitMQ, these are null without TLS, or without a certificate.
+    let tls = socket.tls.as_ref();
+    let certificate = tls.and_then(|tls| tls.certificate.as_ref());
+    out.add("ssl_protocol", || tls.map(|it| &it.protocol));
+    out.add("ssl_cipher", || tls.map(|it| &it.cipher));
+    out.add("peer_cert_subject", || certificate.map(|it| &it.subject));
+    out.add("peer_cert_issuer", || certificate.map(|it| &it.issuer));
+    out.add("peer_cert_validity", || certificate.map(|it| &it.validity));
+}
+
+/// Adds the fields of `more` to `json`.
+pub(crate) fn extend(json: &mut Json, more: Json) {
+    if let (Json::Object(fields), Json::Object(more)) = (json, more) {
+        fields.extend(more);
+    }
+}
+
+fn channel_name(known: &Known, channel: &ChannelReport) -> String {
+    format!("{} ({})", name_of(known), channel.number)
+}
+
+fn write_channel(&(known, channel): &Channel, out: &mut Fields) {
+    let (member, client) = known;
+    out.add("name", || channel_name(known, channel));
+    out.add("number", || channel.number);
+    out.add("node", || member);
+    out.add("user", || &client.user);
+    out.add("vhost", || &client.vhost);
+    out.add("state", || "running");
+    out.add("confirm", || channel.confirms);
+    out.add("transactional", || channel.transactional);
+    out.add("prefetch_count", || channel.prefetch.0);
+    out.add("global_prefetch_count", || channel.prefetch.1);
+    out.add("messages_unacknowledged", || channel.unacked);
+    out.add("messages_unconfirmed", || channel.unconfirmed);
+    out.add("consumer_count", || channel.consumers.len());
+    out.add_json("connection_details", || {
+        let (peer_host, peer_port) = host_and_port(&client.peer);
+        let mut json = json!({ "name": name_of(known), "peer_host": peer_host, "peer_port": peer_port });
+        if !own_name(client).is_empty() {
+            json["user_provided_name"] = json!(own_name(client));
+        }
+        json
+    });
+    out.add_json("message_stats", || Some(channel_stats(channel)).filter(|stats| *stats != json!({})));
+}
+
+/// The messages of a channel. As in RabbitMQ, a channel that has published nothing has no counts of publishes, and one
+/// that has never asked for messages has no counts of deliveries.
+fn channel_stats(channel: &ChannelReport) -> Json {
+    let mut stats = json!({});
+    if let Some(it) = channel.publishes {
+        let publishes = rates_json([
+            ("publish", it.published),
+            ("confirm", it.confirmed),
+            ("return_unroutable", it.returned),
+            ("drop_unroutable", it.dropped),
+        ]);
+        extend(&mut stats, publishes);
+    }
+    if let Some(it) = channel.deliveries {
+        let deliveries = rates_json([
+            ("deliver_get", it.consumed_acked + it.consumed_unacked + it.got_acked + it.got_unacked),
+            ("deliver", it.consumed_acked),
+            ("deliver_no_ack", it.consumed_unacked),
+            ("get", it.got_acked),
+            ("get_no_ack", it.got_unacked),
+            ("get_empty", it.got_empty),
+            ("redeliver", it.redelivered),
+            ("ack", it.acknowledged),
+        ]);
+        extend(&mut stats, deliveries);
+    }
+    stats
+}
+
+fn write_consumer(&((member, client), channel, consumer): &Consumer, out: &mut Fields) {
+    out.add("consumer_tag", || &consumer.tag);
+    out.add("ack_required", || !consumer.no_ack);
+    out.add_some("active", || consumer.activity.map(|activity| activity != ConsumerActivity::Waiting));
+    out.add_some("activity_status", || {
+        consumer.activity.map(|activity| match activity {
+            ConsumerActivity::Up => "up",
+            ConsumerActivity::SingleActive => "single_active",
+            ConsumerActivity::Waiting => "waiting",
+        })
+    });
+    out.add_json("arguments", || consumer.details.as_ref().and_then(|it| it.arguments.as_ref()).map(tables::to_json));
+    out.add_some("offset", || consumer.details.as_ref()?.place?.offset);
+    out.add_some("offset_lag", || consumer.details.as_ref()?.place?.lag);
+    out.add("exclusive", || consumer.exclusive);
+    out.add("prefetch_count", || consumer.prefetch);
+    out.add("messages_unacknowledged", || consumer.unacked);
+    out.add("consumer_timeout", || consumer.timeout_ms);
+    out.add_json("queue", || json!({ "name": consumer.queue, "vhost": client.vhost }));
+    out.add_json("channel_details", || {
+        let place = ChannelPlace {
+            conn: client.conn,
+            channel: channel.number,
+            peer: client.peer.clone(),
+            user: client.user.clone(),
+            own_name: own_name(client).to_owned(),
+        };
+        channel_details(member, &place)
+    });
+}
+
+fn channels_among(clients: &[Known]) -> impl Iterator<Item = Channel<'_>> {
+    clients.iter().flat_map(|known| known.1.channels.iter().map(move |channel| (known, channel)))
+}
+
+fn consumers_among(clients: &[Known]) -> impl Iterator<Item = Consumer<'_>> {
+    channels_among(clients).flat_map(|(known, channel)| channel.consumers.iter().map(move |it| (known, channel, it)))
+}
+
+async fn connections(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_connections((&caller, &asked), |_| true).await
+}
+
+async fn connections_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    caller.sees(&vhost)?;
+    management.list_connections((&caller, &asked), |client| client.vhost == vhost).await
+}
+
+async fn connection(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+    let known = management.named(&caller, &name).await?;
+    one(whole(|out| write_connection(&known, out)), &asked)
+}
+
+async fn connections_of(State(management): Shared, caller: Caller, Path(user): Path<String>, asked: Asked) -> Answer {
+    management.list_connections((&caller, &asked), |client| client.user == user).await
+}
+
+/// Refuses users who want to close other users' connections, unless they are administrators.
+fn may_close(caller: &Caller, user: &str) -> Result<(), Refusal> {
+    match caller.is_administrator() || user == caller.identity.name {
+        true => Ok(()),
+        false => Err(Refusal::not_authorised("User not authorised to access object")),
+    }
+}
+
+/// The reason that a client is given when its connection is closed: the header `X-Reason` of the request.
+fn reason_of(headers: &HeaderMap) -> String {
+    let reason = headers.get("x-reason").and_then(|value| value.to_str().ok());
+    reason.unwrap_or("Closed via management plugin").to_owned()
+}
+
+async fn close(State(management): Shared, caller: Caller, Path(name): Path<String>, headers: HeaderMap) -> Answer {
+    let (member, client) = management.named(&caller, &name).await?;
+    may_close(&caller, &client.user)?;
+    let (conn, reason) = (client.conn, reason_of(&headers));
+    management.change(ManagementAction::CloseClient { member, conn, reason }).await?;
+    done()
+}
+
+/// Closes all connections of a user.
+async fn close_all_of(
+    State(management): Shared,
+    caller: Caller,
+    Path(user): Path<String>,
+    headers: HeaderMap,
+) -> Answer {
+    may_close(&caller, &user)?;
+    for (member, client) in management.seen_by(&caller).await?.into_iter().filter(|(_, client)| client.user == user) {
+        let (conn, reason) = (client.conn, reason_of(&headers));
+        // An error is ignored, since the connection may have ended in the meantime.
+        let _ = management.change(ManagementAction::CloseClient { member, conn, reason }).await;
+    }
+    done()
+}
+
+async fn channels(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_parts((&caller, &asked), None, Parts::Channels).await
+}
+
+async fn channels_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    caller.sees(&vhost)?;
+    management.list_parts((&caller, &asked), Some(&vhost), Parts::Channels).await
+}
+
+async fn channels_of(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+    let known = management.named(&caller, &name).await?;
+    let channels = channels_among(std::slice::from_ref(&known));
+    let mut channels: Vec<Json> = channels.map(|channel| whole(|out| write_channel(&channel, out))).collect();
+    management.add_paths((&caller, &asked), &known, &mut channels).await?;
+    list(channels, &asked)
+}
+
+async fn channel(State(management): Shared, caller: Caller, Path(name): Path<String>, asked: Asked) -> Answer {
+    let (connection, _) = name.rsplit_once(" (").ok_or_else(Refusal::missing)?;
+    let known = management.named(&caller, connection).await?;
+    let found = known.1.channels.iter().find(|channel| channel_name(&known, channel) == name);
+    let found = found.ok_or_else(Refusal::missing)?;
+    let mut json = whole(|out| write_channel(&(&known, found), out));
+    let consumers = found.consumers.iter().map(|consumer| whole(|out| write_consumer(&(&known, found, consumer), out)));
+    json["consumer_details"] = consumers.collect();
+    management.add_paths((&caller, &asked), &known, std::slice::from_mut(&mut json)).await?;
+    one(json, &asked)
+}
+
+async fn consumers(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_parts((&caller, &asked), None, Parts::Consumers).await
+}
+
+async fn consumers_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    caller.sees(&vhost)?;
+    management.list_parts((&caller, &asked), Some(&vhost), Parts::Consumers).await
+}

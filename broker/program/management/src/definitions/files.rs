@@ -1,0 +1,98 @@
+//! Reads files of definitions: from a request, or from the disk when a member starts.
+
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::http::HeaderMap;
+use axum::http::header::CONTENT_TYPE;
+use futures::stream;
+use holdfast_server::config::text_file;
+
+use crate::Management;
+use crate::answers::refusal::Refusal;
+use crate::definitions::importing::Import;
+use crate::definitions::lists::Definitions;
+
+/// The field of a form that holds the file. RabbitMQ's own page uses this name.
+const FIELD: &str = "file";
+/// How often a starting member looks whether it can import its file.
+const READY_EVERY: Duration = Duration::from_millis(250);
+
+/// Returns the definitions in a request: the body, or the file in a form, as `curl -F file=@definitions.json` sends it.
+pub(crate) async fn sent(headers: &HeaderMap, body: Bytes) -> Result<Definitions, Refusal> {
+    let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
+    let Ok(boundary) = multer::parse_boundary(kind) else { return read(body).await.map_err(Refusal::bad) };
+    let mut form = multer::Multipart::new(stream::iter([Ok::<Bytes, std::io::Error>(body)]), boundary);
+    let malformed = |error: multer::Error| Refusal::bad(format!("the form cannot be read: {error}"));
+    while let Some(field) = form.next_field().await.map_err(malformed)? {
+        if field.name() == Some(FIELD) {
+            return read(field.bytes().await.map_err(malformed)?).await.map_err(Refusal::bad);
+        }
+    }
+    Err(Refusal::bad(format!("the form has no field `{FIELD}` with the definitions")))
+}
+
+/// Reads definitions in UTF-8 or UTF-16. Nothing at all is an empty document, as in RabbitMQ.
+async fn read(bytes: Bytes) -> Result<Definitions, String> {
+    let read = move || {
+        let text = text_file::decode(&bytes)?;
+        Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })
+    };
+    // That can take seconds.
+    tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())?
+}
+
+/// Imports a file as soon as this member serves clients. What cannot be imported is logged, and the member goes on.
+pub async fn load(management: Arc<Management>, file: &Path) {
+    while !management.health().await.is_ok_and(|health| health.ready && health.quorum) {
+        tokio::time::sleep(READY_EVERY).await;
+    }
+    let found = async { read(std::fs::read(file).map_err(|error| error.to_string())?.into()).await };
+    let definitions = match found.await {
+        Ok(definitions) => definitions,
+        Err(error) => {
+            let hint = "correct the file, and import it through the management API or restart the member";
+            return tracing::error!(?file, "cannot load definitions: {error}: {hint}");
+        }
+    };
+    let import = Import {
+        management,
+        vhost: None,
+        importer: None,
+        reports_differences: true,
+        pause: None,
+        guest: OnceLock::new(),
+    };
+    let imported = match import.run(&definitions).await {
+        Ok(imported) => imported,
+        Err(refusal) => return tracing::error!(?file, "cannot load definitions: {}", refusal.reason()),
+    };
+    for refused in &imported.refused {
+        tracing::warn!(?file, "cannot load a part of the definitions: {refused}");
+    }
+    tracing::info!(?file, objects = imported.taken, refused = imported.not_taken, "loaded definitions");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_file_is_found_in_a_form_in_any_encoding() {
+        let json = r#"{"queues": [{"name": "Zürich"}]}"#;
+        let utf_16 = std::iter::once(0xfeff).chain(json.encode_utf16()).flat_map(u16::to_le_bytes).collect();
+        for file in [json.as_bytes().to_vec(), format!("\u{feff}{json}").into_bytes(), utf_16] {
+            let mut headers = HeaderMap::new();
+            let plain = sent(&headers, file.clone().into()).await.expect("definitions");
+            assert_eq!(plain.batches("queues", 1).next().expect("a queue")[0]["name"], "Zürich");
+            headers.insert(CONTENT_TYPE, "multipart/form-data; boundary=b1".parse().expect("a type"));
+            let part =
+                |name: &str| format!("--b1\r\ncontent-disposition: form-data; name=\"{name}\"\r\n\r\n").into_bytes();
+            let form = [part("redirect"), b"x\r\n".to_vec(), part("file"), file, b"\r\n--b1--\r\n".to_vec()].concat();
+            assert_eq!(sent(&headers, form.into()).await.expect("definitions"), plain);
+            assert!(sent(&headers, [part("other"), b"x\r\n--b1--\r\n".to_vec()].concat().into()).await.is_err());
+        }
+    }
+}

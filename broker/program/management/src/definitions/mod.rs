@@ -1,0 +1,148 @@
+//! Definitions: users, virtual hosts, permissions, policies, exchanges, queues and bindings in one JSON document, as
+//! RabbitMQ exports and imports it.
+
+mod dry_run;
+pub(crate) mod files;
+mod guest;
+mod importing;
+pub(crate) mod lists;
+mod objects;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::http::HeaderMap;
+use axum::routing::{get, post};
+use holdfast_engine::admin::{QueueDetail, Vhosts};
+use holdfast_queue::meta::{Destination, PolicyKind, QueueOperation};
+use holdfast_server::RABBITMQ_VERSION;
+use holdfast_server::admin::policies::policy as policy_json;
+use serde_json::{Map, Value as Json, json};
+
+use crate::answers::lists::Asked;
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::definitions::importing::Import;
+use crate::requests::caller::Caller;
+use crate::topology::bindings::binding_json;
+use crate::topology::exchanges::exchange_json;
+use crate::users::access::user_json;
+use crate::users::tenants::{topic_json, vhost_json};
+use crate::{Answer, Management, Shared, json as answer};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/definitions", get(export).post(import))
+        .route("/definitions/{vhost}", get(export_vhost).post(import_vhost))
+        .route("/holdfast/definitions/check", post(dry_run::check))
+}
+
+async fn export(State(management): Shared, caller: Caller) -> Answer {
+    caller.need_administrator()?;
+    let access = management.access().await?;
+    let mut definitions = management.objects(&caller, Vhosts::All).await?;
+    let vhosts: Vec<Json> = access.vhosts.iter().map(vhost_json).collect();
+    let users: Vec<Json> = access.users.iter().map(|user| user_json(user, &access.user_limits)).collect();
+    let topics: Vec<Json> = access.topic_permissions.iter().map(topic_json).collect();
+    let more = [
+        ("rabbit_version", json!(RABBITMQ_VERSION)),
+        ("rabbitmq_version", json!(RABBITMQ_VERSION)),
+        ("product_name", json!("Holdfast")),
+        ("product_version", json!(env!("CARGO_PKG_VERSION"))),
+        ("users", json!(users)),
+        ("vhosts", json!(vhosts)),
+        ("permissions", json!(management.permissions().await?)),
+        ("topic_permissions", json!(topics)),
+        ("global_parameters", json!(management.global_parameters_set().await?)),
+    ];
+    definitions.extend(more.map(|(name, value)| (name.to_owned(), value)));
+    answer(Json::Object(definitions))
+}
+
+async fn export_vhost(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> Answer {
+    caller.need_administrator()?;
+    let mut definitions = management.objects(&caller, caller.sees(&vhost)?).await?;
+    for objects in definitions.values_mut().filter_map(Json::as_array_mut) {
+        objects.iter_mut().filter_map(Json::as_object_mut).for_each(|object| drop(object.remove("vhost")));
+    }
+    definitions.extend(["rabbit_version", "rabbitmq_version"].map(|name| (name.to_owned(), json!(RABBITMQ_VERSION))));
+    answer(Json::Object(definitions))
+}
+
+impl Management {
+    /// The contents of virtual hosts, without exclusive queues and without the exchanges that every virtual host has.
+    async fn objects(&self, caller: &Caller, vhosts: Vhosts) -> Result<Map<String, Json>, Refusal> {
+        let names: Option<Vec<String>> = match &vhosts {
+            Vhosts::All => None,
+            Vhosts::Named(names) => Some(names.clone()),
+        };
+        let queues = self.queues(vhosts.clone(), None, false).await?;
+        let exchanges = self.exchanges(vhosts.clone(), false).await?;
+        let parameters = self.parameters(caller, &vhosts).await?;
+        let bindings = self.bindings(vhosts, None).await?;
+        let exclusive = queues.iter().filter(|queue| queue.info.exclusive.is_some());
+        let exclusive: BTreeSet<_> = exclusive.map(|queue| (&queue.info.vhost, &queue.info.name)).collect();
+        let is_kept = |vhost: &String, to: &Destination| match to {
+            Destination::Queue { name } => {
+                !exclusive.contains(&(vhost, name)) && !QueueOperation::Export.is_refused_for(name)
+            }
+            Destination::Exchange { .. } => true,
+        };
+        let bindings = bindings
+            .iter()
+            .filter(|(vhost, binding)| !binding.source.is_empty() && is_kept(vhost, &binding.destination));
+        let bindings: Vec<Json> = bindings.map(|(vhost, binding)| binding_json(vhost, binding)).collect();
+        let is_own = |name: &str| !name.is_empty() && !name.starts_with("amq.");
+        let exchanges = exchanges.iter().filter(|exchange| is_own(&exchange.name));
+        let exchanges: Vec<Json> = exchanges.map(exchange_json).collect();
+        let kept = queues
+            .iter()
+            .filter(|queue| queue.info.exclusive.is_none() && !QueueOperation::Export.is_refused_for(&queue.info.name));
+        let kept = kept.map(|QueueDetail { info, topic_settings, .. }| {
+            let mut queue = json!({
+                "name": info.name, "vhost": info.vhost, "durable": info.durable, "auto_delete": info.auto_delete,
+                "arguments": tables::to_json(&info.arguments),
+            });
+            if !topic_settings.values.is_empty() {
+                queue[crate::streams::config::FIELD] = json!(topic_settings.values);
+            }
+            queue
+        });
+        let mut policies = self.policies(PolicyKind::User).await?;
+        policies.retain(|policy| names.as_ref().is_none_or(|names| names.contains(&policy.vhost)));
+        let policies: Vec<Json> = policies.iter().map(policy_json).collect();
+        let objects = [
+            ("parameters", json!(parameters)),
+            ("policies", json!(policies)),
+            ("exchanges", json!(exchanges)),
+            ("queues", json!(kept.collect::<Vec<_>>())),
+            ("bindings", json!(bindings)),
+        ];
+        Ok(objects.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
+    }
+}
+
+async fn import(State(management): Shared, caller: Caller, asked: Asked, headers: HeaderMap, body: Bytes) -> Answer {
+    caller.need_administrator()?;
+    let definitions = files::sent(&headers, body).await?;
+    let import = Import::new(&management, &caller, &asked, &headers)?;
+    import.run(&definitions).await?.answer()
+}
+
+async fn import_vhost(
+    State(management): Shared,
+    caller: Caller,
+    Path(vhost): Path<String>,
+    asked: Asked,
+    headers: HeaderMap,
+    body: Bytes,
+) -> Answer {
+    caller.need_administrator()?;
+    caller.sees(&vhost)?;
+    let definitions = files::sent(&headers, body).await?;
+    let import = Import { vhost: Some(vhost), ..Import::new(&management, &caller, &asked, &headers)? };
+    import.run(&definitions).await?.answer()
+}

@@ -1,0 +1,219 @@
+//! The management API: RabbitMQ's HTTP API, for the scripts, dashboards and tools that know it. Every member serves it.
+//!
+//! | folder | holds |
+//! |---|---|
+//! | `requests`, `answers` | what every route shares: log-in, permissions and bodies; lists, fields and errors |
+//! | `users` | users and virtual hosts, with their permissions and limits |
+//! | `topology` | exchanges, bindings, queues and super streams |
+//! | `settings` | policies, parameters and feature flags |
+//! | `links` | shovels and federation: their parameters, status and control |
+//! | `traffic` | publishing, getting, moving and deleting messages |
+//! | `streams` | lists of streams and of named consumers; messages from an offset, stored offsets, trimming |
+//! | `clients` | connections, channels and consumers |
+//! | `definitions` | export and import |
+//! | `monitoring` | the cluster, its members, and health checks |
+//! | `console` | serves the files of the web console, which are in `broker/program/management/console` |
+
+mod answers;
+mod clients;
+mod console;
+mod definitions;
+mod links;
+mod monitoring;
+mod requests;
+mod settings;
+mod streams;
+mod topology;
+mod traffic;
+mod users;
+
+use std::net::SocketAddr;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use axum::Router;
+use axum::extract::{DefaultBodyLimit, Request, State};
+use axum::http::{StatusCode, Uri};
+use axum::middleware::from_fn_with_state;
+use axum::response::{IntoResponse, Response};
+use holdfast_engine::admin::{AdminAction, Ask, DryRun, ManagementAction};
+use holdfast_server::monitoring::audited_requests::audit_management;
+use holdfast_server::network::clients::Clients;
+use holdfast_server::network::listen::client_listeners;
+use holdfast_server::run::Running;
+use holdfast_server::security::authenticator::Authenticator;
+use holdfast_server::security::renewal::CurrentTls;
+use holdfast_server::threads::inbox::Inbox;
+use holdfast_shovel::guard::Guard;
+use serde::de::DeserializeOwned;
+use serde_json::Value as Json;
+use tower::ServiceExt;
+
+use crate::answers::refusal::Refusal;
+use crate::monitoring::expiration::{TlsListener, tls_listeners};
+use crate::requests::admission::{Admission, admit};
+use crate::requests::caller::RefusedCallers;
+
+#[derive(Clone)]
+struct Management {
+    inbox: Inbox,
+    authenticator: Authenticator,
+    refused: Arc<RefusedCallers>,
+    clients: Clients,
+    member: String,
+    /// The listeners of this member, by RabbitMQ's names of their protocols.
+    listeners: Vec<(&'static str, SocketAddr)>,
+    /// The listeners of this member that use TLS, including those for members and administrators.
+    tls_listeners: Vec<TlsListener>,
+    tls: CurrentTls,
+    guard: Arc<Guard>,
+    allows_remote_guest: bool,
+    /// If set, changes are made here instead of in the cluster.
+    dry_run: Option<Arc<Mutex<DryRun>>>,
+}
+
+type Shared = State<Arc<Management>>;
+type Answer = Result<Response, Refusal>;
+
+/// Returns the routes for a running member, and begins to import its file of definitions if it has one.
+pub fn start(running: Running<'_>) -> Router {
+    let Running { config, inbox, clients, authenticator, tls, clock, guard } = running;
+    let management = Arc::new(Management {
+        inbox,
+        authenticator,
+        refused: Arc::new(RefusedCallers::new(clock)),
+        clients,
+        member: config.member.name.clone(),
+        listeners: client_listeners(config),
+        tls_listeners: tls_listeners(config),
+        tls,
+        guard,
+        allows_remote_guest: config.management.as_ref().is_some_and(|it| it.allow_remote_guest),
+        dry_run: None,
+    });
+    if let Some(file) = config.definitions().map(Path::to_path_buf) {
+        let management = management.clone();
+        tokio::spawn(async move { definitions::files::load(management, &file).await });
+    }
+    router(management)
+}
+
+/// The routes under `/api`, and the console.
+fn router(management: Arc<Management>) -> Router {
+    let api = Router::new()
+        .merge(users::access::router())
+        .merge(users::logins::router())
+        .merge(users::tenants::router())
+        .merge(settings::policies::router())
+        .merge(topology::exchanges::router())
+        .merge(topology::bindings::router())
+        .merge(topology::queues::router())
+        .merge(topology::super_streams::router())
+        .merge(traffic::messages::router())
+        .merge(streams::lists::router())
+        .merge(streams::places::router())
+        .merge(streams::config::router())
+        .merge(clients::connections::router())
+        .merge(clients::closing::router())
+        .merge(definitions::router())
+        .merge(monitoring::overview::router())
+        .merge(settings::parameters::router())
+        .merge(settings::global_parameters::router())
+        .merge(settings::feature_flags::router())
+        .merge(links::status::router())
+        .merge(links::control::router())
+        .merge(links::transfer::router())
+        .merge(monitoring::cluster::router())
+        .merge(monitoring::about::router())
+        .merge(monitoring::archive::router())
+        .merge(traffic::moving::router())
+        .merge(monitoring::health::router())
+        .route_layer(from_fn_with_state(Admission::new(management.clone()), admit))
+        .merge(users::logins::open_router())
+        .route_layer(axum::middleware::from_fn(audit_management))
+        .fallback(|| async { Refusal::missing() })
+        .method_not_allowed_fallback(|| async {
+            Refusal::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", "that method is not for this path")
+        });
+    let all = Router::new()
+        .nest("/api", api)
+        .merge(console::router())
+        .fallback(|| async { Refusal::missing() })
+        .layer(DefaultBodyLimit::disable())
+        .with_state(management);
+    // The slash at the end must be removed before the router matches the path. A layer of the router would run too
+    // late.
+    Router::new().fallback_service(all.map_request(without_last_slash))
+}
+
+/// Many scripts write a slash at the end of a path, which RabbitMQ ignores.
+fn without_last_slash(mut request: Request) -> Request {
+    let uri = request.uri();
+    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty()) {
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        if let Ok(shorter) = format!("{path}{query}").parse::<Uri>() {
+            *request.uri_mut() = shorter;
+        }
+    }
+    request
+}
+
+impl Management {
+    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+        match &self.dry_run {
+            Some(copy) => self.ask_in_dry_run(copy, ask).await,
+            None => self.ask_member(ask).await,
+        }
+    }
+
+    async fn ask_member<A: Ask>(&self, ask: A) -> Result<A::Reply, Refusal> {
+        match self.inbox.ask(None, ask).await {
+            Ok(answer) => answer.map_err(Refusal::from),
+            Err(_) => Err(Refusal::unavailable("this member is stopping")),
+        }
+    }
+
+    /// Makes a change that has no result except success or an error.
+    async fn change(&self, action: ManagementAction) -> Result<(), Refusal> {
+        self.ask(AdminAction::Manage(action)).await
+    }
+}
+
+/// Reads a body. An empty one is an empty object, as in RabbitMQ.
+fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+    let body = if body.is_empty() { b"{}" } else { body };
+    serde_json::from_slice(body).map_err(|error| Refusal::bad(format!("the body does not fit: {error}")))
+}
+
+fn json(value: Json) -> Answer {
+    Ok(([("cache-control", "no-cache")], axum::Json(value)).into_response())
+}
+
+/// Answers a `PUT`. The status says whether the object is new.
+fn put(was_there: bool) -> Answer {
+    Ok(if was_there { StatusCode::NO_CONTENT } else { StatusCode::CREATED }.into_response())
+}
+
+fn done() -> Answer {
+    Ok(StatusCode::NO_CONTENT.into_response())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::body::Body;
+
+    #[test]
+    fn a_trailing_slash_in_a_path_is_ignored() {
+        let cases = [
+            ("/api/queues/", "/api/queues"),
+            ("/api/queues/%2F/?columns=name", "/api/queues/%2F?columns=name"),
+            ("/api/queues/%2F", "/api/queues/%2F"),
+            ("/", "/"),
+        ];
+        for (asked, meant) in cases {
+            let request = Request::builder().uri(asked).body(Body::empty()).expect("a request");
+            assert_eq!(without_last_slash(request).uri().to_string(), meant);
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Checks for load balancers and monitoring: 200 with `{"status": "ok"}`, or 503 with the reason.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use axum::response::IntoResponse;
+use axum::routing::get;
+use holdfast_amqp_codec::{FieldTable, Method, Properties};
+use holdfast_engine::admin::HandOverStage;
+use holdfast_engine::admin::{Alarm, Vhosts, ask};
+use holdfast_queue::ids::GroupId;
+use holdfast_server::network::listen::listener_protocol;
+use serde_json::{Value as Json, json};
+
+use crate::answers::refusal::Refusal;
+use crate::monitoring::expiration;
+use crate::requests::caller::Caller;
+use crate::traffic::amqp::{Amqp, Content, short};
+use crate::{Answer, Management, Shared, json as answer};
+
+/// The queue of the aliveness test. As in RabbitMQ, it is not deleted after the test.
+const TEST_QUEUE: &str = "aliveness-test";
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/aliveness-test/{vhost}", get(aliveness))
+        .route("/healthchecks/node", get(is_in_service))
+        .route("/healthchecks/node/{name}", get(member_is_in_service))
+        .route("/health/checks/alarms", get(alarms))
+        .route("/health/checks/local-alarms", get(local_alarms))
+        .route("/health/checks/is-in-service", get(is_in_service))
+        .route("/health/checks/ready-to-serve-clients", get(serves_clients))
+        .route("/health/checks/node-is-quorum-critical", get(is_quorum_critical))
+        .route("/health/checks/virtual-hosts", get(virtual_hosts))
+        .route("/health/checks/protocol-listener/{protocol}", get(protocol_listener))
+        .route("/health/checks/port-listener/{port}", get(port_listener))
+        .route("/health/checks/certificate-expiration/{within}/{unit}", get(expiration::check))
+}
+
+pub(crate) fn ok() -> Answer {
+    answer(json!({ "status": "ok" }))
+}
+
+pub(crate) fn failed(reason: &str, more: (&str, Json)) -> Answer {
+    let mut body = json!({ "status": "failed", "reason": reason });
+    body[more.0] = more.1;
+    Ok((StatusCode::SERVICE_UNAVAILABLE, axum::Json(body)).into_response())
+}
+
+fn judge_alarms(alarms: Vec<Alarm>) -> Answer {
+    let mut found = Vec::new();
+    for alarm in alarms {
+        let resources = [("memory", alarm.memory), ("disk", alarm.disk)];
+        let on = resources.into_iter().filter(|(_, is_on)| *is_on);
+        found.extend(on.map(|(resource, _)| json!({ "node": alarm.member, "resource": resource })));
+    }
+    if found.is_empty() { ok() } else { failed("There are alarms in effect", ("alarms", json!(found))) }
+}
+
+async fn alarms(State(management): Shared, _: Caller) -> Answer {
+    judge_alarms(management.health().await?.alarms)
+}
+
+async fn local_alarms(State(management): Shared, _: Caller) -> Answer {
+    let mut alarms = management.health().await?.alarms;
+    alarms.retain(|alarm| alarm.member == management.member);
+    judge_alarms(alarms)
+}
+
+async fn is_in_service(State(management): Shared, _: Caller) -> Answer {
+    let health = management.health().await?;
+    match health.ready && health.quorum {
+        true => ok(),
+        false => failed("this member does not serve clients now", ("node", json!(management.member))),
+    }
+}
+
+/// A member of a cluster that is handed over or superseded is in service, but refuses clients.
+async fn serves_clients(State(management): Shared, caller: Caller) -> Answer {
+    let is_closed = management.health().await?.archive.is_some_and(|archive| {
+        let is_over = |stage| matches!(stage, HandOverStage::TakenBack | HandOverStage::GivenUp);
+        archive.superseded.is_some() || archive.hand_over.is_some_and(|last| !is_over(last.stage))
+    });
+    match is_closed {
+        true => failed("this cluster is handed over or superseded", ("node", json!(management.member))),
+        false => is_in_service(State(management), caller).await,
+    }
+}
+
+/// As [`is_in_service`] for any member, as far as this one knows it from heartbeats.
+async fn member_is_in_service(State(management): Shared, caller: Caller, Path(name): Path<String>) -> Answer {
+    if name == management.member {
+        return is_in_service(State(management), caller).await;
+    }
+    let mut named = management.members().await?;
+    named.retain(|member| member.name == name);
+    match named.iter().any(|member| member.live && member.ready) {
+        true => ok(),
+        false if named.is_empty() => Err(Refusal::missing()),
+        false => failed("that member does not answer, or does not serve clients now", ("node", json!(name))),
+    }
+}
+
+/// All virtual hosts are available while the metadata have a majority, since they are part of the metadata.
+async fn virtual_hosts(State(management): Shared, _: Caller) -> Answer {
+    match management.health().await?.quorum {
+        true => ok(),
+        false => failed("the metadata have no majority", ("virtual-hosts", json!([]))),
+    }
+}
+
+/// Tells whether a group with these voters would lose its majority without this member. Groups with a single voter
+/// never count, because RabbitMQ ignores its classic queues here.
+fn needs<'a>(member: &str, voters: impl Iterator<Item = &'a str>, live: &BTreeSet<String>) -> bool {
+    let voters: Vec<&str> = voters.collect();
+    let others = voters.iter().filter(|name| **name != member && live.contains(**name)).count();
+    voters.len() > 1 && voters.contains(&member) && others <= voters.len() / 2
+}
+
+/// Finds queues that would lose their majority without this member. The metadata count, too: without them, nobody can
+/// log in or declare anything.
+async fn is_quorum_critical(State(management): Shared, _: Caller) -> Answer {
+    let (member, live) = (management.member.as_str(), management.live().await?);
+    let mut critical = Vec::new();
+    // The first group is that of the metadata.
+    let groups = management.ask(ask::Groups { limit: 1 }).await?;
+    let metadata = groups.iter().filter(|group| group.id == GroupId::META.0).flat_map(|group| &group.replicas);
+    if needs(member, metadata.filter(|it| it.voter).map(|it| it.name.as_str()), &live) {
+        critical.push(json!({ "name": "metadata of the cluster", "virtual_host": null, "type": "metadata" }));
+    }
+    for queue in management.queues(Vhosts::All, None, false).await? {
+        let voters = queue.report.replicas.iter().filter(|it| it.voter);
+        if needs(member, voters.map(|it| it.name.as_str()), &live) {
+            critical.push(json!({ "name": queue.info.name, "virtual_host": queue.info.vhost, "type": "quorum" }));
+        }
+    }
+    let reason = "There are queues that would lose their quorum if the target node is shut down";
+    if critical.is_empty() { ok() } else { failed(reason, ("queues", json!(critical))) }
+}
+
+async fn protocol_listener(State(management): Shared, _: Caller, Path(protocol): Path<String>) -> Answer {
+    if management.listeners.iter().any(|(known, _)| *known == listener_protocol(&protocol)) {
+        return answer(json!({ "status": "ok", "protocol": protocol }));
+    }
+    failed("No active listener", ("missing", json!(protocol)))
+}
+
+async fn port_listener(State(management): Shared, _: Caller, Path(port): Path<String>) -> Answer {
+    let port: u16 = port.parse().map_err(|_| Refusal::bad("Invalid port number"))?;
+    if management.listeners.iter().any(|(_, address)| address.port() == port) {
+        return answer(json!({ "status": "ok", "port": port }));
+    }
+    failed("No active listener", ("missing", json!(port)))
+}
+
+/// Publishes a message and gets it back.
+async fn aliveness(State(management): Shared, caller: Caller, Path(vhost): Path<String>) -> Answer {
+    caller.sees(&vhost)?;
+    let mut session = Amqp::open(&management, &caller, &vhost).await?;
+    let declare = Method::QueueDeclare {
+        queue: short(TEST_QUEUE)?,
+        passive: false,
+        durable: false,
+        exclusive: false,
+        auto_delete: false,
+        no_wait: false,
+        arguments: FieldTable::default(),
+    };
+    session.call(declare).await?;
+    let content = Content { properties: Properties::default(), body: "test_message".into() };
+    session.publish_confirmed("", TEST_QUEUE, content).await?;
+    let got = session.call(Method::BasicGet { queue: short(TEST_QUEUE)?, no_ack: true }).await?;
+    let is_there = matches!(got, Method::BasicGetOk { .. });
+    session.close().await?;
+    if is_there { ok() } else { failed("the message did not come back", ("queue", json!(TEST_QUEUE))) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_needed_if_the_others_are_no_majority_without_it() {
+        // The voters, the members that answer, and whether `a` is needed.
+        let cases = [
+            ("abc", "abc", false),
+            ("abc", "ab", true),
+            ("abc", "bc", false),
+            ("bcd", "abc", false),
+            ("ab", "ab", true),
+            ("a", "a", false),
+            ("abcde", "abcd", false),
+            ("abcde", "abc", true),
+        ];
+        for (voters, live, expected) in cases {
+            let answer = live.chars().map(String::from).collect();
+            let needed = needs("a", voters.split("").filter(|name| !name.is_empty()), &answer);
+            assert_eq!(needed, expected, "{voters} {live}");
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! Exchanges.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::routing::get;
+use holdfast_amqp_codec::Method;
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{ExchangeDetail, PathEnd, Vhosts};
+use serde_json::Value as Json;
+
+use crate::answers::fields::{Fields, whole};
+use crate::answers::lists::{Asked, flag, long_list, one};
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::requests::caller::Caller;
+use crate::topology::queues::rates_json;
+use crate::traffic::amqp::{Amqp, short};
+use crate::{Answer, Management, Shared, done, parse, put};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/exchanges", get(exchanges))
+        .route("/exchanges/{vhost}", get(exchanges_in))
+        .route("/exchanges/{vhost}/{name}", get(exchange).put(put_exchange).delete(delete_exchange))
+}
+
+/// Returns the name of the exchange that a path names. The default exchange has an empty name, and is written
+/// `amq.default` in paths.
+pub(crate) fn exchange_name(in_path: &str) -> &str {
+    if in_path == "amq.default" { "" } else { in_path }
+}
+
+impl Management {
+    pub(crate) async fn exchanges(&self, vhosts: Vhosts, counted: bool) -> Result<Vec<ExchangeDetail>, Refusal> {
+        self.ask(manage::Exchanges { vhosts, counted }).await
+    }
+
+    async fn exchange(
+        &self,
+        caller: &Caller,
+        (vhost, name): (&str, &str),
+        counted: bool,
+    ) -> Result<Option<ExchangeDetail>, Refusal> {
+        let exchanges = self.exchanges(caller.sees(vhost)?, counted).await?;
+        Ok(exchanges.into_iter().find(|exchange| exchange.name == exchange_name(name)))
+    }
+}
+
+pub(crate) fn exchange_json(exchange: &ExchangeDetail) -> Json {
+    whole(|out| write_exchange(exchange, out))
+}
+
+fn write_exchange(exchange: &ExchangeDetail, out: &mut Fields) {
+    let info = &exchange.info;
+    out.add("name", || &exchange.name);
+    out.add("vhost", || &exchange.vhost);
+    out.add("type", || info.kind.name());
+    out.add("durable", || info.durable);
+    out.add("auto_delete", || info.auto_delete);
+    out.add("internal", || info.internal);
+    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add_some("policy", || exchange.policy.as_ref());
+    out.add_json("message_stats", || {
+        exchange.figures.map(|it| rates_json([("publish_in", it.published), ("publish_out", it.routed)]))
+    });
+}
+
+async fn exchanges(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    long_list(&asked, management.exchanges(caller.visible(), !flag(&asked, "disable_stats")), write_exchange).await
+}
+
+async fn exchanges_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    long_list(&asked, management.exchanges(caller.sees(&vhost)?, !flag(&asked, "disable_stats")), write_exchange).await
+}
+
+async fn exchange(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    asked: Asked,
+) -> Answer {
+    let found = management.exchange(&caller, (&vhost, &name), true).await?.ok_or_else(Refusal::missing)?;
+    let mut json = exchange_json(&found);
+    let end = PathEnd::Exchange { vhost, name: found.name };
+    if let Some(paths) = management.paths((&caller, &asked), &["incoming", "outgoing"], end).await? {
+        paths.add_to_exchange(&mut json);
+    }
+    one(json, &asked)
+}
+
+async fn put_exchange(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Answer {
+    let was_there = management.exchange(&caller, (&vhost, &name), false).await?.is_some();
+    let body: Json = parse(&body)?;
+    let declare = Method::ExchangeDeclare {
+        exchange: short(exchange_name(&name))?,
+        kind: short(body["type"].as_str().unwrap_or("direct"))?,
+        passive: false,
+        durable: tables::boolean(&body, "durable")?,
+        auto_delete: tables::boolean(&body, "auto_delete")?,
+        internal: tables::boolean(&body, "internal")?,
+        no_wait: false,
+        arguments: tables::to_wire(&tables::from_json(&body["arguments"])?)?,
+    };
+    Amqp::call_once(&management, &caller, &vhost, declare).await?;
+    put(was_there)
+}
+
+async fn delete_exchange(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    asked: Asked,
+) -> Answer {
+    management.exchange(&caller, (&vhost, &name), false).await?.ok_or_else(Refusal::missing)?;
+    let (exchange, if_unused) = (short(exchange_name(&name))?, flag(&asked, "if-unused"));
+    Amqp::call_once(&management, &caller, &vhost, Method::ExchangeDelete { exchange, if_unused, no_wait: false })
+        .await?;
+    done()
+}

@@ -1,0 +1,308 @@
+//! Queues. Any member can be asked: the counts come from the leader of each queue.
+
+use std::collections::BTreeSet;
+use std::ops::Add;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::body::Bytes;
+use axum::extract::{Path, State};
+use axum::routing::{get, post};
+use holdfast_amqp_codec::Method;
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{
+    AdminAction, Growth, KnownMember, PathEnd, QueueAction, QueueDetail, QueueFigures, QueueName, QueueUsage, Rate,
+    VhostTotals, Vhosts, ask,
+};
+use holdfast_queue::meta::QueueType;
+use holdfast_server::threads::runtimes::long_work;
+use serde_json::{Value as Json, json};
+
+use crate::answers::fields::{Fields, rate_json, whole};
+use crate::answers::lists::{Asked, Listing, flag, long_list, needs, one, turn};
+use crate::answers::refusal::Refusal;
+use crate::answers::tables;
+use crate::requests::caller::Caller;
+use crate::streams::lists::write_stream;
+use crate::traffic::amqp::{Amqp, short};
+use crate::{Answer, Management, Shared, done, parse, put};
+
+pub(crate) fn router() -> Router<Arc<Management>> {
+    Router::new()
+        .route("/queues", get(queues))
+        .route("/queues/detailed", get(queues))
+        .route("/queues/{vhost}", get(queues_in))
+        .route("/queues/{vhost}/{name}", get(queue).put(put_queue).delete(delete_queue))
+        .route("/queues/{vhost}/{name}/actions", post(act))
+        .route("/rebalance/queues", post(rebalance))
+}
+
+impl Management {
+    pub(crate) async fn queues(
+        &self,
+        vhosts: Vhosts,
+        name: Option<String>,
+        counted: bool,
+    ) -> Result<Vec<QueueDetail>, Refusal> {
+        self.ask(manage::Queues { vhosts, name, counted }).await
+    }
+
+    /// The number of queues in each virtual host, and the sums of their counts unless the query leaves out statistics.
+    pub(crate) async fn vhost_totals(&self, vhosts: Vhosts, asked: &Asked) -> Result<Vec<VhostTotals>, Refusal> {
+        self.ask(manage::Totals { vhosts, counted: with_totals(asked) }).await
+    }
+
+    pub(crate) async fn members(&self) -> Result<Vec<KnownMember>, Refusal> {
+        self.ask(ask::Members {}).await
+    }
+
+    /// The names of the members that can be reached.
+    pub(crate) async fn live(&self) -> Result<BTreeSet<String>, Refusal> {
+        let members = self.members().await?.into_iter();
+        Ok(members.filter(|member| member.live).map(|member| member.name).collect())
+    }
+
+    async fn list_queues(&self, vhosts: Vhosts, asked: &Asked) -> Answer {
+        let (counted, listing, live) = (with_totals(asked), Listing::of(&asked.0)?, self.live().await?);
+        let write = |queue: &QueueDetail, out: &mut Fields| write_queue(queue, &live, counted, out);
+        if !listing.is_page_by(&NAMING) {
+            return long_list(asked, self.queues(vhosts, None, counted), write).await;
+        }
+        // The names decide which queues are on the page, so nobody needs to describe or count the others.
+        let (queues, counts) = {
+            let _turn = turn().await;
+            let names = self.ask(manage::QueueNames { vhosts }).await?;
+            let chosen = long_work(|| listing.choose(&names, write_name)).await?;
+            (chosen.items.iter().map(|it| it.queue).collect(), chosen.counts)
+        };
+        let page = self.ask(manage::SomeQueues { queues, counted }).await?;
+        long_work(|| listing.answer_with(counts, page.iter().collect(), write)).await
+    }
+
+    async fn has_queue(&self, caller: &Caller, vhost: &str, name: &str) -> Result<bool, Refusal> {
+        Ok(!self.queues(caller.sees(vhost)?, Some(name.to_owned()), false).await?.is_empty())
+    }
+}
+
+fn with_totals(asked: &Asked) -> bool {
+    !flag(asked, "disable_stats") || flag(asked, "enable_queue_totals")
+}
+
+/// The fields that [`write_name`] writes.
+const NAMING: [&str; 4] = ["vhost", "name", "policy", "operator_policy"];
+
+fn write_name(queue: &QueueName, out: &mut Fields) {
+    out.add("vhost", || &queue.vhost);
+    out.add("name", || &queue.name);
+    out.add_some("policy", || queue.policy.as_ref());
+    out.add_some("operator_policy", || queue.operator_policy.as_ref());
+}
+
+/// A queue without a leader that answers is `down`. If the leader is only slow, the queue is `running`, and its last
+/// known counts are shown with `stale_since_ms`. Fields that are null are left out, since some tools cannot read them.
+pub(crate) fn write_queue(queue: &QueueDetail, live: &BTreeSet<String>, counted: bool, out: &mut Fields) {
+    let QueueDetail { info, report, figures, usage, stale_since_ms, is_late, .. } = queue;
+    let members = || {
+        let mut members: Vec<&String> = report.replicas.iter().map(|replica| &replica.name).collect();
+        if members.is_empty() {
+            members.extend(&report.leader);
+        }
+        members.sort();
+        members
+    };
+    let policy = report.policy.as_ref();
+    out.add("name", || &info.name);
+    out.add("vhost", || &info.vhost);
+    out.add("durable", || info.durable);
+    out.add("auto_delete", || info.auto_delete);
+    out.add("exclusive", || info.exclusive.is_some());
+    out.add_json("arguments", || tables::to_json(&info.arguments));
+    out.add("type", || QueueType::of(&info.arguments).name());
+    out.add_some("node", || report.leader.as_ref());
+    out.add_some("leader", || report.leader.as_ref());
+    out.add("members", members);
+    out.add("online", || members().into_iter().filter(|name| live.contains(*name)).collect::<Vec<_>>());
+    out.add("state", || {
+        let leads = report.leader.as_ref().is_some_and(|leader| live.contains(leader));
+        let answers = !counted || *is_late || figures.is_some() && stale_since_ms.is_none();
+        if leads && answers { "running" } else { "down" }
+    });
+    out.add_some("stale_since_ms", || *stale_since_ms);
+    out.add_some("policy", || policy?.user.as_ref());
+    out.add_some("operator_policy", || policy?.operator.as_ref());
+    out.add_json("effective_policy_definition", || {
+        policy.map_or_else(|| json!({}), |it| tables::to_json(&it.definition))
+    });
+    if let Some(figures) = figures {
+        write_lengths(figures, out);
+        out.add_some("messages_dlx", || figures.dead_letters);
+        out.add("message_bytes", || figures.ready_bytes + figures.unacked_bytes);
+        out.add("message_bytes_ready", || figures.ready_bytes);
+        out.add("message_bytes_unacknowledged", || figures.unacked_bytes);
+        out.add("consumers", || figures.consumers);
+        out.add_json("message_stats", || stats_json([figures].into_iter()));
+        out.add_some("oldest_message_age_ms", || figures.oldest_age_ms.filter(|_| figures.ready > 0));
+    }
+    if let Some(usage) = usage {
+        out.add("consumer_capacity", || usage.capacity());
+        out.add("consumer_utilisation", || usage.capacity());
+        out.add_some("head_message_timestamp", || usage.head_timestamp.flatten());
+        out.add_some("single_active_consumer_tag", || usage.single_active_tag.as_ref());
+        out.add_some("exclusive_consumer_tag", || usage.exclusive_tag.as_ref());
+    }
+    write_stream(queue, out);
+    out.add_some("group", || report.group.map(|group| group.0));
+    out.add_json("copies", || {
+        let copies = report.replicas.iter();
+        copies
+            .map(|it| json!({ "name": it.name, "voter": it.voter, "synchronised": it.synchronised }))
+            .collect::<Json>()
+    });
+    out.add("copies_wanted", || report.replicas_wanted);
+    out.add("moving_to", || &report.moving_to);
+}
+
+/// For one queue, RabbitMQ has these fields even if they are null.
+fn write_nulls(usage: &QueueUsage, out: &mut Fields) {
+    out.add_some("head_message_timestamp", || usage.head_timestamp);
+    out.add("single_active_consumer_tag", || &usage.single_active_tag);
+    out.add("exclusive_consumer_tag", || &usage.exclusive_tag);
+}
+
+/// The numbers of messages in one queue or several, and by how many they grow each second.
+pub(crate) fn write_lengths(figures: &QueueFigures, out: &mut Fields) {
+    out.add("messages", || figures.messages());
+    out.add("messages_ready", || figures.ready);
+    out.add("messages_unacknowledged", || figures.unacked);
+    if let Some(Growth { ready, unacked }) = figures.growth {
+        out.add_json("messages_details", || rate_json((ready + unacked) as f64));
+        out.add_json("messages_ready_details", || rate_json(ready as f64));
+        out.add_json("messages_unacknowledged_details", || rate_json(unacked as f64));
+    }
+}
+
+/// RabbitMQ's rates and totals of these queues together.
+pub(crate) fn stats_json<'a>(queues: impl Iterator<Item = &'a QueueFigures> + Clone) -> Json {
+    let sum = |of: fn(&QueueFigures) -> Rate| queues.clone().map(of).fold(Rate::default(), Rate::add);
+    let (published, delivered) = (sum(|it| it.published), sum(|it| it.delivered));
+    rates_json([
+        ("publish", published),
+        ("deliver_get", delivered),
+        ("deliver", delivered),
+        ("redeliver", sum(|it| it.redelivered)),
+        ("ack", sum(|it| it.acknowledged)),
+    ])
+}
+
+/// Each total under its name, and its rate under `NAME_details`.
+pub(crate) fn rates_json<const N: usize>(stats: [(&str, Rate); N]) -> Json {
+    whole(|out| stats.into_iter().for_each(|(name, rate)| out.add_rate(name, rate)))
+}
+
+async fn queues(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    management.list_queues(caller.visible(), &asked).await
+}
+
+async fn queues_in(State(management): Shared, caller: Caller, Path(vhost): Path<String>, asked: Asked) -> Answer {
+    management.list_queues(caller.sees(&vhost)?, &asked).await
+}
+
+async fn queue(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    asked: Asked,
+) -> Answer {
+    let found = management.queues(caller.sees(&vhost)?, Some(name.clone()), true).await?;
+    let live = management.live().await?;
+    let found = found.first().ok_or_else(Refusal::missing)?;
+    let mut json = whole(|out| {
+        write_queue(found, &live, true, out);
+        found.usage.iter().for_each(|usage| write_nulls(usage, out));
+    });
+    if let Some(figures) = &found.figures {
+        let mut stats = json["message_stats"].take();
+        management.add_history(&asked, Some((vhost.clone(), name.clone())), figures, (&mut json, &mut stats)).await?;
+        json["message_stats"] = stats;
+    }
+    let consumers = async {
+        match found.figures.filter(|_| found.stale_since_ms.is_none()) {
+            _ if !needs(&asked, &["consumer_details"]) => Ok(Vec::new()),
+            Some(figures) if figures.consumers == 0 => Ok(Vec::new()),
+            _ => management.consumers_of(&caller, &vhost, &name).await,
+        }
+    };
+    let end = PathEnd::Queue { vhost: vhost.clone(), name: name.clone() };
+    let paths = management.paths((&caller, &asked), &["incoming", "publishers", "deliveries"], end);
+    let (consumers, paths) = tokio::try_join!(consumers, paths)?;
+    json["consumer_details"] = Json::Array(consumers);
+    if let Some(paths) = paths {
+        paths.add_to_queue(&mut json);
+    }
+    one(json, &asked)
+}
+
+async fn put_queue(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Answer {
+    let was_there = management.has_queue(&caller, &vhost, &name).await?;
+    let body: Json = parse(&body)?;
+    let declare = Method::QueueDeclare {
+        queue: short(&name)?,
+        passive: false,
+        durable: tables::boolean(&body, "durable")?,
+        exclusive: false,
+        auto_delete: tables::boolean(&body, "auto_delete")?,
+        no_wait: false,
+        arguments: tables::to_wire(&tables::from_json(&body["arguments"])?)?,
+    };
+    Amqp::call_once(&management, &caller, &vhost, declare).await?;
+    put(was_there)
+}
+
+async fn delete_queue(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    asked: Asked,
+) -> Answer {
+    if !management.has_queue(&caller, &vhost, &name).await? {
+        return Err(Refusal::missing());
+    }
+    let (if_unused, if_empty) = (flag(&asked, "if-unused"), flag(&asked, "if-empty"));
+    Amqp::call_once(
+        &management,
+        &caller,
+        &vhost,
+        Method::QueueDelete { queue: short(&name)?, if_unused, if_empty, no_wait: false },
+    )
+    .await?;
+    done()
+}
+
+async fn act(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Answer {
+    caller.need_administrator()?;
+    caller.sees(&vhost)?;
+    let body: Json = parse(&body)?;
+    let action = match body["action"].as_str() {
+        Some("sync") => QueueAction::Sync,
+        Some("cancel_sync") => QueueAction::CancelSync,
+        _ => return Err(Refusal::bad(format!("the actions are sync and cancel_sync, not {}", body["action"]))),
+    };
+    management.ask(AdminAction::QueueAction { vhost, name, action }).await?;
+    done()
+}
+
+/// Does nothing, since the cluster always spreads leaders and replicas evenly by itself.
+async fn rebalance(caller: Caller) -> Answer {
+    caller.need_administrator()?;
+    done()
+}

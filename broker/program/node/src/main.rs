@@ -1,0 +1,242 @@
+//! The program `holdfast-broker`.
+
+use std::io::{Read, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use clap::{Args, Parser, Subcommand};
+use holdfast_commands::archive::standby::{self, StandbyCommand};
+use holdfast_commands::archive::{self, ArchiveCommand};
+use holdfast_commands::backup::restore::{self, RestoreCommand};
+use holdfast_commands::journal::{self, JournalCommand};
+use holdfast_commands::migrate::{self, MigrateArgs};
+use holdfast_commands::rabbitmqctl::{self, Tool};
+use holdfast_commands::recovery::cluster::{self, RecoverCommand};
+use holdfast_commands::{dev, discard_diverged, pre_stop, single};
+use holdfast_server::config::Config;
+use holdfast_server::failure::{ExitKind, Failure};
+use holdfast_server::monitoring::{log_output, logging};
+use holdfast_server::network::descriptors;
+use holdfast_server::run;
+use holdfast_server::security::passwords;
+
+/// Messages are allocated by one thread and freed by another. After a minute of such load, the C library's allocator
+/// keeps more than 100 MiB for ever. jemalloc does not.
+#[cfg(feature = "jemalloc")]
+#[global_allocator]
+static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// By default, glibc keeps freed blocks as large as the largest so far, such as the 7 MiB of a password hash.
+#[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
+#[allow(unsafe_code)]
+fn return_large_blocks() {
+    for threshold in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
+        // SAFETY: `mallopt` takes no pointers, and no other thread runs yet.
+        unsafe { libc::mallopt(threshold, 4 << 20) };
+    }
+}
+
+/// A replicated AMQP 0-9-1 broker.
+#[derive(Parser)]
+#[command(name = "holdfast-broker", version, arg_required_else_help = true)]
+struct Cli {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Run one member of a cluster.
+    Run {
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// Exit when the parent process exits.
+        #[arg(long, hide = true)]
+        with_parent: bool,
+    },
+    /// Run a single member with its console, as the image does without arguments (user guest, password guest, unless
+    /// RABBITMQ_DEFAULT_USER and RABBITMQ_DEFAULT_PASS are set).
+    #[command(alias = SERVER)]
+    Single(single::SingleArgs),
+    /// Start a cluster on this machine, to try it out or for tests (user guest, password guest).
+    Dev(Box<dev::DevArgs>),
+    /// Prepare a graceful shutdown: transfer this member's leaders, and wait until load balancers send no more
+    /// connections.
+    PreStop {
+        #[command(flatten)]
+        config: ConfigArgs,
+        /// Time limit for the transfer of leaderships.
+        #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+        timeout: u64,
+        /// Continue to accept connections for at least this long, until load balancers have noticed.
+        #[arg(long, value_name = "SECONDS", default_value_t = 5)]
+        serve_for: u64,
+    },
+    /// Replace the running member's diverged replicas by copies from the others. Messages that only they have are lost.
+    DiscardDiverged {
+        #[command(flatten)]
+        config: ConfigArgs,
+    },
+    /// Examine a stopped member's data directory.
+    Journal {
+        #[command(subcommand)]
+        command: JournalCommand,
+    },
+    /// Force a recovery from the remaining disks after permanent quorum loss.
+    Recover {
+        #[command(subcommand)]
+        command: RecoverCommand,
+    },
+    /// Create a new cluster from a backup or an archive, or restore a part of one into a running cluster.
+    Restore {
+        #[command(subcommand)]
+        command: RestoreCommand,
+    },
+    /// Examine an archive, keep a backup in it, or hand it over to a standby.
+    Archive {
+        #[command(subcommand)]
+        command: ArchiveCommand,
+    },
+    /// Show a standby's progress, or promote it.
+    Standby {
+        #[command(subcommand)]
+        command: StandbyCommand,
+    },
+    /// Migrate from RabbitMQ: report compatibility, import the definitions, and drain the queues.
+    Migrate(Box<MigrateArgs>),
+    /// Print the version.
+    Version,
+    /// Read a password from standard input and print its hash.
+    HashPassword,
+}
+
+/// The command of RabbitMQ's image. Here it stands for `single`.
+const SERVER: &str = "rabbitmq-server";
+const DEFAULT_CONFIG: &str = "/etc/holdfast/config/config.yaml";
+
+#[derive(Args)]
+struct ConfigArgs {
+    /// The configuration file.
+    #[arg(long, value_name = "FILE", env = "HOLDFAST_CONFIG", default_value = DEFAULT_CONFIG)]
+    config: PathBuf,
+}
+
+impl ConfigArgs {
+    fn load(&self) -> Result<Config, Failure> {
+        Config::load(&self.config, &|name| std::env::var(name).ok())
+    }
+}
+
+fn main() -> ExitCode {
+    #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
+    return_large_blocks();
+    descriptors::raise_limit();
+    let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
+    if let Some(tool) = called.file_name().and_then(|name| Tool::named(name.to_str()?)) {
+        return rabbitmqs(tool);
+    }
+    let mut words: Vec<_> = std::env::args_os().collect();
+    if called.ends_with(SERVER) {
+        words.insert(1, SERVER.into());
+    }
+    let code = carry_out(Cli::parse_from(words).command).unwrap_or_else(|failure| {
+        log_output::write(format!("holdfast-broker: {failure}\n").as_bytes());
+        ExitCode::from(failure.kind.code())
+    });
+    log_output::flush();
+    code
+}
+
+/// What this program does when it is called by the name of one of RabbitMQ's tools.
+fn rabbitmqs(tool: Tool) -> ExitCode {
+    let asked = tool.read_command_line();
+    let of_single = || single::config_in_image().filter(|_| !Path::new(DEFAULT_CONFIG).exists());
+    let config = || {
+        let file = std::env::var_os("HOLDFAST_CONFIG").map(PathBuf::from).or_else(of_single);
+        ConfigArgs { config: file.unwrap_or_else(|| DEFAULT_CONFIG.into()) }.load()
+    };
+    match small_runtime().map(|runtime| runtime.block_on(rabbitmqctl::run(tool, &asked, &config))) {
+        Ok(code) => ExitCode::from(code),
+        Err(failure) => {
+            eprintln!("Error: {failure}");
+            ExitCode::from(failure.kind.code())
+        }
+    }
+}
+
+fn carry_out(command: Command) -> Result<ExitCode, Failure> {
+    if matches!(command, Command::Dev(_)) && !cfg!(feature = "jemalloc") {
+        let _ = writeln!(
+            std::io::stdout(),
+            "This is a development build, not for benchmarks or production. `make build` makes a release build."
+        );
+    }
+    let done = match command {
+        Command::Run { config, with_parent } => {
+            logging::start("info");
+            logging::tell_of_guarded_panics();
+            if with_parent {
+                end_with_parent()?;
+            }
+            run::run(&config.load()?, holdfast_management::start)
+        }
+        Command::Single(args) => {
+            logging::start("info");
+            logging::tell_of_guarded_panics();
+            single::single(&args, holdfast_management::start)
+        }
+        Command::Dev(args) => dev::dev(*args),
+        Command::PreStop { config, timeout, serve_for } => {
+            let config = config.load()?;
+            let (patience, serve_for) = (Duration::from_secs(timeout), Duration::from_secs(serve_for));
+            small_runtime()?.block_on(pre_stop::pre_stop(&config, patience, serve_for))
+        }
+        Command::DiscardDiverged { config } => {
+            small_runtime()?.block_on(discard_diverged::discard_diverged(&config.load()?))
+        }
+        Command::Journal { command } => {
+            return journal::journal(&command).map(|sound| ExitCode::from(u8::from(!sound)));
+        }
+        Command::Recover { command } => {
+            return cluster::recover(&command).map(|healthy| ExitCode::from(u8::from(!healthy)));
+        }
+        Command::Restore { command } => restore::restore(&command),
+        Command::Archive { command } => archive::archive(&command),
+        Command::Standby { command } => standby::standby(&command),
+        Command::Migrate(args) => {
+            return small_runtime()?.block_on(migrate::migrate(&args)).map(|done| ExitCode::from(u8::from(!done)));
+        }
+        Command::Version => {
+            println!("holdfast-broker {}", env!("CARGO_PKG_VERSION"));
+            Ok(())
+        }
+        Command::HashPassword => hash_password(),
+    };
+    done.map(|()| ExitCode::SUCCESS)
+}
+
+/// Makes this process end when its parent ends, since `dev` may be killed before it can stop its members.
+fn end_with_parent() -> Result<(), Failure> {
+    rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::TERM))
+        .map_err(|error| Failure::new(ExitKind::Internal, format!("--with-parent: {error}"), "leave the option out"))
+}
+
+fn small_runtime() -> Result<tokio::runtime::Runtime, Failure> {
+    tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(|error| Failure::new(ExitKind::Internal, format!("cannot start: {error}"), "try again"))
+}
+
+fn hash_password() -> Result<(), Failure> {
+    let trouble = |text: String| Failure::new(ExitKind::Data, text, "write the password to standard input");
+    let mut password = String::new();
+    std::io::stdin().read_to_string(&mut password).map_err(|error| trouble(error.to_string()))?;
+    let password = password.trim_end_matches(['\r', '\n']);
+    if password.is_empty() {
+        return Err(trouble("the password is empty".into()));
+    }
+    println!("{}", passwords::hash(password.as_bytes()).map_err(trouble)?);
+    Ok(())
+}

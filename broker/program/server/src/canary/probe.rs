@@ -1,0 +1,108 @@
+//! One probe: logs in, consumes, publishes a persistent message, waits for its confirm and its delivery, and closes.
+
+use std::time::Instant;
+
+use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
+use holdfast_queue::meta::CANARY_VHOST;
+use holdfast_shovel::client::{Client, Content, Incoming, Login};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::listener::Socket;
+use super::{CanaryLogin, Outcome};
+use crate::clock::wall_ms;
+
+const CHANNEL: u16 = 1;
+
+/// The caller limits the time. Without heartbeats, the client's clock can stay at 0.
+pub(super) async fn run(
+    socket: Box<dyn Socket>,
+    login: &CanaryLogin,
+    awaited: &mut &'static str,
+) -> Result<Outcome, String> {
+    let (queue, empty) = (ShortStr::truncated(&login.queue), ShortStr::from_static(""));
+    let login = Login {
+        credentials: login.credentials(),
+        vhost: ShortStr::from_static(CANARY_VHOST),
+        properties: Vec::new(),
+        heartbeat_s: 0,
+        frame_max: 0,
+        channel_max: 0,
+        most_message_bytes: 1024,
+    };
+    let mut session = Session { socket, client: Client::new(login, 0) };
+    *awaited = "login";
+    session.next().await?;
+    *awaited = "consumer";
+    let consume = Method::BasicConsume {
+        queue: queue.clone(),
+        consumer_tag: empty.clone(),
+        no_local: false,
+        no_ack: false,
+        exclusive: false,
+        no_wait: false,
+        arguments: FieldTable::default(),
+    };
+    for method in [Method::ChannelOpen {}, Method::ConfirmSelect { no_wait: false }, consume] {
+        session.client.send(CHANNEL, &method);
+        session.next().await?;
+    }
+
+    let properties = BasicProperties { delivery_mode: Some(2), ..BasicProperties::default() }.encode();
+    let sent = Content { properties, body: Bytes::from(wall_ms().to_string()) };
+    let publish = Method::BasicPublish { exchange: empty, routing_key: queue, mandatory: false, immediate: false };
+    let (began, mut is_confirmed, mut is_delivered) = (Instant::now(), false, false);
+    session.client.publish(CHANNEL, &publish, &sent).map_err(|_| "the message does not fit into a frame")?;
+    while !(is_confirmed && is_delivered) {
+        *awaited = if is_confirmed { "delivery" } else { "confirm" };
+        match session.next().await? {
+            Incoming::Method { method: Method::BasicAck { .. }, .. } => is_confirmed = true,
+            Incoming::Method { method: Method::ConnectionBlocked { .. }, .. } => {
+                return Ok(Outcome::Blocked("a resource alarm"));
+            }
+            Incoming::Method { method, .. } => return Err(format!("the broker has sent {}", method.name())),
+            // Messages of failed probes come first.
+            Incoming::Message { method: Method::BasicDeliver { delivery_tag, .. }, content, .. } => {
+                session.client.send(CHANNEL, &Method::BasicAck { delivery_tag, multiple: false });
+                is_delivered |= content.body == sent.body;
+            }
+            _ => {}
+        }
+    }
+    let latency = began.elapsed();
+    *awaited = "response to connection.close";
+    session.client.close();
+    while session.next().await? != Incoming::Closed {}
+    let _ = session.socket.shutdown().await;
+    Ok(Outcome::Passed(latency))
+}
+
+struct Session {
+    socket: Box<dyn Socket>,
+    client: Client,
+}
+
+impl Session {
+    async fn next(&mut self) -> Result<Incoming, String> {
+        loop {
+            match self.client.receive().map_err(|failure| format!("the broker {failure}"))? {
+                Some(Incoming::Method { method: Method::ChannelClose { reply_text, .. }, .. }) => {
+                    return Err(self.client.text_of(&reply_text));
+                }
+                Some(incoming) => return Ok(incoming),
+                None => self.exchange().await.map_err(|error| error.to_string())?,
+            }
+        }
+    }
+
+    async fn exchange(&mut self) -> std::io::Result<()> {
+        self.socket.write_all(&self.client.take_output(0).unwrap_or_default()).await?;
+        self.socket.flush().await?;
+        let mut bytes = BytesMut::with_capacity(4096);
+        if self.socket.read_buf(&mut bytes).await? == 0 {
+            return Err(std::io::Error::other("the broker has closed the socket"));
+        }
+        self.client.feed(0, bytes.freeze());
+        Ok(())
+    }
+}

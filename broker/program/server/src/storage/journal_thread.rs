@@ -1,0 +1,503 @@
+//! The journal's thread: makes everything that has arrived durable with one `fdatasync`, then reports to the core.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::thread::JoinHandle;
+use std::time::{Duration, Instant};
+
+use holdfast_engine::Input;
+use holdfast_engine::backup::{HoldNews, HoldOrder};
+use holdfast_journal::{Batch, Chore, Done, FileSystem, HoldingFileSystem, Journal, JournalError, Op};
+use holdfast_recovery::holds::HoldNote;
+
+use crate::backup::holds::{HoldKeeper, NEARLY_FULL};
+use crate::failure::{ExitKind, Failure};
+use crate::monitoring::metrics::NodeMetrics;
+use crate::storage::journal_pause::{JournalPause, PauseError, WorkPause};
+use crate::threads::inbox::{Arrival, Lane};
+
+/// Maximum number of batches and bytes in one write.
+const WRITE_BATCHES: usize = 1024;
+const WRITE_BYTES: u64 = 32 << 20;
+
+/// How often an idle journal is asked for reports, such as the free space of its disk.
+const IDLE: Duration = Duration::from_secs(1);
+/// How often background work gets a new allowance.
+const GRANT_EVERY: Duration = Duration::from_millis(100);
+/// Size of each allowance. All background work together gets ten allowances a second, which are 8 MiB, a tenth of what
+/// a slow network volume can do.
+const GRANT_BYTES: u64 = 800 << 10;
+/// All sealed segments are read for the first time after this at the latest, even if the interval is longer.
+const FIRST_SCRUB: Duration = Duration::from_secs(3600);
+
+/// After small writes, the journal's upkeep is done at most this often. It costs about as much as such a write.
+const UPKEEP_EVERY: Duration = Duration::from_millis(10);
+const SMALL_BYTES: u64 = 64 << 10;
+
+/// A write that takes this long is logged. It is half the time that a failover may take.
+const SLOW: Duration = Duration::from_millis(500);
+
+/// Messages to the journal's thread.
+enum Work {
+    /// The batches of one round of the core, their size, and when they were sent.
+    Write(Vec<Batch>, u64, Instant),
+    /// A chore, which is background work of the journal, is done. Its outcome is in another channel.
+    ChoreDone,
+    /// An order about holds, to be carried out once everything before it is durable.
+    Hold(HoldOrder),
+    /// An order that had to wait until another hold was removed.
+    LateHold(HoldOrder),
+    /// The journal is to be paused.
+    Pause,
+    /// The last message.
+    End,
+}
+
+/// The core's handle. It counts the bytes that are not durable yet. If there are many, the core reads fewer clients.
+pub struct JournalHandle {
+    queue: Sender<Work>,
+    metrics: Arc<NodeMetrics>,
+    pause: JournalPause,
+}
+
+/// Pauses a running journal.
+#[derive(Clone)]
+pub struct JournalBrake {
+    queue: Sender<Work>,
+    pause: JournalPause,
+}
+
+impl JournalBrake {
+    /// Pauses the journal for at least this long. Returns false if it did not pause in time. Blocks.
+    pub fn freeze(&self, at_least: Duration) -> bool {
+        self.pause.freeze(at_least, || drop(self.queue.send(Work::Pause)))
+    }
+
+    /// As [`JournalBrake::freeze`], but does not wait until the journal is paused, since the core never waits for the
+    /// disk.
+    pub fn ask(&self, at_least: Duration) {
+        self.pause.ask(at_least, || drop(self.queue.send(Work::Pause)));
+    }
+
+    pub fn is_frozen(&self) -> bool {
+        self.pause.is_frozen()
+    }
+
+    /// Ends a freeze; see [`JournalPause::thaw`].
+    pub fn thaw(&self) -> bool {
+        self.pause.thaw()
+    }
+
+    /// Pauses the journal until the result is dropped, and for at most this long. Blocks.
+    pub fn pause_for_work(&self, within: Duration) -> Result<WorkPause, PauseError> {
+        self.pause.pause_for_work(within, || drop(self.queue.send(Work::Pause)))
+    }
+}
+
+impl JournalHandle {
+    /// A handle for the admin API.
+    pub fn brake(&self) -> JournalBrake {
+        JournalBrake { queue: self.queue.clone(), pause: self.pause.clone() }
+    }
+
+    /// Sends the batches of a round, in order. One sync makes all of them durable.
+    pub fn submit(&self, batches: Vec<Batch>) {
+        let bytes = batches.iter().map(size_bytes).sum();
+        self.metrics.journal_backlog_bytes.fetch_add(bytes, Ordering::Relaxed);
+        // The thread is gone only if the journal failed, and then the process is about to end.
+        let _ = self.queue.send(Work::Write(batches, bytes, Instant::now()));
+    }
+
+    /// Sends an order about holds, to be carried out once everything before it is durable.
+    pub fn hold(&self, order: HoldOrder) {
+        let _ = self.queue.send(Work::Hold(order));
+    }
+
+    /// Bytes that were sent and are not durable yet.
+    pub fn backlog_bytes(&self) -> u64 {
+        self.metrics.journal_backlog_bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl Drop for JournalHandle {
+    fn drop(&mut self) {
+        let _ = self.queue.send(Work::End);
+    }
+}
+
+/// Starts the journal's thread, and another one for chores. The journal's thread reports to `inbox`, and ends when the
+/// handle is dropped and everything is written. If the journal fails, the thread ends at once, and passes the reason to
+/// `failed`. All sealed segments are read again every `scrub_interval`.
+pub fn start<F: HoldingFileSystem>(
+    journal: Journal<F>,
+    inbox: Lane,
+    metrics: Arc<NodeMetrics>,
+    holds: HoldKeeper<F>,
+    scrub_interval: Duration,
+    failed: impl FnOnce(Failure) + Send + 'static,
+) -> std::io::Result<(JournalHandle, JoinHandle<()>)> {
+    let (queue, work) = channel();
+    let chores = Chores::start(queue.clone())?;
+    let pause = JournalPause::default();
+    let handle = JournalHandle { queue: queue.clone(), metrics: metrics.clone(), pause: pause.clone() };
+    let thread = std::thread::Builder::new().name("journal".into()).stack_size(512 << 10).spawn(move || {
+        let now = Instant::now();
+        let (granted_at, scrub_at) = (now, now + scrub_interval.min(FIRST_SCRUB));
+        let mut writer = Writer {
+            journal,
+            inbox,
+            holds,
+            late_holds: 0,
+            queue,
+            metrics,
+            chores,
+            pause,
+            is_low: false,
+            busy: 0,
+            granted_at,
+            scrub_interval,
+            scrub_at,
+        };
+        if let Err(error) = writer.work(&work).and_then(|()| writer.journal.close()) {
+            failed(Failure::new(
+                ExitKind::Io,
+                format!("the journal cannot go on: {error}"),
+                "nothing confirmed is lost; free or repair the disk and start this member again",
+            ));
+        }
+    })?;
+    Ok((handle, thread))
+}
+
+/// The thread that runs chores, one at a time.
+struct Chores<F: FileSystem> {
+    todo: Sender<Chore<F>>,
+    done: Receiver<Done<F>>,
+}
+
+impl<F: FileSystem> Chores<F> {
+    fn start(wake: Sender<Work>) -> std::io::Result<Self> {
+        let (todo, chores) = channel::<Chore<F>>();
+        let (outcomes, done) = channel();
+        std::thread::Builder::new().name("journal-chores".into()).stack_size(512 << 10).spawn(move || {
+            for chore in chores {
+                if outcomes.send(chore.run()).is_err() || wake.send(Work::ChoreDone).is_err() {
+                    return;
+                }
+            }
+        })?;
+        Ok(Self { todo, done })
+    }
+}
+
+struct Writer<F: HoldingFileSystem> {
+    journal: Journal<F>,
+    inbox: Lane,
+    holds: HoldKeeper<F>,
+    /// Number of postponed orders about holds.
+    late_holds: usize,
+    /// Sends messages to this thread itself.
+    queue: Sender<Work>,
+    metrics: Arc<NodeMetrics>,
+    chores: Chores<F>,
+    pause: JournalPause,
+    /// The disk is nearly full, so no holds are made.
+    is_low: bool,
+    /// Chores under way.
+    busy: usize,
+    granted_at: Instant,
+    scrub_interval: Duration,
+    scrub_at: Instant,
+}
+
+impl<F: HoldingFileSystem> Writer<F> {
+    fn work(&mut self, work: &Receiver<Work>) -> Result<(), JournalError> {
+        let mut together = Vec::new();
+        let (mut kept_up_at, mut is_put_off) = (Instant::now(), false);
+        loop {
+            let (mut bytes, mut ends, mut pauses, mut waiting_since) = (0, false, false, None);
+            let mut order = None;
+            let patience = if self.journal.has_work() { GRANT_EVERY } else { IDLE };
+            let mut next = match work.recv_timeout(if is_put_off { UPKEEP_EVERY } else { patience }) {
+                Ok(first) => Some(first),
+                Err(RecvTimeoutError::Timeout) => None,
+                Err(RecvTimeoutError::Disconnected) => return Ok(()),
+            };
+            while let Some(one) = next.take() {
+                match one {
+                    Work::Write(mut batches, more, since) => {
+                        waiting_since.get_or_insert(since);
+                        together.append(&mut batches);
+                        bytes += more;
+                    }
+                    Work::ChoreDone => {}
+                    Work::Hold(one) => order = Some((one, false)),
+                    Work::LateHold(one) => order = Some((one, true)),
+                    Work::Pause => pauses = true,
+                    Work::End => ends = true,
+                }
+                if !pauses && order.is_none() && together.len() < WRITE_BATCHES && bytes < WRITE_BYTES {
+                    next = work.try_recv().ok();
+                }
+            }
+            if let Some(since) = waiting_since {
+                self.metrics.journal_wait_seconds.observe(since.elapsed().as_secs_f64());
+            }
+            if !self.write(&mut together, bytes)? || ends {
+                return Ok(());
+            }
+            if let Some((order, is_late)) = order {
+                self.late_holds -= usize::from(is_late);
+                if !is_late && self.has_to_wait(&order) {
+                    self.put_off(order);
+                } else if !self.hold(order) {
+                    return Ok(());
+                }
+            }
+            let began = Instant::now();
+            let is_small = (1..SMALL_BYTES).contains(&bytes) && self.busy == 0 && !pauses;
+            is_put_off = is_small && began - kept_up_at < UPKEEP_EVERY;
+            if is_put_off {
+                continue;
+            }
+            kept_up_at = began;
+            if !self.keep_up()? {
+                return Ok(());
+            }
+            self.metrics.journal_upkeep_seconds.observe(began.elapsed().as_secs_f64());
+            tell_if_slow("the journal's upkeep", began, 0);
+            if pauses {
+                self.pause()?;
+            }
+        }
+    }
+
+    /// Writes the batches with one sync, and reports them to the core. Returns false if the core has ended.
+    fn write(&mut self, together: &mut Vec<Batch>, bytes: u64) -> Result<bool, JournalError> {
+        if together.is_empty() {
+            return Ok(true);
+        }
+        let began = Instant::now();
+        let written = self.journal.write_many(together)?;
+        self.metrics.sync_seconds.observe(began.elapsed().as_secs_f64());
+        tell_if_slow("writing and syncing what was to be confirmed", began, bytes);
+        self.metrics.sync_batches.observe(together.len() as f64);
+        self.metrics.journal_backlog_bytes.fetch_sub(bytes, Ordering::Relaxed);
+        together.clear();
+        let at = Instant::now();
+        Ok(self.inbox.send_blocking(Arrival::Written { reports: written, at }).is_ok())
+    }
+
+    /// Whether an order must wait until another thread has removed an older hold of the same name. All later orders
+    /// wait too, so that they keep their sequence.
+    fn has_to_wait(&self, order: &HoldOrder) -> bool {
+        let is_taken = |hold| self.journal.file_system().holds().is_ok_and(|names| names.contains(hold));
+        self.late_holds > 0 || matches!(order, HoldOrder::Make { hold, .. } if is_taken(hold))
+    }
+
+    /// Postpones an order, while commits continue.
+    fn put_off(&mut self, order: HoldOrder) {
+        self.late_holds += 1;
+        let queue = self.queue.clone();
+        self.holds.afterwards(move || drop(queue.send(Work::LateHold(order))));
+    }
+
+    /// Carries out an order about holds. Everything before it is durable. Returns false if the core has ended.
+    fn hold(&mut self, order: HoldOrder) -> bool {
+        let HoldOrder::Make { barrier, hold, member, expires_at_ms, places } = order else {
+            self.holds.order(order);
+            return true;
+        };
+        // When the disk becomes nearly full, all holds are ended. No new one is made until there is space again.
+        if self.is_low {
+            let news = HoldNews::Described { barrier, part: Err(NEARLY_FULL.to_owned()) };
+            return self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok();
+        }
+        let news = match self.journal.hold(&hold) {
+            Ok((directory, files)) => {
+                let note = HoldNote { id: hold, member, barrier: format!("{barrier:016x}"), expires_at_ms };
+                self.holds.describe(barrier, note, directory, files, places);
+                HoldNews::Held { barrier }
+            }
+            Err(error) => HoldNews::Described { barrier, part: Err(error.to_string()) },
+        };
+        self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok()
+    }
+
+    /// Pauses after all chores are done, since they change files too.
+    fn pause(&mut self) -> Result<(), JournalError> {
+        while self.busy > 0
+            && let Ok(done) = self.chores.done.recv()
+        {
+            self.busy -= 1;
+            self.journal.chore_done(done)?;
+        }
+        self.pause.wait_while_paused();
+        Ok(())
+    }
+
+    /// Does the journal's background work, and reports its state to the core. Returns false if the core has ended.
+    fn keep_up(&mut self) -> Result<bool, JournalError> {
+        while let Ok(done) = self.chores.done.try_recv() {
+            self.busy -= 1;
+            self.journal.chore_done(done)?;
+        }
+        let now = Instant::now();
+        if now >= self.scrub_at {
+            self.scrub_at = now + self.scrub_interval;
+            self.journal.begin_scrub();
+        }
+        if now.duration_since(self.granted_at) >= GRANT_EVERY {
+            self.granted_at = now;
+            self.journal.grant(GRANT_BYTES);
+        }
+        if let Some(chore) = self.journal.next_chore() {
+            // Sending cannot fail, since the thread for chores ends only with this one.
+            let _ = self.chores.todo.send(chore);
+            self.busy += 1;
+        }
+        let Some(upkeep) = self.journal.upkeep()? else { return Ok(true) };
+        if let Some(space) = upkeep.space {
+            self.is_low = space.low;
+            if space.low {
+                self.holds.make_room();
+            }
+        }
+        Ok(self.inbox.send_blocking(Arrival::Input(Input::Upkeep(upkeep))).is_ok())
+    }
+}
+
+/// Logs a slow disk, so that it can be found as the cause of late confirms.
+fn tell_if_slow(what: &str, began: Instant, bytes: u64) {
+    let took = began.elapsed();
+    if took >= SLOW {
+        tracing::warn!(
+            "the disk was slow: {what} took {} ms ({bytes} bytes), and confirms waited for it; look at what else uses \
+             this disk, and at holdfast_disk_sync_seconds",
+            took.as_millis()
+        );
+    }
+}
+
+/// Approximate size of a batch in memory.
+fn size_bytes(batch: &Batch) -> u64 {
+    let op = |op: &Op| match op {
+        Op::Entry { payload, .. } | Op::Body { payload, .. } => payload.len(),
+        Op::Checkpoint { conf, machine, .. } | Op::CheckpointAside { conf, machine, .. } => conf.len() + machine.len(),
+        Op::Compact { live: indexes, .. } | Op::Dead { indexes, .. } => indexes.len() * 8,
+        Op::Identity(bytes) => bytes.len(),
+        Op::HardState { .. }
+        | Op::Reset { .. }
+        | Op::Repaired { .. }
+        | Op::Destroy { .. }
+        | Op::ReadBack { .. }
+        | Op::ReuseSegments
+        | Op::MovesTaken { .. } => 0,
+    };
+    batch.ops.iter().map(|each| op(each) as u64 + 64).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::threads::inbox::{Inbox, Lanes};
+    use bytes::Bytes;
+    use holdfast_journal::{BatchId, GroupKey, JournalConfig, RealFileSystem};
+    use holdfast_recovery::holds::set_note;
+    use tokio::time::timeout;
+
+    /// Waits for the next arrival for which `wanted` is true.
+    async fn arrival(lanes: &mut Lanes, wanted: impl Fn(&Arrival) -> bool) -> Arrival {
+        let next = async {
+            loop {
+                let held = lanes.control.recv().await.expect("the journal's thread runs");
+                if wanted(&held.arrival) {
+                    return held.arrival;
+                }
+            }
+        };
+        timeout(Duration::from_secs(30), next).await.expect("it comes soon")
+    }
+
+    fn is_held(wanted: u64) -> impl Fn(&Arrival) -> bool {
+        move |one| matches!(one, Arrival::Input(Input::Hold(HoldNews::Held { barrier })) if *barrier == wanted)
+    }
+
+    fn make(barrier: u64, hold: &str) -> HoldOrder {
+        HoldOrder::Make { barrier, hold: hold.into(), member: "m".into(), expires_at_ms: u64::MAX, places: Vec::new() }
+    }
+
+    /// A journal on a blank disk, and what its thread works with.
+    struct Blank {
+        directory: tempfile::TempDir,
+        files: RealFileSystem,
+        journal: Journal<RealFileSystem>,
+        inbox: Inbox,
+        lanes: Lanes,
+        holds: HoldKeeper<RealFileSystem>,
+    }
+
+    fn config(nonce: u64) -> JournalConfig {
+        JournalConfig { segment_bytes: 1 << 20, nonce, ..JournalConfig::default() }
+    }
+
+    fn blank() -> Blank {
+        let directory = tempfile::tempdir().unwrap();
+        let files = RealFileSystem::new(directory.path()).unwrap();
+        let (journal, _) = Journal::open(files.clone(), config(0)).unwrap();
+        let (inbox, lanes) = Inbox::new();
+        let holds = HoldKeeper::start(files.clone(), inbox.control.clone()).unwrap();
+        Blank { directory, files, journal, inbox, lanes, holds }
+    }
+
+    /// A disk needs seconds to free the blocks of a large hold. Writes must continue during this time, because a leader
+    /// transfers its groups if a write takes a second.
+    #[tokio::test]
+    async fn commits_continue_while_a_hold_is_removed() {
+        let Blank { files, journal, inbox, mut lanes, holds, directory: _directory } = blank();
+        let note = |barrier| HoldNote { id: "a".into(), member: "m".into(), barrier, expires_at_ms: u64::MAX };
+        set_note(&files.make_hold("a").unwrap(), &note(format!("{:016x}", 7))).unwrap();
+        let (disk_is_done, disk) = channel::<()>();
+        holds.afterwards(move || {
+            let _ = disk.recv();
+        });
+        holds.order(HoldOrder::Release { barrier: 7, hold: "a".into() });
+        let (handle, _) =
+            start(journal, inbox.control, NodeMetrics::new(), holds.clone(), FIRST_SCRUB, |_| {}).unwrap();
+        handle.hold(make(8, "a"));
+        handle.submit(vec![Batch { id: BatchId(1), ops: vec![Op::Identity(Bytes::from_static(b"m"))] }]);
+        arrival(&mut lanes, |one| matches!(one, Arrival::Written { .. })).await;
+        assert_eq!(files.holds().unwrap(), ["a"]);
+        handle.hold(HoldOrder::Release { barrier: 8, hold: "a".into() });
+        handle.hold(make(9, "b"));
+        drop(disk_is_done);
+        arrival(&mut lanes, is_held(8)).await;
+        arrival(&mut lanes, is_held(9)).await;
+        let left = holds.list().await.unwrap();
+        assert_eq!(left.iter().map(|note| note.id.as_str()).collect::<Vec<_>>(), ["b"], "orders keep their order");
+    }
+
+    /// Regression: the last write of a member that had stopped in order was damaged, and the next start took it for a
+    /// torn write.
+    #[tokio::test]
+    async fn damage_to_the_last_write_is_found_after_an_orderly_stop() {
+        let Blank { directory, files, journal, inbox, lanes: _lanes, holds } = blank();
+        let (handle, thread) = start(journal, inbox.control, NodeMetrics::new(), holds, FIRST_SCRUB, |_| {}).unwrap();
+        let op = |index| {
+            let payload = Bytes::from(format!("confirmed {index}"));
+            Op::Entry { key: GroupKey::default(), index, term: 1, payload }
+        };
+        handle.submit(vec![Batch { id: BatchId(1), ops: vec![op(1), op(2)] }]);
+        drop(handle);
+        thread.join().unwrap();
+        let segment = directory.path().join("segment-0000000001.log");
+        let mut bytes = std::fs::read(&segment).unwrap();
+        let at = bytes.windows(11).position(|window| window == b"confirmed 2").unwrap();
+        bytes[at] ^= 1;
+        std::fs::write(&segment, bytes).unwrap();
+        let (_, recovered) = Journal::open(files, config(1)).unwrap();
+        assert_eq!(recovered.groups.len(), 1, "{recovered:?}");
+        assert!(recovered.groups[0].corruption.is_some(), "{recovered:?}");
+    }
+}

@@ -1,0 +1,73 @@
+//! RabbitMQ's addresses of both versions, and the plain names of JMS.
+
+use holdfast_amqp_codec::ShortStr;
+use holdfast_session::Refusal;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode_str, percent_encode};
+
+use crate::fault::invalid;
+
+pub(crate) const MANAGEMENT: &str = "/management";
+pub(crate) const TOPICS: &str = "amq.topic";
+const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Address {
+    /// With `is_created`, it is declared if it is missing.
+    Queue { name: ShortStr, is_created: bool },
+    /// Without a key, each message's subject is its routing key.
+    Exchange { name: ShortStr, key: Option<ShortStr> },
+}
+
+/// The session would drop line ends from some uses of a name, but not from others.
+pub(crate) fn short(text: &str) -> Result<ShortStr, Refusal> {
+    let name = ShortStr::new(text.to_owned()).ok().filter(|_| !text.contains(['\r', '\n']));
+    name.ok_or_else(|| invalid(format!("a name or key has at most 255 bytes, and no line ends: {text:?}")))
+}
+
+pub(crate) fn decoded(segment: &str) -> Result<ShortStr, Refusal> {
+    short(&percent_decode_str(segment).decode_utf8().map_err(|_| invalid(format!("{segment:?} is not UTF-8")))?)
+}
+
+pub(crate) fn encoded(bytes: &[u8]) -> PercentEncode<'_> {
+    percent_encode(bytes, RESERVED)
+}
+
+pub(crate) fn of_queue(name: &ShortStr) -> String {
+    format!("/queues/{}", encoded(name.as_bytes()))
+}
+
+impl Address {
+    /// Whether it ends with the client that waits for replies there.
+    pub fn is_temporary_queue(&self) -> bool {
+        let Self::Queue { name, is_created: false } = self else { return false };
+        ["amq.gen-", "amq.rabbitmq.reply-to."].iter().any(|start| name.as_str().starts_with(start))
+    }
+
+    /// `is_topic` says what a plain name means.
+    pub fn parse(text: &str, is_topic: bool) -> Result<Self, Refusal> {
+        let topic = |key| Self::Exchange { name: ShortStr::from_static(TOPICS), key: Some(key) };
+        let old = |segment: &str| short(&segment.replace("%2F", "/"));
+        let unknown =
+            || invalid(format!("use /queues/NAME or /exchanges/NAME/KEY, percent-encoded, not the address {text:?}"));
+        let address = match text.splitn(5, '/').collect::<Vec<_>>()[..] {
+            ["", "queues", name] => Self::Queue { name: decoded(name)?, is_created: false },
+            ["", "exchanges", name] => Self::Exchange { name: decoded(name)?, key: Some(ShortStr::EMPTY) },
+            ["", "exchanges", name, key] => Self::Exchange { name: decoded(name)?, key: Some(decoded(key)?) },
+            ["", "exchange", "", name] | ["", "amq", "queue", name] => {
+                Self::Queue { name: old(name)?, is_created: false }
+            }
+            ["", "exchange", name] => Self::Exchange { name: old(name)?, key: None },
+            ["", "exchange", name, key] => Self::Exchange { name: old(name)?, key: Some(old(key)?) },
+            ["", "topic", key] => topic(old(key)?),
+            ["", "queue", name] => Self::Queue { name: old(name)?, is_created: true },
+            ["", "queue"] => return Ok(Self::Exchange { name: ShortStr::EMPTY, key: None }),
+            ["", ..] => return Err(unknown()),
+            _ => match text.strip_prefix("topic://").or(is_topic.then_some(text)) {
+                Some(key) => topic(short(key)?),
+                None => Self::Queue { name: short(text.strip_prefix("queue://").unwrap_or(text))?, is_created: true },
+            },
+        };
+        let (Self::Queue { name, .. } | Self::Exchange { name, .. }) = &address;
+        if name.is_empty() { Err(unknown()) } else { Ok(address) }
+    }
+}

@@ -1,0 +1,279 @@
+//! An AMQP 1.0 connection: who gets which frame, and which event of the session. Links work independently, so a queue
+//! without a leader holds up only its own.
+
+use std::collections::BTreeMap;
+
+use bytes::{Bytes, BytesMut};
+use holdfast_amqp_codec::ReplyCode;
+use holdfast_session::Refusal;
+use holdfast_session::dialect::links::LinkEvent;
+use holdfast_session::dialect::{Dialect, Event, Session, Step};
+
+use crate::codec::{EMPTY_FRAME, Frame, Kind, MOST_DEPTH, SASL_HEADER};
+use crate::fault::{Fault, required, unexpected, unsupported};
+use crate::inbound::Inbound;
+use crate::links::Link;
+use crate::login::MOST_FRAME_BYTES;
+use crate::outbound::Outbound;
+use crate::requests::Requests;
+use crate::transactions::Transactions;
+use crate::transport::Transport;
+
+const MOST_LOGIN_FRAME_BYTES: u32 = 8192;
+/// What may still arrive after an alarm has taken the publishers' credit. Beyond it, the socket is not read.
+const MOST_BLOCKED_BYTES: usize = 1 << 20;
+/// About what the record of an unsettled delivery takes.
+pub(crate) const RECORD_BYTES: usize = 48;
+
+/// What comes next from the client.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Phase {
+    #[default]
+    SaslHeader,
+    Sasl,
+    Header,
+    Opening,
+    Open,
+    Closed,
+}
+
+/// The keys of its maps are channels.
+#[derive(Debug, Default)]
+pub struct Amqp1 {
+    pub(crate) member: String,
+    /// The client's name for itself, which is the client id in JMS.
+    pub(crate) container: String,
+    /// The wall clock at time 0 of the session's clock.
+    pub(crate) epoch_ms: i64,
+    pub(crate) phase: Phase,
+    pub(crate) transport: Transport,
+    pub(crate) links: BTreeMap<u16, Box<Link>>,
+    pub(crate) inbound: BTreeMap<u16, Box<Inbound>>,
+    pub(crate) outbound: BTreeMap<u16, Box<Outbound>>,
+    /// Until when each link that is detached waits for outcomes.
+    pub(crate) lingering: BTreeMap<u16, u64>,
+    /// Only for links with a request under way.
+    pub(crate) requests: BTreeMap<u16, Box<Requests>>,
+    pub(crate) transactions: Transactions,
+    pub(crate) temporary_topics: u64,
+    /// While publishers are blocked: the bytes that they have sent since.
+    pub(crate) blocked_bytes: Option<usize>,
+    /// See [`Amqp1::must_wait`].
+    postponed: Option<Bytes>,
+}
+
+impl Amqp1 {
+    pub fn new(member: &str, wall_ms: u64, now_us: u64) -> Self {
+        Self {
+            member: member.to_owned(),
+            epoch_ms: wall_ms.cast_signed() - (now_us / 1000).cast_signed(),
+            ..Self::default()
+        }
+    }
+
+    /// An end must not overtake a commit. And a client may use a number again before the broker has finished with it.
+    fn must_wait(&self, kind: Kind, frame: Frame) -> bool {
+        let lane = || self.transport.lanes.get(&frame.channel);
+        match kind {
+            Kind::Close => !self.requests.is_empty(),
+            Kind::Detach | Kind::End => self.requests.values().any(|it| it.place.lane == frame.channel),
+            Kind::Begin => lane().is_some_and(|it| it.is_ending),
+            Kind::Attach => {
+                let [_, handle] = frame.performative.fields();
+                let link = lane().and_then(|it| self.links.get(it.channels.get(&handle.uint()?)?));
+                link.is_some_and(|it| it.farewell.is_some())
+            }
+            _ => false,
+        }
+    }
+
+    fn frame(&mut self, bytes: Bytes, session: &mut Session) -> Result<Step, Refusal> {
+        let frame = Frame::parse(&bytes).ok_or_else(|| {
+            Refusal::new(ReplyCode::SyntaxError, format!("a frame is malformed, or nested more than {MOST_DEPTH} deep"))
+        })?;
+        let Frame { channel: lane, performative, payload } = frame;
+        if performative.is_null() {
+            return Ok(Step::Again);
+        }
+        let kind = required("performative", performative.kind())?;
+        if kind == Kind::Attach {
+            self.end_lingering(Some(lane), session);
+        }
+        match (self.phase, kind) {
+            (_, kind) if self.must_wait(kind, frame) => {
+                self.postponed = Some(bytes);
+                return Ok(Step::Waits);
+            }
+            (Phase::Sasl, Kind::SaslInit) => {
+                let [mechanism, response] = performative.fields();
+                session.authenticate(mechanism.text().unwrap_or_default(), response.binary().unwrap_or_default())?;
+            }
+            (Phase::Opening, Kind::Open) => self.open(performative, session)?,
+            (Phase::Open, Kind::Begin) => self.transport.begin(lane, performative, session)?,
+            (Phase::Open, Kind::Attach) => self.attach(lane, performative, session)?,
+            (Phase::Open, Kind::Flow) => self.flow(frame, session)?,
+            (Phase::Open, Kind::Transfer) => self.transfer(lane, performative, bytes.slice_ref(payload), session)?,
+            (Phase::Open, Kind::Disposition) => self.disposition(lane, performative, session)?,
+            (Phase::Open, Kind::Detach) => self.detach(lane, performative, session)?,
+            (Phase::Open, Kind::End) => self.end(lane, session)?,
+            (Phase::Open, Kind::Close) => session.close(),
+            (_, kind) => return Err(unexpected(format!("a frame of type {kind:?} is not allowed now"))),
+        }
+        Ok(Step::Again)
+    }
+
+    fn flow(&mut self, Frame { channel: lane, performative, .. }: Frame, session: &mut Session) -> Result<(), Refusal> {
+        let [next, window, _, _, handle, count, credit, _, drain, echo, properties] = performative.fields();
+        let state = self.transport.lane(lane)?;
+        let under_way = state.next_outgoing.wrapping_sub(next.uint().unwrap_or(0));
+        state.window = required("incoming-window", window.uint())?.saturating_sub(under_way);
+        let channel = if handle.is_null() { None } else { Some(self.transport.channel_of(lane, handle)?) };
+        if let Some(channel) = channel.filter(|_| !properties.get("txn-id").is_null()) {
+            let refusal = unsupported("transactional acquisitions", "name the transaction in the disposition");
+            self.end_link(channel, Some(refusal.into()), session);
+        } else if let Some(link) = channel.and_then(|it| self.outbound.get_mut(&it)) {
+            link.owes_flow |= echo.is_true();
+            if let Some(credit) = credit.uint() {
+                link.set_credit(count.uint().unwrap_or(0), credit, drain.is_true());
+            }
+            link.go_on(&mut self.transport, session);
+        } else if let Some(link) = channel.and_then(|it| self.inbound.get_mut(&it)) {
+            link.flow(count.uint(), echo.is_true(), &mut self.transport, session);
+            link.refill(self.blocked_bytes.is_some(), &mut self.transport, session);
+        } else if echo.is_true() {
+            self.transport.send_flow(lane, &[], session);
+        }
+        self.use_window(lane, session)
+    }
+
+    fn link_event(&mut self, channel: u16, event: LinkEvent, session: &mut Session) {
+        match event {
+            LinkEvent::Authenticated => self.authenticated(session),
+            LinkEvent::SecretUpdated => self.token_renewed(session),
+            LinkEvent::Blocked(is_blocked) => {
+                self.blocked_bytes = is_blocked.then_some(0);
+                self.inbound.values_mut().for_each(|link| link.refill(is_blocked, &mut self.transport, session));
+            }
+            LinkEvent::Replied { reply, is_last } => match self.requests.get_mut(&channel) {
+                Some(requests) => {
+                    requests.replies.push(reply);
+                    if is_last {
+                        self.calls_ended(channel, Ok(()), session);
+                    }
+                }
+                None => self.link_replied(channel, reply, is_last, session),
+            },
+            LinkEvent::Returned if self.requests.contains_key(&channel) => self.transactions.returned(channel),
+            LinkEvent::Returned => self.inbound.get_mut(&channel).into_iter().for_each(|link| link.returned()),
+            LinkEvent::Refused(refusal) => {
+                if let Some(link) = self.inbound.get_mut(&channel) {
+                    link.refused(refusal);
+                }
+            }
+            LinkEvent::Resolved { number, is_stored } => self.resolved(channel, number, is_stored, session),
+            LinkEvent::Drained => {
+                if let Some(link) = self.outbound.get_mut(&channel) {
+                    link.drained(&mut self.transport, session);
+                }
+            }
+            LinkEvent::Closed => self.channel_ended(channel, None, session),
+        }
+    }
+}
+
+impl Dialect for Amqp1 {
+    fn web_name(&self) -> &'static str {
+        "Web AMQP 1-0"
+    }
+
+    fn subprotocols(&self) -> &'static [&'static str] {
+        &[]
+    }
+
+    fn has_links(&self) -> bool {
+        true
+    }
+
+    fn restrains_publishers(&self) -> bool {
+        self.blocked_bytes.is_some_and(|bytes| bytes < MOST_BLOCKED_BYTES)
+    }
+
+    fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
+        match event {
+            _ if self.phase == Phase::Closed => {}
+            Event::LoggedIn => self.send_open(false, session),
+            Event::Link { channel, event } => self.link_event(channel, event, session),
+            Event::Delivered { channel, tag, redelivered, message } => {
+                if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
+                    link.push(Some(tag), crate::message::encode(&message, redelivered), &mut self.transport, session)
+                        .unwrap_or_else(|refusal| self.end_link(channel, Some(refusal.into()), session));
+                }
+            }
+            Event::Cancelled { channel } => {
+                let fault = Fault::new("amqp:resource-deleted", "the queue is gone, or the user may no longer read it");
+                self.end_link(channel, Some(fault), session);
+            }
+            Event::ChannelFailed { channel, refusal } if self.requests.contains_key(&channel) => {
+                self.calls_ended(channel, Err(refusal), session)
+            }
+            Event::ChannelFailed { channel, refusal } => self.channel_ended(channel, Some(refusal.into()), session),
+            Event::Heartbeat => session.write(EMPTY_FRAME),
+            Event::Closed => {
+                self.phase = Phase::Closed;
+                self.transport.send(0, Kind::Close, &[], session);
+            }
+            Event::Failed(refusal) => self.failed(refusal, session),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
+        self.transport.flush(session);
+        self.end_lingering(None, session);
+        if let Some(frame) = self.postponed.take() {
+            return self.frame(frame, session);
+        }
+        let Some(input) = input else { return Ok(Step::Waits) };
+        let is_header = matches!(self.phase, Phase::SaslHeader | Phase::Header);
+        let Some(size) = is_header.then_some(SASL_HEADER.len()).or(Frame::size(input)) else {
+            return Ok(Step::NeedsInput);
+        };
+        let most = if self.phase == Phase::Open {
+            MOST_FRAME_BYTES
+        } else {
+            MOST_LOGIN_FRAME_BYTES + session.config().token_max_bytes
+        };
+        if size > most as usize {
+            return Err(Refusal::new(
+                ReplyCode::FrameError,
+                format!("a frame has {size} bytes, and the limit is {most}"),
+            ));
+        }
+        if input.len() < size {
+            return Ok(Step::NeedsInput);
+        }
+        let bytes = input.split_to(size).freeze();
+        if is_header { self.header(&bytes, session).map(|()| Step::Again) } else { self.frame(bytes, session) }
+    }
+
+    fn has_pending_writes(&self) -> bool {
+        self.phase == Phase::Open && (self.postponed.is_some() || !self.requests.is_empty())
+    }
+
+    fn assembling_bytes(&self) -> usize {
+        let links = self.links.values().map(|it| it.held_bytes());
+        let transfers = self.inbound.values().map(|it| it.held_bytes());
+        let requests = self.requests.values().map(|it| it.held_bytes());
+        let records = self.transport.lanes.values().map(|it| it.unsettled.len() * RECORD_BYTES);
+        links.chain(transfers).chain(requests).chain(records).sum::<usize>() + self.transactions.bytes
+    }
+
+    fn deadline_us(&self) -> Option<u64> {
+        self.lingering.values().min().copied()
+    }
+
+    fn parked_bytes(&self) -> usize {
+        self.transport.parked_bytes
+    }
+}

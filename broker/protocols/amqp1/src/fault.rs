@@ -1,0 +1,75 @@
+//! Errors, with the conditions of AMQP 1.0.
+
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_session::Refusal;
+
+use crate::codec::{Kind, Out};
+
+#[derive(Clone, Debug)]
+pub(crate) struct Fault {
+    condition: &'static str,
+    pub text: ShortStr,
+}
+
+impl Fault {
+    /// The text is cut, so that it fits into the smallest frame.
+    pub fn new(condition: &'static str, text: &str) -> Self {
+        Self { condition, text: ShortStr::truncated(text) }
+    }
+
+    pub fn encode(&self) -> Vec<u8> {
+        Out::Composite(Kind::Error, &[Out::Symbol(self.condition), Out::Text(self.text.as_str())]).to_vec()
+    }
+
+    /// The outcome `rejected` with this error.
+    pub fn rejection(&self) -> Vec<u8> {
+        Out::Composite(Kind::Rejected, &[Out::Raw(&self.encode())]).to_vec()
+    }
+}
+
+impl From<Refusal> for Fault {
+    fn from(Refusal { code, text }: Refusal) -> Self {
+        let condition = match code {
+            ReplyCode::AccessRefused => "amqp:unauthorized-access",
+            ReplyCode::NotFound => "amqp:not-found",
+            ReplyCode::ResourceLocked => "amqp:resource-locked",
+            ReplyCode::PreconditionFailed => "amqp:precondition-failed",
+            ReplyCode::ContentTooLarge => "amqp:link:message-size-exceeded",
+            ReplyCode::ConnectionForced => "amqp:connection:forced",
+            ReplyCode::FrameError => "amqp:connection:framing-error",
+            ReplyCode::SyntaxError => "amqp:decode-error",
+            ReplyCode::CommandInvalid => "amqp:invalid-field",
+            ReplyCode::UnexpectedFrame => "amqp:illegal-state",
+            ReplyCode::ResourceError => "amqp:resource-limit-exceeded",
+            ReplyCode::NotAllowed => "amqp:not-allowed",
+            ReplyCode::NotImplemented => "amqp:not-implemented",
+            _ => "amqp:internal-error",
+        };
+        Self::new(condition, &text)
+    }
+}
+
+pub(crate) fn invalid(text: impl Into<String>) -> Refusal {
+    Refusal::new(ReplyCode::CommandInvalid, text)
+}
+
+pub(crate) fn unexpected(text: impl Into<String>) -> Refusal {
+    Refusal::new(ReplyCode::UnexpectedFrame, text)
+}
+
+pub(crate) fn over_limit(text: impl Into<String>) -> Refusal {
+    Refusal::new(ReplyCode::ResourceError, text)
+}
+
+/// `what` is a plural.
+pub(crate) fn unsupported(what: &str, advice: &str) -> Refusal {
+    Refusal::new(ReplyCode::NotImplemented, format!("{what} are not supported: {advice}"))
+}
+
+pub(crate) fn no_queue(name: &ShortStr, vhost: &str) -> Refusal {
+    Refusal::new(ReplyCode::NotFound, format!("no queue '{name}' in vhost '{vhost}'"))
+}
+
+pub(crate) fn required<T>(field: &str, value: Option<T>) -> Result<T, Refusal> {
+    value.ok_or_else(|| invalid(format!("`{field}` is missing, or has the wrong type")))
+}

@@ -1,0 +1,304 @@
+//! Links on which the client sends: their credit, transfers, and the outcomes of publishes.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
+use holdfast_session::Refusal;
+use holdfast_session::dialect::links::LinkCall;
+use holdfast_session::dialect::{Message, Session};
+
+use crate::address::{Address, short};
+use crate::codec::{Kind, Out, Value};
+use crate::connection::Amqp1;
+use crate::fault::{Fault, invalid, required, unexpected, unsupported};
+use crate::message::Sections;
+use crate::requests::{MOST_REQUEST_BYTES, MOST_REQUESTS};
+use crate::transactions::TransactionId;
+use crate::transport::{ACCEPTED, Place, Transport};
+
+/// A link's credit and its unconfirmed messages together. Their bytes are limited as in AMQP 0-9-1.
+const MOST_PUBLISHES: u32 = 4096;
+
+#[derive(Debug)]
+pub(crate) enum Target {
+    Node {
+        address: Address,
+        is_topic: bool,
+    },
+    /// Each message has its address in `to`.
+    Anonymous,
+    /// Responses go to the link with this name.
+    Management {
+        pair: ShortStr,
+    },
+    Coordinator,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Delivery {
+    /// `None` if the client has settled it.
+    pub id: Option<u32>,
+    transaction: Option<TransactionId>,
+    pub payload: Bytes,
+}
+
+#[derive(Debug)]
+pub(crate) struct Publication {
+    pub message: Message,
+    /// A topic without subscribers is no error. Nor is a JMS reply whose requester has gone: the listener that sends it
+    /// would fail, and get the same request again for ever.
+    may_reach_nobody: bool,
+    /// Whether the routing key names a queue that is declared if it is missing.
+    creates_queue: bool,
+}
+
+impl Publication {
+    /// `ensured` is the last queue that the channel has made sure of.
+    pub fn send(self, channel: u16, ensured: &mut ShortStr, session: &mut Session) {
+        if self.creates_queue && *ensured != self.message.routing_key {
+            *ensured = self.message.routing_key.clone();
+            session.call(channel, LinkCall::EnsureQueue(ensured.clone()));
+        }
+        if self.may_reach_nobody {
+            session.publish(channel, self.message)
+        } else {
+            session.publish_mandatory(channel, self.message)
+        }
+    }
+}
+
+#[derive(Debug)]
+enum Mishap {
+    Returned,
+    Refused(Refusal),
+}
+
+#[derive(Debug)]
+pub(crate) struct Inbound {
+    pub place: Place,
+    pub target: Target,
+    pub is_ending: bool,
+    /// Deliveries without a result.
+    pub open: u32,
+    count: u32,
+    credit: u32,
+    /// A delivery whose last frame is still to come.
+    partial: Option<Delivery>,
+    pieces: Vec<u8>,
+    published: u64,
+    /// The ids of unsettled deliveries, by the number of their publish.
+    ids: BTreeMap<u64, u32>,
+    /// Of the next publish to be resolved.
+    mishap: Option<Mishap>,
+    ensured: ShortStr,
+}
+
+impl Inbound {
+    pub fn new(place: Place, target: Target, count: u32) -> Self {
+        let (pieces, ids, ensured) = Default::default();
+        Self {
+            place,
+            target,
+            is_ending: false,
+            open: 0,
+            count,
+            credit: 0,
+            partial: None,
+            pieces,
+            published: 0,
+            ids,
+            mishap: None,
+            ensured,
+        }
+    }
+
+    pub fn held_bytes(&self) -> usize {
+        self.pieces.len()
+    }
+
+    fn publishes(&self) -> bool {
+        matches!(self.target, Target::Node { .. } | Target::Anonymous)
+    }
+
+    /// Grants new credit when enough is used up, or takes it away from a blocked publisher.
+    pub fn refill(&mut self, is_blocked: bool, transport: &mut Transport, session: &mut Session) {
+        let most = if self.publishes() { MOST_PUBLISHES } else { MOST_REQUESTS };
+        let credit = if is_blocked && self.publishes() { 0 } else { most.saturating_sub(self.open) };
+        if credit >= self.credit + most / 4 || (credit == 0 && self.credit > 0) {
+            self.credit = credit;
+            self.flow(None, true, transport, session);
+        }
+    }
+
+    /// A sender may give up credit by raising its count.
+    pub fn flow(&mut self, count: Option<u32>, echo: bool, transport: &mut Transport, session: &mut Session) {
+        if let Some(given_up) =
+            count.map(|it| it.wrapping_sub(self.count)).filter(|it| *it <= self.credit && self.partial.is_none())
+        {
+            (self.count, self.credit) = (self.count.wrapping_add(given_up), self.credit - given_up);
+        }
+        if echo && !self.is_ending {
+            transport.send_flow(self.place.lane, &[self.place.handle, self.count, self.credit].map(Out::Uint), session);
+        }
+    }
+
+    pub fn returned(&mut self) {
+        (self.mishap, self.ensured) = (Some(Mishap::Returned), ShortStr::EMPTY);
+    }
+
+    pub fn refused(&mut self, refusal: Refusal) {
+        self.mishap = Some(Mishap::Refused(refusal));
+    }
+
+    /// Returns the delivery that the frame completes.
+    fn assemble(
+        &mut self,
+        transfer: [Value; 10],
+        piece: Bytes,
+        session: &Session,
+    ) -> Result<Option<Delivery>, Refusal> {
+        let [_, id, _, format, settled, more, _, state, resume, aborted] = transfer;
+        if resume.is_true() || format.uint() > Some(0) {
+            return Err(unsupported("resumed deliveries and batches", "send each message by itself"));
+        }
+        let mut delivery = match self.partial.take() {
+            Some(begun) => begun,
+            None => Delivery { id: Some(required("delivery-id", id.uint())?), ..Delivery::default() },
+        };
+        delivery.id.take_if(|_| settled.is_true());
+        delivery.transaction = TransactionId::in_state(state).or(delivery.transaction);
+        let most = if self.publishes() { session.config().message_max_bytes } else { MOST_REQUEST_BYTES };
+        if (self.pieces.len() + piece.len()) as u64 > most {
+            return Err(Refusal::new(
+                ReplyCode::ContentTooLarge,
+                format!("a message on this link has at most {most} bytes"),
+            ));
+        }
+        if more.is_true() || !self.pieces.is_empty() {
+            self.pieces.extend_from_slice(&piece);
+        }
+        if more.is_true() && !aborted.is_true() {
+            self.partial = Some(delivery);
+            return Ok(None);
+        }
+        (self.count, self.credit) = (self.count.wrapping_add(1), self.credit.saturating_sub(1));
+        delivery.payload = if self.pieces.is_empty() { piece } else { std::mem::take(&mut self.pieces).into() };
+        Ok(Some(delivery).filter(|_| !aborted.is_true()))
+    }
+
+    fn publication(&self, payload: &Bytes, now_ms: i64) -> Result<Publication, Refusal> {
+        let sections = Sections::parse(payload)?;
+        sections.check_not_scheduled(now_ms)?;
+        let [_, _, to, subject] = sections.properties.fields();
+        let (address, is_topic) = match &self.target {
+            Target::Node { address, is_topic } => (address.clone(), *is_topic),
+            _ => {
+                let to =
+                    to.text().ok_or_else(|| invalid("the link has no target address, so each message needs `to`"))?;
+                (Address::parse(to, sections.is_for_topic())?, sections.is_for_topic())
+            }
+        };
+        let may_reach_nobody = is_topic || (address.is_temporary_queue() && sections.is_from_jms());
+        let (exchange, key, creates_queue) = match address {
+            Address::Queue { name, is_created } => (ShortStr::EMPTY, name, is_created),
+            Address::Exchange { name, key: Some(key) } => (name, key, false),
+            Address::Exchange { name, key: None } => (name, short(subject.text().unwrap_or_default())?, false),
+        };
+        Ok(Publication { message: sections.stored(payload, exchange, key)?, may_reach_nobody, creates_queue })
+    }
+
+    fn publish(&mut self, id: Option<u32>, publication: Publication, session: &mut Session) {
+        if self.published == 0 {
+            session.send(self.place.channel, Method::ConfirmSelect { no_wait: true });
+        }
+        self.published += 1;
+        self.open += 1;
+        self.ids.extend(id.map(|id| (self.published, id)));
+        publication.send(self.place.channel, &mut self.ensured, session);
+    }
+}
+
+impl Amqp1 {
+    pub(crate) fn transfer(
+        &mut self,
+        lane: u16,
+        transfer: Value,
+        piece: Bytes,
+        session: &mut Session,
+    ) -> Result<(), Refusal> {
+        let fields @ [handle, ..] = transfer.fields::<10>();
+        let channel = self.transport.channel_of(lane, handle)?;
+        let state = self.transport.lane(lane)?;
+        state.next_incoming = state.next_incoming.wrapping_add(1);
+        let Some(link) = self.inbound.get_mut(&channel).filter(|it| !it.is_ending) else {
+            // The client may not know yet that its link has ended.
+            let is_wrong =
+                self.outbound.contains_key(&channel) || self.links.get(&channel).is_some_and(|it| it.is_attaching());
+            return if is_wrong { Err(unexpected("a transfer on a link without credit")) } else { Ok(()) };
+        };
+        if let Some(bytes) = self.blocked_bytes.as_mut().filter(|_| link.publishes()) {
+            *bytes += transfer.raw.len() + piece.len();
+        }
+        match link.assemble(fields, piece, session) {
+            Ok(None) => {}
+            Ok(Some(delivery)) if link.publishes() => self.publish(channel, delivery, session),
+            Ok(Some(delivery)) => self.request(channel, delivery, session)?,
+            Err(refusal) => self.end_link(channel, Some(refusal.into()), session),
+        }
+        self.refill(channel, session);
+        Ok(())
+    }
+
+    pub(crate) fn refill(&mut self, channel: u16, session: &mut Session) {
+        if let Some(link) = self.inbound.get_mut(&channel) {
+            link.refill(self.blocked_bytes.is_some(), &mut self.transport, session);
+        }
+    }
+
+    fn publish(&mut self, channel: u16, Delivery { id, transaction, payload }: Delivery, session: &mut Session) {
+        let Some(link) = self.inbound.get_mut(&channel) else { return };
+        let now_ms = self.epoch_ms + (session.now_us() / 1000).cast_signed();
+        let (place, publication) = (link.place, link.publication(&payload, now_ms));
+        let result = match transaction {
+            None => publication.map(|it| link.publish(id, it, session)).map_err(Fault::from),
+            Some(transaction) => self.transactions.publish(transaction, publication, session).map(|()| {
+                let bytes = transaction.to_bytes();
+                self.transport.dispose(
+                    place.lane,
+                    id,
+                    Out::Composite(Kind::TransactionalState, &[Out::Binary(&bytes), ACCEPTED]),
+                    session,
+                );
+            }),
+        };
+        result.unwrap_or_else(|fault| self.reject(place, id, fault, session));
+    }
+
+    /// A client that has settled its delivery can learn of an error only by the end of the link.
+    pub(crate) fn reject(&mut self, place: Place, id: Option<u32>, fault: Fault, session: &mut Session) {
+        match id {
+            Some(_) => self.transport.dispose(place.lane, id, Out::Raw(&fault.rejection()), session),
+            None => self.end_link(place.channel, Some(fault), session),
+        }
+    }
+
+    pub(crate) fn resolved(&mut self, channel: u16, number: u64, is_stored: bool, session: &mut Session) {
+        let Some(link) = self.inbound.get_mut(&channel) else { return };
+        let (place, id) = (link.place, link.ids.remove(&number));
+        link.open = link.open.saturating_sub(1);
+        match link.mishap.take() {
+            Some(Mishap::Refused(refusal)) => self.reject(place, id, refusal.into(), session),
+            Some(Mishap::Returned) => {
+                self.transport.dispose(place.lane, id, Out::Composite(Kind::Released, &[]), session)
+            }
+            None if is_stored => self.transport.dispose(place.lane, id, ACCEPTED, session),
+            None => {
+                let fault =
+                    Fault::new("amqp:resource-limit-exceeded", "a queue is full, or has too few replicas in sync");
+                self.transport.dispose(place.lane, id, Out::Raw(&fault.rejection()), session);
+            }
+        }
+        self.refill(channel, session);
+    }
+}

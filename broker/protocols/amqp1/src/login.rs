@@ -1,0 +1,115 @@
+//! From the first protocol header to `open` (§2.2, §2.4, §5.3), and the errors that close a connection.
+
+use holdfast_amqp_codec::FieldValue;
+use holdfast_session::dialect::Session;
+use holdfast_session::{Mechanism, Refusal};
+
+use crate::address::short;
+use crate::codec::{AMQP_HEADER, Kind, Out, SASL_HEADER, Value};
+use crate::connection::{Amqp1, Phase};
+use crate::fault::{Fault, invalid, required, unexpected};
+use crate::message::table_of;
+use crate::transport::most_channels;
+
+/// RabbitMQ's clients demand 4.0, and renew tokens from 4.1 on.
+const COMPATIBLE_VERSION: &str = "4.1.0";
+const CAPABILITIES: [&str; 3] = ["ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "SHARED-SUBS"];
+const LEAST_FRAME_BYTES: u32 = 512;
+pub(crate) const MOST_FRAME_BYTES: u32 = 128 << 10;
+const LEAST_IDLE_MS: u32 = 200;
+
+impl Amqp1 {
+    pub(crate) fn header(&mut self, header: &[u8], session: &mut Session) -> Result<(), Refusal> {
+        if self.phase == Phase::SaslHeader && header == AMQP_HEADER && session.config().anonymous_user.is_some() {
+            // Several clients skip SASL if they have no credentials.
+            self.phase = Phase::Header;
+            session.authenticate(Mechanism::Anonymous.name(), &[])?;
+        }
+        let (expected, next) =
+            if self.phase == Phase::SaslHeader { (SASL_HEADER, Phase::Sasl) } else { (AMQP_HEADER, Phase::Opening) };
+        session.write(expected);
+        if header != expected {
+            return Err(unexpected(
+                "AMQP 1.0 needs SASL, and the protocol version 1.0.0: give the client a user and a password",
+            ));
+        }
+        self.phase = next;
+        if next == Phase::Sasl {
+            let offered = session.config().mechanisms.iter().filter(|it| **it != Mechanism::AmqPlain);
+            let names: Vec<_> = offered.map(|it| Out::Symbol(it.name())).collect();
+            self.transport.send(0, Kind::SaslMechanisms, &[Out::Array(&names)], session);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn authenticated(&mut self, session: &mut Session) {
+        if self.phase == Phase::Sasl {
+            self.phase = Phase::Header;
+            self.transport.send(0, Kind::SaslOutcome, &[Out::Ubyte(0)], session);
+        }
+    }
+
+    pub(crate) fn open(&mut self, open: Value, session: &mut Session) -> Result<(), Refusal> {
+        let [container, host, frame_bytes, _, idle, _, _, _, _, properties] = open.fields();
+        let (frame_bytes, idle_ms) = (frame_bytes.uint().unwrap_or(u32::MAX), idle.uint().unwrap_or(0));
+        if frame_bytes < LEAST_FRAME_BYTES || (1..LEAST_IDLE_MS).contains(&idle_ms) {
+            return Err(invalid(format!(
+                "max-frame-size is at least {LEAST_FRAME_BYTES}, and idle-time-out {LEAST_IDLE_MS}"
+            )));
+        }
+        self.container = required("container-id", container.text())?.to_owned();
+        self.transport.most_frame_bytes = frame_bytes.min(MOST_FRAME_BYTES) as usize;
+        session.set_heartbeats(u64::from(idle_ms) * 1000 / 2, u64::from(session.config().heartbeat_s) * 2_000_000);
+        let mut properties = table_of(properties);
+        if properties.get("connection_name").is_none() {
+            properties = properties.with("connection_name", FieldValue::text(&self.container)).unwrap_or_default();
+        }
+        session.open_vhost(short(host.text().and_then(|it| it.strip_prefix("vhost:")).unwrap_or("/"))?, properties);
+        Ok(())
+    }
+
+    /// A refused connection is opened too, because only `close` can tell why.
+    pub(crate) fn send_open(&mut self, is_refused: bool, session: &mut Session) {
+        self.phase = Phase::Open;
+        let cluster = session.config().cluster_name.clone();
+        let properties = [
+            ("broker", "Holdfast"),
+            ("broker_version", env!("CARGO_PKG_VERSION")),
+            ("cluster_name", &cluster),
+            ("node", &self.member),
+            ("product", "RabbitMQ"),
+            ("version", COMPATIBLE_VERSION),
+        ]
+        .map(|(name, value)| [Out::Symbol(name), Out::Text(value)]);
+        let refused = [Out::Symbol("amqp:connection-establishment-failed"), Out::Bool(true)];
+        let capabilities = CAPABILITIES.map(Out::Symbol);
+        let fields = [
+            Out::Text(&self.member),
+            Out::Null,
+            Out::Uint(MOST_FRAME_BYTES),
+            Out::Ushort(most_channels(session)),
+            Out::Uint(u32::from(session.config().heartbeat_s) * 1000),
+            Out::Null,
+            Out::Null,
+            Out::Array(&capabilities),
+            Out::Null,
+            Out::Map(if is_refused { &refused } else { properties.as_flattened() }),
+        ];
+        self.transport.send(0, Kind::Open, &fields, session);
+    }
+
+    pub(crate) fn failed(&mut self, refusal: Refusal, session: &mut Session) {
+        if self.phase == Phase::Opening {
+            self.send_open(true, session);
+        }
+        match std::mem::replace(&mut self.phase, Phase::Closed) {
+            Phase::Sasl => {
+                // After `auth`, clients do not try again. After `sys-temp` they do.
+                let code = if refusal.code == holdfast_amqp_codec::ReplyCode::ConnectionForced { 4 } else { 1 };
+                self.transport.send(0, Kind::SaslOutcome, &[Out::Ubyte(code)], session);
+            }
+            Phase::Open => self.transport.send(0, Kind::Close, &[Out::Raw(&Fault::from(refusal).encode())], session),
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,236 @@
+//! The HTTP-like requests with which RabbitMQ's clients declare queues, exchanges and bindings, and renew tokens.
+
+use bytes::Bytes;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
+use holdfast_session::dialect::Session;
+use holdfast_session::dialect::links::{Bound, LinkCall, QueueFacts};
+use holdfast_session::{Refusal, Reply};
+use percent_encoding::percent_decode_str;
+
+use crate::address::{decoded, encoded, short};
+use crate::codec::{Kind, Out, Value};
+use crate::fault::{invalid, no_queue, required};
+use crate::links::delete_queue;
+use crate::message::{Sections, table_of};
+
+#[derive(Debug)]
+pub(crate) enum Operation {
+    GetQueue(ShortStr),
+    PutQueue(ShortStr),
+    GetBindings(Binding),
+    RenewToken,
+    Other,
+}
+
+#[derive(Debug)]
+pub(crate) struct Binding {
+    bound: Bound,
+    destination: ShortStr,
+    is_queue: bool,
+}
+
+impl Binding {
+    fn of_body(body: Value) -> Result<Self, Refusal> {
+        let name = |key| short(required(key, body.get(key).text())?);
+        let is_queue = !body.get("destination_queue").is_null();
+        let key = short(body.get("binding_key").text().unwrap_or_default())?;
+        let bound = Bound { source: name("source")?, key, arguments: table_of(body.get("arguments")) };
+        Ok(Self {
+            bound,
+            destination: name(if is_queue { "destination_queue" } else { "destination_exchange" })?,
+            is_queue,
+        })
+    }
+
+    /// `args` is what [`Binding::encode`] has put into a location.
+    fn of_parameters(text: &str, separator: char) -> Result<Self, Refusal> {
+        let get = |key| text.split(separator).find_map(|it| it.strip_prefix(key)?.strip_prefix('='));
+        let name = |key| decoded(required(key, get(key))?);
+        let arguments = FieldTable::parse(percent_decode_str(get("args").unwrap_or_default()).collect());
+        let bound = Bound { source: name("src")?, key: name("key")?, arguments: required("args", arguments.ok())? };
+        let is_queue = get("dstq").is_some();
+        Ok(Self { bound, destination: name(if is_queue { "dstq" } else { "dste" })?, is_queue })
+    }
+
+    fn method(self, binds: bool) -> Result<Method, Refusal> {
+        let Self { bound: Bound { source, key: routing_key, arguments }, destination, is_queue } = self;
+        Ok(match (is_queue, binds) {
+            // The channel would take its last queue.
+            _ if destination.is_empty() => return Err(invalid("the destination of a binding needs a name")),
+            (true, true) => {
+                Method::QueueBind { queue: destination, exchange: source, routing_key, no_wait: false, arguments }
+            }
+            (true, false) => Method::QueueUnbind { queue: destination, exchange: source, routing_key, arguments },
+            (false, true) => Method::ExchangeBind { destination, source, routing_key, no_wait: false, arguments },
+            (false, false) => Method::ExchangeUnbind { destination, source, routing_key, no_wait: false, arguments },
+        })
+    }
+
+    fn encode(&self, arguments: &FieldTable) -> Vec<u8> {
+        let Self { bound: Bound { source, key, .. }, destination, is_queue } = self;
+        let (kind, parameter) =
+            if *is_queue { ("destination_queue", "dstq") } else { ("destination_exchange", "dste") };
+        let [src, dst, with] = [source, destination, key].map(|it| encoded(it.as_bytes()));
+        map(&[
+            ("source", Out::Text(source.as_str())),
+            (kind, Out::Text(destination.as_str())),
+            ("binding_key", Out::Text(key.as_str())),
+            ("arguments", Out::Field(&FieldValue::Table(arguments.clone()))),
+            (
+                "location",
+                Out::Text(&format!(
+                    "/bindings/src={src};{parameter}={dst};key={with};args={}",
+                    encoded(arguments.as_bytes())
+                )),
+            ),
+        ])
+    }
+}
+
+fn map(entries: &[(&str, Out)]) -> Vec<u8> {
+    Out::Map(&entries.iter().flat_map(|(key, value)| [Out::Text(key), *value]).collect::<Vec<_>>()).to_vec()
+}
+
+/// Makes the request's calls, or none if it fails.
+pub(crate) fn begin(request: &Sections, channel: u16, session: &mut Session) -> Result<Operation, Refusal> {
+    let ([_, _, to, subject], body) = (request.properties.fields(), request.first);
+    let (verb, target) = (required("subject", subject.text())?, required("to", to.text())?);
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let [exclusive, auto_delete, internal] =
+        ["exclusive", "auto_delete", "internal"].map(|key| body.get(key).is_true());
+    let (durable, arguments) =
+        (body.get("durable").is_null() || body.get("durable").is_true(), table_of(body.get("arguments")));
+    let method = match (verb, &path.splitn(5, '/').collect::<Vec<_>>()[..]) {
+        (_, [_, _, "", ..]) => return Err(invalid(format!("{target:?} has an empty name"))),
+        ("GET" | "PUT", ["", "queues", name]) => {
+            let (name, passive) = (decoded(name)?, verb == "GET");
+            session.call(channel, LinkCall::Describe(name.clone()));
+            let queue = name.clone();
+            session.send(
+                channel,
+                Method::QueueDeclare { queue, passive, durable, exclusive, auto_delete, no_wait: false, arguments },
+            );
+            session.call(channel, LinkCall::Describe(name.clone()));
+            return Ok(if passive { Operation::GetQueue(name) } else { Operation::PutQueue(name) });
+        }
+        ("DELETE", ["", "queues", name]) => {
+            delete_queue(channel, decoded(name)?, false, session);
+            return Ok(Operation::Other);
+        }
+        ("DELETE", ["", "queues", name, "messages"]) => Method::QueuePurge { queue: decoded(name)?, no_wait: false },
+        ("PUT", ["", "exchanges", name]) => {
+            let (exchange, kind) = (decoded(name)?, short(body.get("type").text().unwrap_or("direct"))?);
+            Method::ExchangeDeclare {
+                exchange,
+                kind,
+                passive: false,
+                durable,
+                auto_delete,
+                internal,
+                no_wait: false,
+                arguments,
+            }
+        }
+        ("DELETE", ["", "exchanges", name]) => {
+            Method::ExchangeDelete { exchange: decoded(name)?, if_unused: false, no_wait: false }
+        }
+        ("POST", ["", "bindings"]) => Binding::of_body(body)?.method(true)?,
+        ("DELETE", ["", "bindings", which]) => Binding::of_parameters(which, ';')?.method(false)?,
+        ("GET", ["", "bindings"]) => {
+            let wanted = Binding::of_parameters(&query.replace('+', " "), '&')?;
+            session.call(
+                channel,
+                LinkCall::Bindings { destination: wanted.destination.clone(), is_queue: wanted.is_queue },
+            );
+            return Ok(Operation::GetBindings(wanted));
+        }
+        ("PUT", ["", "auth", "tokens"]) => {
+            session.update_secret(Bytes::copy_from_slice(required(
+                "token",
+                body.binary().or(body.text().map(str::as_bytes)),
+            )?));
+            return Ok(Operation::RenewToken);
+        }
+        _ => return Err(invalid(format!("{verb} {target} is no management request"))),
+    };
+    session.send(channel, method);
+    Ok(Operation::Other)
+}
+
+pub(crate) struct Response {
+    status: &'static str,
+    /// An encoded value.
+    body: Vec<u8>,
+}
+
+impl From<Refusal> for Response {
+    fn from(Refusal { code, text }: Refusal) -> Self {
+        let status = match code {
+            ReplyCode::AccessRefused => "403",
+            ReplyCode::NotFound => "404",
+            ReplyCode::PreconditionFailed => "409",
+            ReplyCode::InternalError => "500",
+            _ => "400",
+        };
+        Self { status, body: Out::Text(&text).to_vec() }
+    }
+}
+
+impl Response {
+    pub fn encode(&self, request: &[u8]) -> Vec<u8> {
+        let [id] = Sections::of_request(request).unwrap_or_default().properties.fields();
+        let properties = [Out::Null, Out::Null, Out::Null, Out::Text(self.status), Out::Null, Out::Raw(id.raw)];
+        let mut out = Out::Composite(Kind::Properties, &properties).to_vec();
+        Out::Described(Kind::ApplicationProperties, &Out::Map(&["http:response", "1.1"].map(Out::Text)))
+            .write(&mut out);
+        Out::Described(Kind::Value, &Out::Raw(&self.body)).write(&mut out);
+        out
+    }
+}
+
+fn queue_body(name: &ShortStr, vhost: &str, facts: &QueueFacts, messages: u32, consumers: u32) -> Vec<u8> {
+    map(&[
+        ("name", Out::Text(name.as_str())),
+        ("vhost", Out::Text(vhost)),
+        ("durable", Out::Bool(facts.durable)),
+        ("exclusive", Out::Bool(facts.exclusive)),
+        ("auto_delete", Out::Bool(facts.auto_delete)),
+        ("type", Out::Text(facts.kind)),
+        ("arguments", Out::Field(&FieldValue::Table(facts.arguments.clone()))),
+        ("leader", facts.leader.as_deref().map_or(Out::Null, Out::Text)),
+        ("replicas", Out::Array(&facts.replicas.iter().map(|it| Out::Text(it)).collect::<Vec<_>>())),
+        ("message_count", Out::Ulong(messages.into())),
+        ("consumer_count", Out::Uint(consumers)),
+    ])
+}
+
+impl Operation {
+    pub fn response(self, replies: &[Reply], result: Result<(), Refusal>, vhost: &str) -> Response {
+        let (status, body) = match (self, replies, result) {
+            // The counts of another connection's exclusive queue cannot be had.
+            (
+                Self::GetQueue(name),
+                [Reply::Queue(Some(facts))],
+                Err(Refusal { code: ReplyCode::ResourceLocked, .. }),
+            ) => ("200", queue_body(&name, vhost, facts, 0, 0)),
+            (_, _, Err(refusal)) => return refusal.into(),
+            (
+                operation,
+                [Reply::Queue(before), Reply::Declared { queue, messages, consumers }, Reply::Queue(Some(facts))],
+                _,
+            ) => {
+                let is_new = before.is_none() && matches!(operation, Self::PutQueue(_));
+                (if is_new { "201" } else { "200" }, queue_body(queue, vhost, facts, *messages, *consumers))
+            }
+            (Self::GetQueue(name) | Self::PutQueue(name), ..) => return no_queue(&name, vhost).into(),
+            (Self::GetBindings(wanted), [Reply::Bindings(all)], _) => {
+                let found = all.iter().filter(|it| it.source == wanted.bound.source && it.key == wanted.bound.key);
+                let found: Vec<_> = found.map(|it| wanted.encode(&it.arguments)).collect();
+                ("200", Out::List(&found.iter().map(|it| Out::Raw(it)).collect::<Vec<_>>()).to_vec())
+            }
+            (_, [Reply::Messages(count)], _) => ("200", map(&[("message_count", Out::Ulong((*count).into()))])),
+            _ => ("204", Out::Null.to_vec()),
+        };
+        Response { status, body }
+    }
+}

@@ -1,0 +1,202 @@
+//! From the stored form to sections.
+
+use std::collections::BTreeSet;
+
+use holdfast_amqp_codec::{BasicProperties, FieldValue, ShortStr};
+use holdfast_session::dialect::Message;
+use holdfast_session::origin::ORIGIN_HEADER;
+
+use super::{CORRELATION_ID, ENCODED, MESSAGE_ID, REPLY_TOPIC, Sections, bytes_of, is_brokers};
+use crate::address::{TOPICS, encoded, of_queue};
+use crate::codec::{Kind, Out};
+
+const DELIVERY_COUNT: &str = "x-delivery-count";
+const DEATHS: &str = "x-death";
+
+struct Stored<'a> {
+    message: &'a Message,
+    view: BasicProperties,
+    headers: Vec<(ShortStr, FieldValue)>,
+}
+
+pub(crate) fn encode(message: &Message, redelivered: bool) -> Vec<u8> {
+    let view = message.properties.view().unwrap_or_default();
+    let headers = view.headers.iter().flat_map(|table| table.iter()).collect();
+    let stored = Stored { message, view, headers };
+    let mut out = Vec::with_capacity(256 + message.properties.as_bytes().len() + message.body.len());
+    let origin = stored.origin();
+    stored.write_header(redelivered, &mut out);
+    stored.write_annotations(origin.as_ref(), &mut out);
+    match &origin {
+        Some(origin) => stored.write_original(origin, &mut out),
+        None => stored.write_converted(&mut out),
+    }
+    out
+}
+
+fn text_of(property: Option<&ShortStr>) -> Option<&str> {
+    property?.as_text()
+}
+
+fn uuid_of(text: &str) -> Option<u128> {
+    let parts = text.strip_prefix("urn:uuid:")?.split('-');
+    let is_uuid = parts.clone().map(str::len).eq([8, 4, 4, 4, 12]);
+    u128::from_str_radix(&parts.collect::<String>(), 16).ok().filter(|_| is_uuid)
+}
+
+/// An entry of `x-death` as one of `x-opt-deaths`. Only the first time is stored.
+fn death_of(entry: FieldValue) -> Option<Vec<u8>> {
+    let FieldValue::Table(death) = entry else { return None };
+    let [queue, reason, count, time, exchange, keys] = ["queue", "reason", "count", "time", "exchange", "routing-keys"]
+        .map(|name| death.get(name).unwrap_or(FieldValue::Void));
+    let keys: Vec<_> = if let FieldValue::Array(keys) = keys { keys.iter().collect() } else { Vec::new() };
+    let keys: Vec<_> = keys.iter().filter_map(FieldValue::as_text).map(Out::Text).collect();
+    let entries = [
+        [Out::Symbol("queue"), Out::Field(&queue)],
+        [Out::Symbol("reason"), Out::Symbol(reason.as_text()?)],
+        [Out::Symbol("count"), Out::Ulong(count.as_i64()?.cast_unsigned())],
+        [Out::Symbol("first-time"), Out::Field(&time)],
+        [Out::Symbol("exchange"), Out::Field(&exchange)],
+        [Out::Symbol("routing-keys"), Out::Array(&keys)],
+    ];
+    Some(Out::Map(entries.as_flattened()).to_vec())
+}
+
+impl Stored<'_> {
+    fn header(&self, name: &str) -> Option<&FieldValue> {
+        self.headers.iter().find(|(key, _)| *key == name).map(|(_, value)| value)
+    }
+
+    fn has_encoded_body(&self) -> bool {
+        let body = &self.message.body;
+        text_of(self.view.kind.as_ref()) == Some(ENCODED)
+            && Sections::read(body).is_some_and(|it| it.body.len() == body.len())
+    }
+
+    /// A publisher of another protocol may have made it up. The stored user id has been checked.
+    fn origin(&self) -> Option<Sections<'_>> {
+        let FieldValue::Octets(bytes) = self.header(ORIGIN_HEADER)? else { return None };
+        let (origin, body) = (Sections::read(bytes)?, &self.message.body);
+        let fits = match origin.data() {
+            Some(_) => body.len() < 256 || origin.first.constructor().ends_with(&[0xb0]),
+            None => body.is_empty() || self.has_encoded_body(),
+        };
+        (fits && origin.user_id() == self.view.user_id.as_ref().map(|it| &it.as_bytes()[..])).then_some(origin)
+    }
+
+    fn write_header(&self, redelivered: bool, out: &mut Vec<u8>) {
+        let ttl = text_of(self.view.expiration.as_ref()).and_then(|ms| ms.parse().ok());
+        let count = self.header(DELIVERY_COUNT).filter(|_| redelivered).and_then(FieldValue::as_i64);
+        let fields = [
+            Out::Bool(self.view.delivery_mode == Some(2)),
+            self.view.priority.map_or(Out::Null, Out::Ubyte),
+            ttl.map_or(Out::Null, Out::Uint),
+            Out::Bool(!redelivered),
+            count.map_or(Out::Null, |count| Out::Uint(count as u32)),
+        ];
+        Out::Composite(Kind::Header, &fields).write(out);
+    }
+
+    fn write_annotations(&self, origin: Option<&Sections>, out: &mut Vec<u8>) {
+        let mut map = vec![
+            Out::Symbol("x-exchange"),
+            Out::Text(self.message.exchange.as_str()),
+            Out::Symbol("x-routing-key"),
+            Out::Text(self.message.routing_key.as_str()),
+        ];
+        let mut taken = BTreeSet::new();
+        if let Some(Sections { annotations, application, .. }) = origin {
+            let own = annotations.entries().filter(|(key, _)| !key.text().is_some_and(is_brokers));
+            map.extend(own.flat_map(|(key, value)| [Out::Raw(key.raw), Out::Raw(value.raw)]));
+            let names = annotations.entries().chain(application.entries()).filter_map(|(key, _)| key.text());
+            taken.extend(names.filter(|name| name.starts_with("x-") && !is_brokers(name)));
+        }
+        if let Some(kind) =
+            text_of(self.view.kind.as_ref()).filter(|kind| *kind != ENCODED && taken.insert("x-basic-type"))
+        {
+            map.extend([Out::Symbol("x-basic-type"), Out::Text(kind)]);
+        }
+        for (name, value) in &self.headers {
+            let name = if *name == "CC" { "x-cc" } else { name.as_str() };
+            let is_elsewhere = [ORIGIN_HEADER, DELIVERY_COUNT, DEATHS, MESSAGE_ID, CORRELATION_ID, REPLY_TOPIC]
+                .contains(&name)
+                || ["x-exchange", "x-routing-key", "x-opt-deaths"].contains(&name)
+                || name.starts_with("x-mqtt-");
+            if name.starts_with("x-") && name.is_ascii() && !is_elsewhere && taken.insert(name) {
+                map.extend([Out::Symbol(name), Out::Field(value)]);
+            }
+        }
+        let deaths: Vec<_> = match self.header(DEATHS) {
+            Some(FieldValue::Array(history)) => history.iter().filter_map(death_of).collect(),
+            _ => Vec::new(),
+        };
+        let deaths: Vec<_> = deaths.iter().map(|death| Out::Raw(death)).collect();
+        if !deaths.is_empty() {
+            map.extend([Out::Symbol("x-opt-deaths"), Out::Array(&deaths)]);
+        }
+        Out::Described(Kind::MessageAnnotations, &Out::Map(&map)).write(out);
+    }
+
+    fn write_original(&self, origin: &Sections, out: &mut Vec<u8>) {
+        out.extend_from_slice(bytes_of(origin.properties));
+        out.extend_from_slice(bytes_of(origin.application));
+        if origin.data().is_some() {
+            let (constructor, size) = (origin.first.constructor(), (self.message.body.len() as u32).to_be_bytes());
+            out.extend_from_slice(constructor);
+            out.extend_from_slice(if constructor.ends_with(&[0xa0]) { &size[3..] } else { &size });
+        }
+        out.extend_from_slice(&self.message.body);
+        out.extend_from_slice(bytes_of(origin.footer));
+    }
+
+    fn id<'a>(&'a self, short: Option<&'a ShortStr>, long: &str) -> Out<'a> {
+        match (short, self.header(long)) {
+            (Some(id), _) => {
+                id.as_text().map_or(Out::Binary(id.as_bytes()), |id| uuid_of(id).map_or(Out::Text(id), Out::Uuid))
+            }
+            (None, Some(id @ (FieldValue::LongStr(_) | FieldValue::Octets(_)))) => Out::Field(id),
+            _ => Out::Null,
+        }
+    }
+
+    fn write_converted(&self, out: &mut Vec<u8>) {
+        let (view, body) = (&self.view, &self.message.body);
+        let topic = self.header(REPLY_TOPIC).and_then(FieldValue::as_text);
+        let reply_to = topic.map(|key| format!("/exchanges/{TOPICS}/{}", encoded(key.as_bytes())));
+        let reply_to = reply_to.or(view.reply_to.as_ref().map(of_queue));
+        let symbol = |property| text_of(property).filter(|it| it.is_ascii()).map_or(Out::Null, Out::Symbol);
+        let properties = [
+            self.id(view.message_id.as_ref(), MESSAGE_ID),
+            view.user_id.as_ref().map_or(Out::Null, |user| Out::Binary(user.as_bytes())),
+            Out::Null,
+            Out::Null,
+            reply_to.as_deref().map_or(Out::Null, Out::Text),
+            self.id(view.correlation_id.as_ref(), CORRELATION_ID),
+            symbol(view.content_type.as_ref()),
+            symbol(view.content_encoding.as_ref()),
+            Out::Null,
+            view.timestamp.map_or(Out::Null, |seconds| Out::Timestamp(seconds.saturating_mul(1000))),
+            text_of(view.app_id.as_ref()).map_or(Out::Null, Out::Text),
+        ];
+        if !properties.iter().all(Out::is_null) {
+            Out::Composite(Kind::Properties, &properties).write(out);
+        }
+        let (mut application, mut taken) = (Vec::new(), BTreeSet::new());
+        for (name, value) in &self.headers {
+            let is_simple = !matches!(value, FieldValue::Array(_) | FieldValue::Table(_) | FieldValue::Decimal { .. });
+            if let Some(name) =
+                name.as_text().filter(|name| is_simple && !name.starts_with("x-") && taken.insert(*name))
+            {
+                application.extend([Out::Text(name), Out::Field(value)]);
+            }
+        }
+        if !application.is_empty() {
+            Out::Described(Kind::ApplicationProperties, &Out::Map(&application)).write(out);
+        }
+        match self.header("x-mqtt-utf8").and_then(|_| str::from_utf8(body).ok()) {
+            _ if self.has_encoded_body() => out.extend_from_slice(body),
+            Some(text) => Out::Described(Kind::Value, &Out::Text(text)).write(out),
+            None => Out::Described(Kind::Data, &Out::Binary(body)).write(out),
+        }
+    }
+}

@@ -1,0 +1,219 @@
+//! Local transactions (part 4). A commit publishes through the coordinator's channel in `tx` mode. Once that is durable,
+//! it settles on the consumers' channels, and once that is durable too, the client is told.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use holdfast_amqp_codec::{Method, ShortStr};
+use holdfast_session::dialect::Session;
+use holdfast_session::{Outcome, Refusal};
+
+use crate::codec::{Kind, Out, Value};
+use crate::connection::RECORD_BYTES;
+use crate::fault::{Fault, invalid, over_limit, unsupported};
+use crate::inbound::Publication;
+use crate::requests::Ending;
+use crate::transport::{ACCEPTED, Unsettled, most_channels};
+
+const ROLLBACK: &str = "amqp:transaction:rollback";
+
+/// From 1.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct TransactionId(u64);
+
+impl TransactionId {
+    fn of(value: Value) -> Self {
+        Self(value.binary().and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes))
+    }
+
+    pub fn in_state(state: Value) -> Option<Self> {
+        (state.kind() == Some(Kind::TransactionalState)).then(|| Self::of(state.fields::<1>()[0]))
+    }
+
+    pub fn to_bytes(self) -> [u8; 8] {
+        self.0.to_be_bytes()
+    }
+}
+
+#[derive(Debug, Default)]
+struct Transaction {
+    coordinator: u16,
+    publications: Vec<Publication>,
+    /// The tags and outcomes of each channel.
+    settlements: BTreeMap<u16, Vec<(u64, Outcome)>>,
+    bytes: usize,
+    /// Why it cannot succeed any more.
+    doom: Option<Fault>,
+    /// The settlements were sent. Their channels are listed until they are durable.
+    is_settling: bool,
+}
+
+impl Transaction {
+    fn roll_back(&mut self, session: &mut Session) {
+        for (channel, settlements) in std::mem::take(&mut self.settlements) {
+            settlements.into_iter().for_each(|(tag, _)| session.settle(channel, tag, Outcome::Requeue));
+        }
+    }
+
+    fn ending(self) -> Ending {
+        self.doom.map_or_else(|| Ending::State(ACCEPTED.to_vec()), Ending::Failed)
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Transactions {
+    last: TransactionId,
+    open: BTreeMap<TransactionId, Transaction>,
+    /// By coordinator.
+    committing: BTreeMap<u16, Transaction>,
+    /// Of those that are open.
+    pub bytes: usize,
+}
+
+pub(crate) fn no_xa() -> Refusal {
+    unsupported("XA (distributed) transactions", "use local transactions")
+}
+
+fn unknown() -> Fault {
+    Fault::new("amqp:transaction:unknown-id", "the transaction has ended, or was never declared")
+}
+
+impl Transactions {
+    /// Clients need not wait for the outcome of a publish, so one that fails also fails the commit.
+    pub fn publish(
+        &mut self,
+        id: TransactionId,
+        publication: Result<Publication, Refusal>,
+        session: &Session,
+    ) -> Result<(), Fault> {
+        let (transaction, most) =
+            (self.open.get_mut(&id).ok_or_else(unknown)?, session.config().assembly_max_bytes / 4);
+        let refusal = match publication {
+            Ok(mut publication) if self.bytes < most => {
+                // The copy does not keep the receive buffer in memory.
+                publication.message.body = Bytes::copy_from_slice(&publication.message.body);
+                transaction.bytes += publication.message.size_bytes();
+                self.bytes += publication.message.size_bytes();
+                transaction.publications.push(publication);
+                return Ok(());
+            }
+            Ok(_) => over_limit(format!(
+                "the open transactions of a connection may take {} MiB: commit more often",
+                most >> 20
+            )),
+            Err(refusal) => refusal,
+        };
+        transaction.doom = Some(Fault::new(ROLLBACK, &refusal.text));
+        Err(refusal.into())
+    }
+
+    pub fn settle(
+        &mut self,
+        id: TransactionId,
+        Unsettled { channel, tag }: Unsettled,
+        outcome: Outcome,
+        session: &mut Session,
+    ) {
+        let Some(transaction) = self.open.get_mut(&id) else { return session.settle(channel, tag, Outcome::Requeue) };
+        transaction.settlements.entry(channel).or_default().push((tag, outcome));
+        transaction.bytes += RECORD_BYTES;
+        self.bytes += RECORD_BYTES;
+    }
+
+    /// Begins a `declare` or a `discharge`. `None` if it takes longer.
+    pub fn request(
+        &mut self,
+        coordinator: u16,
+        request: Value,
+        session: &mut Session,
+    ) -> Result<Option<Ending>, Fault> {
+        let [id, fails] = request.fields();
+        match request.kind() {
+            Some(Kind::Declare) if !id.is_null() => Err(no_xa().into()),
+            Some(Kind::Declare) if self.open.len() >= most_channels(session).into() => {
+                Err(over_limit(format!("a connection has at most {} open transactions", self.open.len())).into())
+            }
+            Some(Kind::Declare) => {
+                self.last.0 += 1;
+                self.open.insert(self.last, Transaction { coordinator, ..Transaction::default() });
+                Ok(Some(Ending::State(Out::Composite(Kind::Declared, &[Out::Binary(&self.last.to_bytes())]).to_vec())))
+            }
+            Some(Kind::Discharge) => {
+                let mut transaction = self.open.remove(&TransactionId::of(id)).ok_or_else(unknown)?;
+                self.bytes -= transaction.bytes;
+                if !fails.is_true() && transaction.doom.is_none() {
+                    return Ok(self.commit(Transaction { coordinator, ..transaction }, session));
+                }
+                transaction.roll_back(session);
+                transaction.doom.take_if(|_| fails.is_true());
+                Ok(Some(transaction.ending()))
+            }
+            _ => Err(invalid("a coordinator takes only declare and discharge").into()),
+        }
+    }
+
+    fn commit(&mut self, mut transaction: Transaction, session: &mut Session) -> Option<Ending> {
+        let (channel, publications) = (transaction.coordinator, std::mem::take(&mut transaction.publications));
+        self.committing.insert(channel, transaction);
+        if publications.is_empty() {
+            return self.published(channel, Ok(()), session);
+        }
+        let mut ensured = ShortStr::EMPTY;
+        session.send(channel, Method::TxSelect {});
+        publications.into_iter().for_each(|it| it.send(channel, &mut ensured, session));
+        session.send(channel, Method::TxCommit {});
+        None
+    }
+
+    pub fn returned(&mut self, coordinator: u16) {
+        if let Some(transaction) = self.committing.get_mut(&coordinator) {
+            transaction.doom =
+                Some(Fault::new(ROLLBACK, "a message has reached no queue; other queues may have stored theirs"));
+        }
+    }
+
+    pub fn published(
+        &mut self,
+        coordinator: u16,
+        result: Result<(), Refusal>,
+        session: &mut Session,
+    ) -> Option<Ending> {
+        let mut transaction = self.committing.remove(&coordinator)?;
+        transaction.doom = result.err().map(|refusal| Fault::new(ROLLBACK, &refusal.text)).or(transaction.doom);
+        if transaction.doom.is_some() || transaction.settlements.is_empty() {
+            transaction.roll_back(session);
+            return Some(transaction.ending());
+        }
+        for (channel, settlements) in &mut transaction.settlements {
+            settlements.drain(..).for_each(|(tag, outcome)| session.settle(*channel, tag, outcome));
+            session.set_prefetch(*channel, 0);
+        }
+        self.committing.insert(coordinator, Transaction { is_settling: true, ..transaction });
+        None
+    }
+
+    /// Returns the commits that have waited only for this channel, with their coordinators.
+    pub fn settled(&mut self, channel: u16) -> Vec<(u16, Ending)> {
+        let is_done = |_: &u16, it: &mut Transaction| {
+            it.is_settling && {
+                it.settlements.remove(&channel);
+                it.settlements.is_empty()
+            }
+        };
+        self.committing.extract_if(.., is_done).map(|(coordinator, it)| (coordinator, it.ending())).collect()
+    }
+
+    pub fn link_ended(&mut self, channel: u16, session: &mut Session) {
+        for (_, mut transaction) in self.open.extract_if(.., |_, it| it.coordinator == channel) {
+            self.bytes -= transaction.bytes;
+            transaction.roll_back(session);
+        }
+        self.committing.remove(&channel).iter_mut().for_each(|it| it.roll_back(session));
+        for transaction in self.open.values_mut().chain(self.committing.values_mut()) {
+            if transaction.settlements.remove(&channel).is_some() {
+                transaction.doom =
+                    Some(Fault::new(ROLLBACK, "a consumer of the transaction has ended before the commit"));
+            }
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! An MQTT connection. A packet that needs the engine becomes a list of tasks, and the next packet is read once they are
+//! done. Publishes, deliveries and the reading of retained messages go on meanwhile.
+
+use std::collections::VecDeque;
+use std::num::NonZeroU16;
+
+use bytes::BytesMut;
+use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
+use holdfast_session::Refusal;
+use holdfast_session::dialect::{Dialect, Event, Message, Session, Step};
+use holdfast_session::mqtt::{MqttCall, MqttReply};
+use rmqtt_codec::types::Publish;
+use rmqtt_codec::v5::Packet;
+
+use crate::codec::Codec;
+use crate::delivering::Deliveries;
+use crate::gate::Gate;
+use crate::login::Terms;
+use crate::publishing::{Publishes, Receipt};
+use crate::reason::{Fault, Reason};
+use crate::subscriptions::{Subscription, Subscriptions, Wish};
+use crate::sys::Sys;
+
+pub(crate) const PUBLISH_CHANNEL: u16 = 1;
+pub(crate) const CONTROL_CHANNEL: u16 = 2;
+/// Consumes from the session's queue.
+pub(crate) const QUEUE_CHANNEL: u16 = 3;
+pub(crate) const RETAINED_CHANNEL: u16 = 4;
+pub(crate) const RETAINING_CHANNEL: u16 = 5;
+pub(crate) const SYS_CHANNEL: u16 = 6;
+pub(crate) const FIRST_SHARED_CHANNEL: u16 = 7;
+
+/// The settings of a listener.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// A persistent session lasts at most this long without its client.
+    pub most_expiry_s: u32,
+    /// A clean session ends if more waits for its client.
+    pub most_backlog_bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Stage {
+    #[default]
+    LoggingIn,
+    Claiming,
+    Connected,
+    /// The client has sent `DISCONNECT`.
+    Leaving,
+}
+
+#[derive(Debug)]
+pub(crate) enum Task {
+    Call(u16, Method),
+    Ask(MqttCall),
+    ConsumeOwnQueue,
+    Accept {
+        is_resumed: bool,
+    },
+    Subscribe(Wish),
+    /// Consumes from the queue of a shared subscription.
+    Join(String),
+    Subscribed(Wish, Subscription),
+    SubAck(NonZeroU16),
+    Respond(Packet),
+    /// The first one with QoS 2 waits for the session's queue.
+    Publish(Box<Publish>),
+    /// Waits for the results of all earlier publishes.
+    Drain,
+    AcknowledgeRepeat(NonZeroU16),
+    /// A bad packet ends the connection only after the messages before it are routed.
+    Fail(Fault),
+    Close,
+}
+
+#[derive(Debug, Default)]
+pub struct Mqtt {
+    pub(crate) codec: Codec,
+    pub(crate) stage: Stage,
+    pub(crate) terms: Terms,
+    pub(crate) tasks: VecDeque<Task>,
+    /// The channel for whose calls the next task waits.
+    pub(crate) awaited: Option<u16>,
+    pub(crate) queue: ShortStr,
+    pub(crate) has_queue: bool,
+    pub(crate) publishes: Publishes,
+    pub(crate) subscriptions: Subscriptions,
+    pub(crate) deliveries: Deliveries,
+    pub(crate) gate: Gate,
+    pub(crate) sys: Sys,
+    pub(crate) limits: Limits,
+    /// The difference between the time since 1970 and the session's monotonic time.
+    clock_offset_ms: u64,
+    /// Why this dialect has closed the connection.
+    reason: Option<Reason>,
+}
+
+impl Mqtt {
+    /// `wall_ms` is the time since 1970 at the session's time `now_us`.
+    pub fn new(limits: Limits, wall_ms: u64, now_us: u64) -> Self {
+        Self { limits, clock_offset_ms: wall_ms.wrapping_sub(now_us / 1000), ..Self::default() }
+    }
+
+    pub(crate) fn wall_ms(&self, session: &Session) -> u64 {
+        self.clock_offset_ms.wrapping_add(session.now_us() / 1000)
+    }
+
+    pub(crate) fn respond(&mut self, packet: Packet, session: &mut Session) {
+        if let Some(bytes) = self.codec.encode(packet) {
+            self.gate.push(bytes, false, session);
+        }
+    }
+
+    /// Unlike [`Mqtt::respond`], this overtakes the packets that wait.
+    pub(crate) fn write(&self, packet: Packet, session: &mut Session) {
+        if let Some(bytes) = self.codec.encode(packet) {
+            session.write(&bytes);
+        }
+    }
+
+    pub(crate) fn do_first(&mut self, tasks: Vec<Task>) {
+        tasks.into_iter().rev().for_each(|task| self.tasks.push_front(task));
+    }
+
+    fn packet(&mut self, packet: Packet, session: &mut Session) -> Result<(), Fault> {
+        match packet {
+            Packet::Connect(connect) => self.connect(*connect, session)?,
+            Packet::Publish(publish) => self.publish(*publish, session)?,
+            Packet::PublishRelease(release) => self.release(release.packet_id, session),
+            Packet::PublishAck(ack) => self.delivery_acknowledged(ack.packet_id, session),
+            Packet::PublishReceived(ack) => self.delivery_received(&ack, session),
+            Packet::PublishComplete(ack) => self.delivery_completed(ack.packet_id),
+            Packet::Subscribe(subscribe) => self.subscribe_all(subscribe)?,
+            Packet::Unsubscribe(unsubscribe) => self.unsubscribe(&unsubscribe, session),
+            Packet::PingRequest => self.write(Packet::PingResponse, session),
+            Packet::Disconnect(disconnect) => self.disconnect(&disconnect)?,
+            other => {
+                return Err(
+                    Reason::ProtocolError.because(format!("unexpected packet of type {}", other.packet_type() >> 4))
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn perform(&mut self, task: Task, session: &mut Session) -> Result<(), Fault> {
+        match task {
+            Task::Call(channel, method) => session.send(*self.awaited.insert(channel), method),
+            Task::Ask(call) => session.ask(*self.awaited.insert(CONTROL_CHANNEL), call),
+            Task::ConsumeOwnQueue => self.consume_own_queue(session),
+            Task::Accept { is_resumed } => self.accept(is_resumed, session),
+            Task::Subscribe(wish) => self.subscribe(wish),
+            Task::Join(filter) => self.join(filter, session)?,
+            Task::Subscribed(wish, subscription) => self.subscribed(wish, subscription),
+            Task::SubAck(id) => self.end_subscribing(id, session),
+            Task::Respond(packet) => self.respond(packet, session),
+            Task::Publish(publish) => self.publish(*publish, session)?,
+            Task::Drain => {}
+            Task::AcknowledgeRepeat(id) => self.acknowledge(Receipt::Repeat(id), true, session)?,
+            Task::Fail(fault) => return Err(fault),
+            Task::Close => session.close(),
+        }
+        Ok(())
+    }
+
+    fn advance(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Fault> {
+        self.awaited.take_if(|channel| !session.is_waiting(*channel));
+        self.advance_line(session)?;
+        let must_wait = match self.tasks.front() {
+            Some(_) if !self.publishes.line.is_empty() => true,
+            Some(Task::Fail(_)) => false,
+            Some(Task::Drain) => !self.publishes.publisher.is_idle(),
+            Some(Task::Close) => !self.gate.is_idle(),
+            _ => self.publishes.publisher.is_full() || self.publishes.line.is_full() || self.gate.is_full(),
+        };
+        if must_wait || self.awaited.is_some() {
+            return Ok(Step::Waits);
+        }
+        if let Some(task) = self.tasks.pop_front() {
+            return self.perform(task, session).map(|()| Step::Again);
+        }
+        self.tasks.shrink_to(2);
+        let Some(input) = input else { return Ok(Step::Waits) };
+        let Some(packet) = self.codec.decode(input, session.config().message_max_bytes).transpose() else {
+            return Ok(Step::NeedsInput);
+        };
+        if let Err(fault) = packet.and_then(|packet| self.packet(packet, session)) {
+            self.tasks.push_front(Task::Fail(fault));
+        }
+        Ok(Step::Again)
+    }
+
+    fn replied(&mut self, reply: MqttReply, session: &mut Session) {
+        match reply {
+            MqttReply::Claimed { is_resumed, queue, bindings } => {
+                self.queue = queue;
+                if let Some(bindings) = bindings {
+                    self.resume_subscriptions(bindings);
+                }
+                self.tasks.push_back(Task::Accept { is_resumed });
+            }
+            MqttReply::Withheld { queue } => {
+                (self.queue, self.terms.expiry_s) = (queue, 0);
+                self.tasks.push_back(Task::Accept { is_resumed: false });
+            }
+            MqttReply::Resumed(storage, ids) => self.resume_exchanges(storage, ids),
+            MqttReply::Stored => {
+                self.gate.batch_stored(session);
+                self.publishes.exchanges.batch_stored(&self.gate);
+            }
+            MqttReply::Retained { messages, more_after } => self.deliveries.retained_found(messages, more_after),
+            MqttReply::Kept(results) => self.publishes.line.retained(results),
+            MqttReply::Facts(facts) => self.tell_facts(facts, session),
+            MqttReply::Done => {}
+        }
+    }
+
+    fn refusal(&mut self, Fault { reason, text }: Fault) -> Refusal {
+        self.reason.get_or_insert(reason);
+        Refusal::new(ReplyCode::CommandInvalid, text)
+    }
+}
+
+impl Dialect for Mqtt {
+    fn web_name(&self) -> &'static str {
+        match self.codec.level {
+            3 => "Web MQTT 3.1",
+            5 => "Web MQTT 5.0",
+            _ => "Web MQTT 3.1.1",
+        }
+    }
+
+    fn subprotocols(&self) -> &'static [&'static str] {
+        &["mqtt", "mqttv3.1"]
+    }
+
+    fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
+        match event {
+            Event::LoggedIn => self.stage = Stage::Claiming,
+            Event::Confirmed { tag, multiple, is_stored } => {
+                self.publishes.publisher.resolve(tag, multiple, is_stored);
+                while let Some((receipt, is_stored)) = self.publishes.publisher.next_result() {
+                    self.acknowledge(receipt, is_stored, session).map_err(|fault| self.refusal(fault))?;
+                }
+            }
+            Event::Delivered { channel, tag, redelivered, message } => {
+                self.deliveries.arrived(channel, tag, redelivered, message)
+            }
+            Event::Heartbeat => self.sys.interval_passed(),
+            Event::Mqtt(reply) => self.replied(reply, session),
+            Event::Cancelled { .. } if self.stage != Stage::Leaving => {
+                return Err(Refusal::new(ReplyCode::ConnectionForced, "the queue of a subscription is gone"));
+            }
+            Event::ChannelFailed { channel, refusal } => self.call_failed(channel, refusal, session)?,
+            Event::Failed(refusal) => self.write_error(self.reason.unwrap_or(Reason::of(&refusal)), refusal, session),
+            Event::Cancelled { .. } | Event::Declared { .. } | Event::Closed | Event::Link { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
+        let step = self.advance(input, session).map_err(|fault| self.refusal(fault))?;
+        if step != Step::Again {
+            self.deliver(session);
+            self.gate.start_batch(session);
+        }
+        Ok(step)
+    }
+
+    fn has_pending_writes(&self) -> bool {
+        let owes_ids =
+            self.gate.is_durable && !self.publishes.exchanges.is_empty() && !self.publishes.publisher.is_idle();
+        let has_work = !self.tasks.is_empty() || !self.publishes.line.is_empty();
+        self.stage >= Stage::Connected && (has_work || owes_ids || !self.gate.is_idle())
+    }
+
+    fn assembling_bytes(&self) -> usize {
+        let waiting = if let Some(Task::Publish(publish)) = self.tasks.back() { publish.payload.len() } else { 0 };
+        self.tasks.len() * size_of::<Task>() + waiting + self.publishes.line.bytes
+    }
+
+    fn parked_bytes(&self) -> usize {
+        self.deliveries.bytes + self.gate.bytes
+    }
+
+    fn may_drop(&self, message: Message) -> bool {
+        !self.is_owed(message)
+    }
+
+    fn wants_places(&self) -> bool {
+        self.gate.is_durable && self.deliveries.uses_qos2
+    }
+}

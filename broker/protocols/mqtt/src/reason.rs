@@ -1,0 +1,54 @@
+//! The reason codes with which a connection is refused or closed (MQTT 5, section 2.4).
+
+use holdfast_amqp_codec::ReplyCode;
+use holdfast_session::Refusal;
+use holdfast_session::mqtt::TAKEN_OVER;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reason {
+    Unspecified = 0x80,
+    Malformed = 0x81,
+    ProtocolError = 0x82,
+    UnsupportedVersion = 0x84,
+    InvalidClientId = 0x85,
+    BadCredentials = 0x86,
+    NotAuthorized = 0x87,
+    Unavailable = 0x88,
+    BadAuthenticationMethod = 0x8c,
+    TakenOver = 0x8e,
+    InvalidTopic = 0x90,
+    ReceiveMaximumExceeded = 0x93,
+    InvalidAlias = 0x94,
+    TooLarge = 0x95,
+    QuotaExceeded = 0x97,
+    AdministrativeAction = 0x98,
+}
+
+/// An error that closes the connection.
+#[derive(Debug)]
+pub(crate) struct Fault {
+    pub reason: Reason,
+    pub text: String,
+}
+
+impl Reason {
+    pub(crate) fn because(self, text: impl Into<String>) -> Fault {
+        Fault { reason: self, text: text.into() }
+    }
+
+    pub(crate) fn of(refusal: &Refusal) -> Self {
+        match refusal.code {
+            ReplyCode::AccessRefused | ReplyCode::NotAllowed => Self::NotAuthorized,
+            ReplyCode::ConnectionForced if refusal.text == TAKEN_OVER => Self::TakenOver,
+            ReplyCode::ConnectionForced => Self::AdministrativeAction,
+            ReplyCode::ResourceError | ReplyCode::PreconditionFailed => Self::QuotaExceeded,
+            _ => Self::Unspecified,
+        }
+    }
+}
+
+impl From<Refusal> for Fault {
+    fn from(refusal: Refusal) -> Self {
+        Reason::of(&refusal).because(refusal.text)
+    }
+}

@@ -1,0 +1,292 @@
+//! Subscriptions. Each is a binding of the session's queue, with its options as arguments. A shared one consumes from the
+//! queue of its group; a persistent session remembers it by a binding too.
+
+use std::collections::BTreeMap;
+use std::num::{NonZeroU16, NonZeroU32};
+
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
+use holdfast_session::Refusal;
+use holdfast_session::dialect::Session;
+use holdfast_session::mqtt::{EXCHANGE, MqttCall};
+use rmqtt_codec::v5::{
+    QoS, RetainHandling, Subscribe, SubscribeAck, SubscribeAckReason, Unsubscribe, UnsubscribeAck, UnsubscribeAckReason,
+};
+
+use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANNEL, Task};
+use crate::delivering::MOST_IN_FLIGHT;
+use crate::message::qos_of;
+use crate::reason::{Fault, Reason};
+use crate::topic::{filter_of, is_filter, pattern_of, shared};
+
+const MOST_SUBSCRIPTIONS: usize = 1000;
+const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
+/// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
+const DURABLE_PREFETCH: u16 = 1024;
+const SHARED_PREFETCH: u16 = 32;
+const MOST_SUBSCRIPTION_ID: u32 = (1 << 28) - 1;
+/// RabbitMQ's argument of a binding.
+const OPTIONS: &str = "x-mqtt-subscription-opts";
+/// The argument with the filter, if that has a literal `*`.
+const FILTER: &str = "x-mqtt-filter";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct Options {
+    pub qos: QoS,
+    pub no_local: bool,
+    pub retain_as_published: bool,
+    pub id: Option<NonZeroU32>,
+}
+
+impl Options {
+    fn arguments(self, filter: &str) -> FieldTable {
+        let options = [
+            ("qos", FieldValue::U8(self.qos.value())),
+            ("no-local", FieldValue::Bool(self.no_local)),
+            ("retain-as-published", FieldValue::Bool(self.retain_as_published)),
+        ];
+        let id = self.id.map(|id| ("id", FieldValue::U32(id.get())));
+        let options = (OPTIONS, FieldValue::Table(table(options.into_iter().chain(id))));
+        table(filter.contains('*').then(|| (FILTER, FieldValue::text(filter))).into_iter().chain([options]))
+    }
+
+    fn of(arguments: &FieldTable) -> Self {
+        let get =
+            |name| if let FieldValue::Table(options) = arguments.get(OPTIONS)? { options.get(name) } else { None };
+        let id = get("id").and_then(|id| u32::try_from(id.as_i64()?).ok()).filter(|id| *id <= MOST_SUBSCRIPTION_ID);
+        Self {
+            qos: get("qos").and_then(|qos| qos_of(qos.as_i64()?)).unwrap_or(QoS::AtLeastOnce),
+            no_local: get("no-local") == Some(FieldValue::Bool(true)),
+            retain_as_published: get("retain-as-published") == Some(FieldValue::Bool(true)),
+            id: id.and_then(NonZeroU32::new),
+        }
+    }
+}
+
+/// One filter of a `SUBSCRIBE`.
+#[derive(Debug)]
+pub(crate) struct Wish {
+    filter: String,
+    options: Options,
+    retained: RetainHandling,
+}
+
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    pub options: Options,
+    /// The arguments of its bindings. There are two if a change of its options was interrupted.
+    bindings: Vec<FieldTable>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Subscriptions {
+    pub by_filter: BTreeMap<String, Subscription>,
+    /// The filters of shared subscriptions, by their channels.
+    pub shared: BTreeMap<u16, String>,
+    /// The results so far, while a `SUBSCRIBE` is carried out.
+    pub results: Option<Vec<SubscribeAckReason>>,
+    pub uses_no_local: bool,
+}
+
+fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> FieldTable {
+    FieldTable::from_entries(entries).unwrap_or_default()
+}
+
+fn declare(queue: ShortStr, durable: bool, limits: &[(&str, i64)]) -> Method {
+    // The virtual host's default type could be a stream.
+    let kind = ("x-queue-type", FieldValue::text("classic"));
+    let arguments = table(limits.iter().map(|(name, limit)| (*name, FieldValue::I64(*limit))).chain([kind]));
+    Method::QueueDeclare {
+        queue,
+        passive: false,
+        durable,
+        exclusive: !durable,
+        auto_delete: false,
+        no_wait: false,
+        arguments,
+    }
+}
+
+fn bind(queue: ShortStr, filter: &str, arguments: FieldTable) -> Method {
+    let (exchange, routing_key) = (ShortStr::from_static(EXCHANGE), pattern_of(filter));
+    Method::QueueBind { queue, exchange, routing_key, no_wait: false, arguments }
+}
+
+fn consume(queue: ShortStr, exclusive: bool) -> Method {
+    let (consumer_tag, arguments) = (ShortStr::from_static("mqtt"), FieldTable::default());
+    Method::BasicConsume { queue, consumer_tag, no_local: false, no_ack: false, exclusive, no_wait: false, arguments }
+}
+
+/// The queue and the filter of a shared subscription.
+fn shared_queue(filter: &str) -> Option<(ShortStr, &str)> {
+    let (group, filter) = shared(filter)?;
+    Some((ShortStr::new(format!("mqtt-shared-{group}/{filter}")).ok()?, filter))
+}
+
+impl Mqtt {
+    /// A session gets its queue when it first needs one.
+    pub(crate) fn tasks_for_own_queue(&self) -> Vec<Task> {
+        let declare = |durable| Task::Call(CONTROL_CHANNEL, declare(self.queue.clone(), durable, &[]));
+        match (self.has_queue, self.terms.expiry_s) {
+            (true, _) => Vec::new(),
+            (false, 0) => vec![declare(false), Task::ConsumeOwnQueue],
+            (false, _) => vec![declare(true), Task::Ask(MqttCall::Resume), Task::ConsumeOwnQueue],
+        }
+    }
+
+    pub(crate) fn consume_own_queue(&mut self, session: &mut Session) {
+        (self.has_queue, self.awaited) = (true, Some(QUEUE_CHANNEL));
+        session.set_prefetch(QUEUE_CHANNEL, if self.gate.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
+        session.send(QUEUE_CHANNEL, consume(self.queue.clone(), true));
+    }
+
+    pub(crate) fn resume_subscriptions(&mut self, bindings: Vec<(ShortStr, FieldTable)>) {
+        self.tasks.extend([Task::Ask(MqttCall::Resume), Task::ConsumeOwnQueue]);
+        for (pattern, arguments) in bindings {
+            let literal = arguments.get(FILTER).and_then(|filter| filter.to_plain_text());
+            let filter = literal.filter(|it| pattern_of(it) == pattern).unwrap_or_else(|| filter_of(pattern.as_str()));
+            let options = Options::of(&arguments);
+            self.note_options(options);
+            self.sys.subscribed(&filter, false);
+            self.tasks.extend(shared(&filter).map(|_| Task::Join(filter.clone())));
+            let subscription =
+                self.subscriptions.by_filter.entry(filter).or_insert(Subscription { options, bindings: Vec::new() });
+            subscription.bindings.push(arguments);
+        }
+    }
+
+    fn note_options(&mut self, options: Options) {
+        self.subscriptions.uses_no_local |= options.no_local;
+        self.deliveries.uses_qos2 |= options.qos == QoS::ExactlyOnce;
+    }
+
+    pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), Fault> {
+        for (filter, given) in subscribe.topic_filters {
+            let is_shared = shared(&filter).is_some();
+            if is_shared && given.no_local {
+                return Err(Reason::ProtocolError.because("a shared subscription cannot have No Local"));
+            }
+            // A group's message goes to another member if its first one disconnects.
+            let qos = if is_shared { given.qos.less_value(QoS::AtLeastOnce) } else { given.qos };
+            let options = Options {
+                qos,
+                no_local: given.no_local || (self.codec.is_bridge && !is_shared),
+                retain_as_published: given.retain_as_published || self.codec.is_bridge,
+                id: subscribe.id,
+            };
+            let retained = if is_shared { RetainHandling::NoAtSubscribe } else { given.retain_handling };
+            self.tasks.push_back(Task::Subscribe(Wish { filter: filter.to_string(), options, retained }));
+        }
+        self.subscriptions.results = Some(Vec::new());
+        self.tasks.push_back(Task::SubAck(subscribe.packet_id));
+        Ok(())
+    }
+
+    fn add_result(&mut self, result: SubscribeAckReason) {
+        self.subscriptions.results.get_or_insert_default().push(result);
+    }
+
+    pub(crate) fn subscribe(&mut self, wish: Wish) {
+        let (filter, is_shared) = (&wish.filter, shared(&wish.filter).is_some());
+        if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
+            return self.add_result(SubscribeAckReason::TopicFilterInvalid);
+        }
+        let before = self.subscriptions.by_filter.get(filter).map(|known| known.bindings.clone());
+        if before.is_none() && self.subscriptions.by_filter.len() >= MOST_SUBSCRIPTIONS {
+            return self.add_result(SubscribeAckReason::QuotaExceeded);
+        }
+        self.note_options(wish.options);
+        let (mut bindings, outdated): (Vec<_>, Vec<_>) =
+            before.into_iter().flatten().partition(|arguments| Options::of(arguments) == wish.options);
+        let mut tasks = Vec::from_iter(is_shared.then(|| Task::Join(filter.clone())));
+        if !is_shared || self.terms.expiry_s > 0 {
+            if bindings.is_empty() {
+                bindings.push(wish.options.arguments(filter));
+            }
+            tasks.extend(self.tasks_for_own_queue());
+            tasks.push(Task::Call(CONTROL_CHANNEL, bind(self.queue.clone(), filter, bindings[0].clone())));
+        }
+        tasks.extend(outdated.into_iter().map(|arguments| self.unbind(filter, arguments)));
+        let subscription = Subscription { options: wish.options, bindings };
+        tasks.push(Task::Subscribed(wish, subscription));
+        self.do_first(tasks);
+    }
+
+    fn unbind(&self, filter: &str, arguments: FieldTable) -> Task {
+        let (exchange, routing_key) = (ShortStr::from_static(EXCHANGE), pattern_of(filter));
+        Task::Call(CONTROL_CHANNEL, Method::QueueUnbind { queue: self.queue.clone(), exchange, routing_key, arguments })
+    }
+
+    pub(crate) fn join(&mut self, filter: String, session: &mut Session) -> Result<(), Fault> {
+        let is_new = self.subscriptions.shared.values().all(|joined| *joined != filter);
+        let Some((queue, topics)) = shared_queue(&filter).filter(|_| is_new) else { return Ok(()) };
+        let channel = *self.awaited.insert(session.free_channel(FIRST_SHARED_CHANNEL)?);
+        session.send(channel, declare(queue.clone(), true, &[("x-expires", SHARED_EXPIRES_MS)]));
+        session.send(channel, bind(queue.clone(), topics, FieldTable::default()));
+        session.set_prefetch(channel, self.terms.window.min(SHARED_PREFETCH));
+        session.send(channel, consume(queue, false));
+        self.subscriptions.shared.insert(channel, filter);
+        Ok(())
+    }
+
+    fn leave(&mut self, filter: &str, session: &mut Session) {
+        for (channel, _) in self.subscriptions.shared.extract_if(.., |_, joined| joined == filter) {
+            self.deliveries.forget_channel(channel);
+            session.close_channel(*self.awaited.insert(channel));
+        }
+    }
+
+    pub(crate) fn subscribed(&mut self, Wish { filter, options, retained }: Wish, subscription: Subscription) {
+        let is_new = self.subscriptions.by_filter.insert(filter.clone(), subscription).is_none();
+        let wants_retained =
+            retained == RetainHandling::AtSubscribe || (is_new && retained == RetainHandling::AtSubscribeNew);
+        self.sys.subscribed(&filter, wants_retained);
+        if wants_retained {
+            self.deliveries.want_retained(filter);
+        }
+        self.add_result(options.qos.value().try_into().unwrap_or(SubscribeAckReason::GrantedQos0));
+    }
+
+    /// A refusal fails only the filter that is being subscribed. Any other closes the connection.
+    pub(crate) fn call_failed(&mut self, channel: u16, refusal: Refusal, session: &mut Session) -> Result<(), Refusal> {
+        if channel == QUEUE_CHANNEL && refusal.text.ends_with("in exclusive use") {
+            // An earlier connection is not quite gone. The client should try again.
+            return Err(Refusal { code: ReplyCode::ConnectionForced, ..refusal });
+        }
+        if self.subscriptions.results.is_none() || self.awaited != Some(channel) || channel == QUEUE_CHANNEL {
+            return Err(refusal);
+        }
+        while let Some(task) = self.tasks.pop_front() {
+            let Task::Subscribed(wish, _) = task else { continue };
+            if !self.subscriptions.by_filter.contains_key(&wish.filter) {
+                self.leave(&wish.filter, session);
+            }
+            break;
+        }
+        self.add_result((Reason::of(&refusal) as u8).try_into().unwrap_or(SubscribeAckReason::UnspecifiedError));
+        Ok(())
+    }
+
+    pub(crate) fn end_subscribing(&mut self, packet_id: NonZeroU16, session: &mut Session) {
+        let status = self.subscriptions.results.take().unwrap_or_default();
+        self.respond(SubscribeAck { packet_id, properties: Vec::new(), reason_string: None, status }.into(), session);
+    }
+
+    pub(crate) fn unsubscribe(&mut self, unsubscribe: &Unsubscribe, session: &mut Session) {
+        let mut status = Vec::new();
+        for filter in &unsubscribe.topic_filters {
+            let Some(subscription) = self.subscriptions.by_filter.remove(&**filter) else {
+                status.push(UnsubscribeAckReason::NoSubscriptionExisted);
+                continue;
+            };
+            self.leave(filter, session);
+            self.deliveries.forget_retained(filter);
+            for arguments in subscription.bindings {
+                self.tasks.push_back(self.unbind(filter, arguments));
+            }
+            status.push(UnsubscribeAckReason::Success);
+        }
+        let ack =
+            UnsubscribeAck { packet_id: unsubscribe.packet_id, properties: Vec::new(), reason_string: None, status };
+        self.tasks.push_back(Task::Respond(ack.into()));
+    }
+}

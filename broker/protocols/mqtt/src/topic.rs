@@ -1,0 +1,71 @@
+//! Topics and filters as routing keys. `/` and `.` change places, so `fw/v1.2` keeps its two levels.
+
+use holdfast_amqp_codec::ShortStr;
+
+const MOST_BYTES: usize = 255;
+
+/// Turns a topic into its routing key, and back.
+pub fn swap(text: &str) -> String {
+    text.chars()
+        .map(|sign| match sign {
+            '/' => '.',
+            '.' => '/',
+            other => other,
+        })
+        .collect()
+}
+
+/// Clients may disconnect when they get a string with control characters or non-characters (MQTT 5, section 1.5.4).
+pub(crate) fn is_clean(text: &str) -> bool {
+    let is_banned =
+        |sign: char| sign.is_control() || matches!(sign, '\u{fdd0}'..='\u{fdef}') || sign as u32 & 0xfffe == 0xfffe;
+    text.len() <= usize::from(u16::MAX) && !text.contains(is_banned)
+}
+
+pub(crate) fn is_topic(text: &str) -> bool {
+    (1..=MOST_BYTES).contains(&text.len()) && !text.contains(['+', '#']) && is_clean(text)
+}
+
+/// Only the broker publishes below `$SYS`, except that bridges report their state there.
+pub(crate) fn is_brokers(topic: &str) -> bool {
+    topic.starts_with('$') && matches("$SYS/#", topic) && !matches("$SYS/broker/connection/+/state", topic)
+}
+
+pub(crate) fn is_filter(text: &str) -> bool {
+    let is_level = |level: &str| level == "+" || !level.contains(['+', '#']);
+    let has_levels = text == "#" || text.strip_suffix("/#").unwrap_or(text).split('/').all(is_level);
+    let is_whole = !text.starts_with("$share/") || shared(text).is_some();
+    // EMQX's older form of a shared subscription. Taken literally, it would be granted and get nothing.
+    let is_foreign = text.starts_with("$queue/");
+    (1..=MOST_BYTES).contains(&text.len()) && has_levels && is_whole && !is_foreign && is_clean(text)
+}
+
+/// The group and the filter of a shared subscription.
+pub(crate) fn shared(filter: &str) -> Option<(&str, &str)> {
+    filter.strip_prefix("$share/")?.split_once('/').filter(|(group, rest)| is_topic(group) && !rest.is_empty())
+}
+
+/// The binding key of a filter. It matches too much if the filter has a literal `*`, or begins with a wildcard.
+pub(crate) fn pattern_of(filter: &str) -> ShortStr {
+    ShortStr::truncated(&swap(filter).replace('+', "*"))
+}
+
+pub(crate) fn filter_of(pattern: &str) -> String {
+    swap(pattern).replace('*', "+")
+}
+
+pub(crate) fn matches(filter: &str, topic: &str) -> bool {
+    if topic.starts_with('$') && filter.starts_with(['+', '#']) {
+        return false;
+    }
+    let mut levels = topic.split('/');
+    for wanted in filter.split('/') {
+        if wanted == "#" {
+            return true;
+        }
+        if !levels.next().is_some_and(|level| wanted == "+" || wanted == level) {
+            return false;
+        }
+    }
+    levels.next().is_none()
+}

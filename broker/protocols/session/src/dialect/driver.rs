@@ -1,0 +1,155 @@
+//! Runs the dialect of a connection.
+
+use bytes::BytesMut;
+use holdfast_amqp_codec::ShortStr;
+
+use super::links::LinkEvent;
+use super::websocket::WebSocket;
+use super::{Dialect, Entrance, Event, Session, Step};
+use crate::connection::Phase;
+use crate::{Connection, LostReason, Request};
+
+/// While the dialect waits, the socket is read until so much input waits too.
+const MOST_UNREAD_BYTES: usize = 64 << 10;
+
+#[derive(Debug)]
+pub(crate) struct Driver {
+    pub dialect: Box<dyn Dialect>,
+    entrance: Entrance,
+    websocket: Option<WebSocket>,
+    input: BytesMut,
+    waits: bool,
+    now_us: u64,
+}
+
+impl Driver {
+    pub fn unread_bytes(&self) -> usize {
+        if self.waits { self.input.len() } else { 0 }
+    }
+
+    pub fn is_congested(&self) -> bool {
+        self.unread_bytes() >= MOST_UNREAD_BYTES
+    }
+
+    pub fn assembling_bytes(&self) -> usize {
+        self.input.len() - self.unread_bytes() + self.dialect.assembling_bytes()
+    }
+
+    fn run(&mut self, connection: &mut Connection) {
+        if let Phase::Tuning { deadline_us } = connection.phase {
+            if let Some(vhost) = connection.shared.client.vhost.clone() {
+                connection.phase = Phase::OpeningVhost { deadline_us };
+                connection.shared.out.request(Request::OpenVhost { vhost });
+            } else {
+                connection.phase = Phase::Opening { deadline_us };
+                connection.shared.tell_link(0, LinkEvent::Authenticated);
+            }
+        }
+        connection.flush_confirms();
+        let mut session =
+            Session { connection, entrance: &self.entrance, is_text: self.dialect.is_text(), now_us: self.now_us };
+        // Before the upgrade, nothing but HTTP may be written.
+        while self.websocket.as_ref().is_none_or(WebSocket::is_open) {
+            let step = if let Some(event) = session.connection.shared.out.next_event() {
+                if let Event::ChannelFailed { channel, .. } = &event {
+                    session.connection.channels.remove(channel);
+                }
+                self.dialect.event(event, &mut session).map(|()| Step::Again)
+            } else if matches!(session.connection.phase, Phase::Start { .. } | Phase::Opening { .. } | Phase::Open) {
+                self.dialect.step(session.connection.wants_input().then_some(&mut self.input), &mut session)
+            } else {
+                Ok(Step::Waits)
+            };
+            match step {
+                Err(refusal) => session.fail(refusal),
+                Ok(Step::Again) => {}
+                Ok(_) if session.connection.shared.out.has_events() => {}
+                Ok(Step::NeedsInput)
+                    if self.websocket.as_ref().is_some_and(WebSocket::has_ended)
+                        && !self.dialect.has_pending_writes() =>
+                {
+                    session.close()
+                }
+                Ok(step) => {
+                    self.waits = step == Step::Waits;
+                    break;
+                }
+            }
+        }
+        // No other protocol responds to the broker's close.
+        if let Phase::Closing { .. } = connection.phase {
+            connection.phase = Phase::Closed;
+        }
+        if self.input.is_empty() || connection.is_closed() {
+            self.input = BytesMut::new();
+        }
+        if let Some(websocket) = self.websocket.as_mut().filter(|_| connection.is_closed()) {
+            websocket.close(&mut connection.shared.out);
+        }
+    }
+}
+
+impl Connection {
+    /// Makes a new connection speak another protocol. Call it before the first bytes.
+    pub fn speak(&mut self, dialect: Box<dyn Dialect>, entrance: Entrance) {
+        let Phase::Header { deadline_us } = self.phase else { return };
+        (self.phase, self.frame_max) = (Phase::Start { deadline_us }, 0);
+        self.shared.config.anonymous_user = entrance.anonymous_user.as_deref().map(ShortStr::truncated);
+        (self.shared.client.reads_authentication_failure, self.shared.client.reads_cancel) = (true, true);
+        (self.shared.client.has_links, self.shared.client.reads_origin) = (dialect.has_links(), dialect.has_links());
+        self.shared.out.keep_events();
+        let input = BytesMut::from(self.header_so_far());
+        let websocket = entrance.is_websocket.then(WebSocket::default);
+        self.driver = Some(Box::new(Driver { dialect, entrance, websocket, input, waits: false, now_us: 0 }));
+    }
+
+    /// The name of the protocol, for lists.
+    pub fn protocol(&self) -> &'static str {
+        match &self.driver {
+            None => "AMQP 0-9-1",
+            Some(driver) if driver.entrance.is_websocket => driver.dialect.web_name(),
+            Some(driver) => driver.dialect.web_name().trim_start_matches("Web "),
+        }
+    }
+
+    #[inline]
+    pub fn dialect(&self) -> Option<&dyn Dialect> {
+        self.driver.as_ref().map(|driver| &*driver.dialect)
+    }
+
+    /// What the log should add if this client's login is refused.
+    pub fn login_advice(&self) -> Option<&'static str> {
+        self.shared.client.is_untrusted_page.then_some(
+            "its WebSocket request has an Origin header, so it needs a password unless the listener's allowedOrigins \
+             has that origin",
+        )
+    }
+
+    /// Tells the dialect the time, before it gets a delivery.
+    #[inline]
+    pub fn set_time(&mut self, now_us: u64) {
+        if let Some(driver) = &mut self.driver {
+            driver.now_us = driver.now_us.max(now_us);
+        }
+    }
+
+    pub(crate) fn feed_dialect(&mut self, bytes: &[u8]) {
+        let Some(Driver { dialect, entrance, websocket, input, .. }) = self.driver.as_deref_mut() else { return };
+        let Some(websocket) = websocket else { return input.extend_from_slice(bytes) };
+        let received = match websocket.is_open() {
+            true => websocket.receive(bytes, input, &mut self.shared.out),
+            false => websocket.upgrade(bytes, dialect.subprotocols(), &entrance.allowed_origins, &mut self.shared),
+        };
+        if let Err(why) = received {
+            self.lose(LostReason::WebSocket(why));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn drive(&mut self) {
+        if let Some(mut driver) = self.driver.take() {
+            driver.run(self);
+            self.driver = Some(driver);
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! What MQTT needs of the engine beyond the methods of AMQP.
+
+use holdfast_amqp_codec::{FieldTable, ShortStr};
+
+use crate::dialect::Message;
+
+/// MQTT topics are routing keys of this exchange.
+pub const EXCHANGE: &str = "amq.topic";
+/// The reason with which the engine closes a connection that has lost its client id.
+pub const TAKEN_OVER: &str = "another connection has taken over the client id";
+/// The header of a delivery that begins with the two numbers of its [`Place`].
+pub const PLACE_HEADER: &str = "x-holdfast-place";
+
+/// Identifies a message in its queue, also when it is delivered again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Place {
+    pub index: u64,
+    pub sub: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum MqttCall {
+    /// Takes the client id from whoever has it. → [`MqttReply::Claimed`] or [`MqttReply::Withheld`].
+    Claim(Connect),
+    /// Gives the client id up. → [`MqttReply::Done`].
+    Release { keeps_will: bool, expiry_s: Option<u32> },
+    /// Takes the session's durable queue from earlier connections. → [`MqttReply::Resumed`].
+    Resume,
+    /// → [`MqttReply::Stored`], once the channel's earlier settlements are durable too.
+    Store(Vec<PacketId>),
+    /// Replaces the retained messages of topics; an empty body deletes one. → [`MqttReply::Kept`].
+    Retain(Vec<Retain>),
+    /// → [`MqttReply::Facts`].
+    Facts,
+    /// Reads the retained messages whose keys match and come after `after`. → [`MqttReply::Retained`].
+    FindRetained { pattern: ShortStr, after: ShortStr },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Connect {
+    pub client_id: ShortStr,
+    pub clean_start: bool,
+    pub expiry_s: u32,
+    pub will: Option<Will>,
+    /// How much may wait in the queue of a clean session.
+    pub most_backlog_bytes: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Will {
+    pub message: Message,
+    pub retain: bool,
+    pub delay_s: u32,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Retain {
+    pub message: Message,
+    pub mark: Option<Mark>,
+}
+
+/// Names a QoS 2 exchange for good, unlike its packet id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ExchangeId {
+    /// The random number of the connection that has opened the exchange.
+    pub run: u64,
+    pub number: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Opening {
+    pub exchange: ExchangeId,
+    /// Of the message.
+    pub digest: u64,
+}
+
+/// A queue stores only one message for each session and exchange.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Mark {
+    /// [`Storage::queue`].
+    pub session: u64,
+    pub exchange: ExchangeId,
+    /// The session publishes none of the run's exchanges below this number again.
+    pub done_below: u64,
+}
+
+/// Where a persistent session is kept.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Storage {
+    /// The id of its queue.
+    pub queue: u64,
+    /// Grows with each restore, failover or forced recovery of that queue.
+    pub incarnation: u32,
+    /// Tells two restores of one backup apart.
+    pub nonce: u64,
+}
+
+/// The values of the topics below `$SYS`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Facts {
+    pub uptime_s: u64,
+    /// The connected MQTT clients of the virtual host, on all members.
+    pub clients: u64,
+}
+
+/// A step of a QoS 2 exchange that a persistent session must remember.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PacketId {
+    /// The client's message is about to be published.
+    Opened(u16, Opening),
+    /// The client's message is stored.
+    Received(u16),
+    Released(u16),
+    /// The id is used for a message to the client, which has no place if it is not in the queue.
+    Sent(u16, Option<Place>),
+    Completed(u16),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum MqttReply {
+    /// `bindings` has the key and arguments of each subscription. It is `None` if the queue does not exist yet.
+    Claimed {
+        is_resumed: bool,
+        queue: ShortStr,
+        bindings: Option<Vec<(ShortStr, FieldTable)>>,
+    },
+    /// The user may neither publish nor subscribe. The connection gets no client id, and no session that outlasts it.
+    Withheld {
+        queue: ShortStr,
+    },
+    /// The exchanges that are still open.
+    Resumed(Storage, Vec<PacketId>),
+    Stored,
+    /// `more_after` is empty on the last page.
+    Retained {
+        messages: Vec<Message>,
+        more_after: ShortStr,
+    },
+    /// Whether there was room for each message. It ends before the first one that is forbidden.
+    Kept(Vec<bool>),
+    Facts(Facts),
+    Done,
+}
+
+/// A session remembers a shared subscription as a binding with the key `$share.GROUP.PATTERN`. Topic permissions apply
+/// to the pattern.
+pub fn without_share(key: &[u8]) -> &[u8] {
+    key.strip_prefix(b"$share.").and_then(|rest| rest.splitn(2, |byte| *byte == b'.').nth(1)).unwrap_or(key)
+}

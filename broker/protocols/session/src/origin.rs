@@ -1,0 +1,30 @@
+//! The header with the original bytes of what an AMQP 1.0 message loses in its stored form. Only AMQP 1.0 consumers get
+//! it, and those that pass messages on: shovels, federation and the console's moves. Any publisher can set it, so its
+//! reader must check it.
+
+use bytes::Bytes;
+use holdfast_amqp_codec::Properties;
+
+/// It is the first header.
+pub const ORIGIN_HEADER: &str = "x-holdfast-origin";
+
+/// Reads no more than the name of the first header.
+fn has_origin(properties: &[u8]) -> Option<()> {
+    let (&[flags, _], mut rest) = properties.split_first_chunk().filter(|([flags, _], _)| flags & 0x20 != 0)?;
+    // Content type and content encoding come before the headers.
+    for _ in 0..(flags & 0xc0).count_ones() {
+        rest = rest.get(1 + usize::from(*rest.first()?)..)?;
+    }
+    rest.get(5..)?.starts_with(ORIGIN_HEADER.as_bytes()).then_some(())
+}
+
+/// Takes the header off an encoded property list.
+#[inline]
+pub fn without_origin(properties: Bytes) -> Bytes {
+    let others = |()| {
+        let list = Properties::parse(properties.clone()).ok()?;
+        let headers = list.headers().ok()??.without(ORIGIN_HEADER);
+        Some(list.with_headers(Some(&headers).filter(|it| !it.is_empty())).into_bytes())
+    };
+    has_origin(&properties).and_then(others).unwrap_or(properties)
+}

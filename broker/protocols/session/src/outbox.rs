@@ -1,0 +1,287 @@
+use std::collections::VecDeque;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use holdfast_amqp_codec::{
+    ContentHeader, FieldTable, FieldValue, Method, Properties, ShortStr, body_frames, write_body_frame,
+    write_frame_end, write_heartbeat,
+};
+
+use crate::dialect::{Event, Message};
+use crate::{ChannelId, Config, Request, Settle};
+
+/// Body frames with at least this many payload bytes are sent without copying. Smaller payloads are copied behind their
+/// frame headers.
+const COPY_LIMIT_BYTES: usize = 16 << 10;
+/// The size of the buffers for the client's bytes while many wait.
+const BUFFER_BYTES: usize = 128 << 10;
+/// Room for a usual method with its names.
+const METHOD_BYTES: usize = 128;
+
+#[derive(Debug)]
+pub(crate) struct Shared {
+    pub config: Config,
+    pub out: Outbox,
+    pub client: Client,
+    /// Bytes of incomplete messages, of open transactions, and of input that waits for the answer to an earlier call.
+    pub held_bytes: usize,
+    /// The part of `held_bytes` that waits for the answer to an earlier call.
+    pub waiting_bytes: usize,
+    /// See [`crate::Connection::take_kept_publish`].
+    pub has_kept_publish: bool,
+    /// See [`crate::Connection::hang_up`].
+    pub has_hung_up: bool,
+    /// Bytes of deliveries held back by channel-wide prefetch limits.
+    pub held_delivery_bytes: usize,
+    /// The earliest deadline of a channel that waits for confirms before it ends. The channel may have ended already.
+    pub ends_by_us: Option<u64>,
+}
+
+impl Shared {
+    /// Notes that a failed channel must end by this time.
+    pub fn end_by(&mut self, by_us: u64) {
+        self.ends_by_us = Some(self.ends_by_us.map_or(by_us, |first_us| first_us.min(by_us)));
+    }
+}
+
+/// Data that the client sent in the handshake.
+#[derive(Debug, Default)]
+pub(crate) struct Client {
+    pub user: Option<ShortStr>,
+    /// Whether the client may publish with any `user_id`.
+    pub is_impersonator: bool,
+    pub vhost: Option<ShortStr>,
+    pub properties: Option<FieldTable>,
+    pub mechanism: &'static str,
+    pub reads_authentication_failure: bool,
+    pub reads_cancel: bool,
+    pub reads_blocked: bool,
+    /// See [`crate::origin`].
+    pub reads_origin: bool,
+    /// See [`crate::dialect::links`].
+    pub has_links: bool,
+    /// Whether only the `Origin` of its WebSocket request keeps it from a login without a password.
+    pub is_untrusted_page: bool,
+    /// See [`crate::Connection::has_bad_sasl`].
+    pub has_bad_sasl: bool,
+}
+
+impl Client {
+    /// Stores the client's properties, and reads its capabilities from them.
+    pub fn introduce(&mut self, properties: FieldTable) {
+        let capabilities = match properties.get("capabilities") {
+            Some(FieldValue::Table(table)) => table,
+            _ => FieldTable::default(),
+        };
+        let can = |name| capabilities.get(name) == Some(FieldValue::Bool(true));
+        self.reads_authentication_failure = can("authentication_failure_close");
+        self.reads_cancel = can("consumer_cancel_notify");
+        self.reads_blocked = can("connection.blocked");
+        self.properties = Some(properties);
+    }
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Outbox {
+    requests: VecDeque<Request>,
+    /// For a dialect, methods are not encoded, but wait here.
+    events: Option<VecDeque<Event>>,
+    /// The size of the deliveries in `events`.
+    event_bytes: usize,
+    ready: VecDeque<Bytes>,
+    tail: BytesMut,
+    ready_bytes: usize,
+    /// The size of the buffers that were allocated since nothing was queued. The next one is larger the more there are.
+    copied_bytes: usize,
+    /// Bytes of deliveries queued since the connection began.
+    delivered_bytes: u64,
+    /// Settlements of no-ack deliveries whose bytes are still queued here.
+    handed: Vec<Settle>,
+    /// Channels with results of publishes that are not yet sent as confirms.
+    pub confirming: Vec<u16>,
+    /// Largest frame to the client, in bytes, frame overhead included; 0 = no limit.
+    pub frame_max: u32,
+}
+
+impl Outbox {
+    pub fn request(&mut self, request: Request) {
+        self.requests.push_back(request);
+    }
+
+    /// Adds a settlement. If the last request settles the deliveries right before these, that request is extended
+    /// instead.
+    pub fn settle(&mut self, settle: Settle) {
+        if let Some(Request::Settle(last)) = self.requests.back_mut()
+            && extend(last, &settle)
+        {
+            return;
+        }
+        self.requests.push_back(Request::Settle(settle));
+    }
+
+    /// Adds a settlement that takes effect once all bytes queued so far were handed out.
+    pub fn settle_when_sent(&mut self, settle: Settle) {
+        if !self.handed.last_mut().is_some_and(|last| extend(last, &settle)) {
+            self.handed.push(settle);
+        }
+    }
+
+    /// Settles the queued no-ack deliveries of one channel, or of all. Called before an error closes the channel or the
+    /// connection. The client still receives these deliveries, because they are sent before the error.
+    pub fn settle_handed(&mut self, channel: Option<ChannelId>) {
+        let of_it = self.handed.extract_if(.., |settle| channel.is_none_or(|id| settle.channel == id));
+        self.requests.extend(of_it.map(Request::Settle));
+    }
+
+    /// Drops requests of a channel that the engine has not polled yet.
+    pub fn drop_requests_of(&mut self, id: ChannelId) {
+        self.requests.retain(|request| !request.is_of(id));
+    }
+
+    pub fn has_requests(&self) -> bool {
+        !self.requests.is_empty()
+    }
+
+    pub fn next_request(&mut self) -> Option<Request> {
+        self.requests.pop_front()
+    }
+
+    /// Begins a new buffer if the present one lacks room, since growing it would copy its bytes again.
+    fn make_room(&mut self, bytes: usize) {
+        if self.tail.capacity() - self.tail.len() < bytes {
+            self.seal();
+            self.tail = BytesMut::with_capacity(bytes.max(BUFFER_BYTES.min(3 * self.copied_bytes)));
+            self.copied_bytes += self.tail.capacity();
+        }
+    }
+
+    pub fn keep_events(&mut self) {
+        self.events = Some(VecDeque::new());
+    }
+
+    pub fn event(&mut self, event: Event) {
+        self.events.get_or_insert_default().push_back(event);
+    }
+
+    pub fn has_events(&self) -> bool {
+        self.events.as_ref().is_some_and(|events| !events.is_empty())
+    }
+
+    pub fn next_event(&mut self) -> Option<Event> {
+        let event = self.events.as_mut()?.pop_front()?;
+        if let Event::Delivered { message, .. } = &event {
+            self.event_bytes -= message.size_bytes();
+        }
+        Some(event)
+    }
+
+    pub fn method(&mut self, channel: u16, method: &Method) {
+        if let Some(events) = &mut self.events {
+            return events.extend(Event::of(channel, method));
+        }
+        self.make_room(METHOD_BYTES / 2);
+        method.encode(channel, &mut self.tail);
+    }
+
+    pub fn content(&mut self, channel: u16, method: &Method, properties: &[u8], body: &Bytes) {
+        let copied = if body.len() < COPY_LIMIT_BYTES { body.len() } else { 0 };
+        self.make_room(METHOD_BYTES + ContentHeader::frame_bytes(properties.len()) + copied);
+        method.encode(channel, &mut self.tail);
+        ContentHeader::encode(channel, body.len() as u64, properties, &mut self.tail);
+        for piece in body_frames(body, self.frame_max) {
+            write_body_frame(channel, piece.len(), &mut self.tail);
+            if piece.len() < COPY_LIMIT_BYTES {
+                self.tail.put_slice(&piece);
+            } else {
+                self.seal();
+                self.ready_bytes += piece.len();
+                self.ready.push_back(piece);
+            }
+            write_frame_end(&mut self.tail);
+        }
+    }
+
+    /// Queues a message from a queue. `method` is `basic.deliver` or `basic.get-ok`.
+    pub fn delivery(&mut self, channel: u16, method: &Method, properties: &Bytes, body: &Bytes) {
+        if self.events.is_some()
+            && let Method::BasicDeliver { delivery_tag: tag, redelivered, exchange, routing_key, .. } = method.clone()
+        {
+            let properties = Properties::parse(properties.clone()).unwrap_or_default();
+            let message = Message { exchange, routing_key, properties, body: body.clone() };
+            self.event_bytes += message.size_bytes();
+            return self.event(Event::Delivered { channel, tag, redelivered, message });
+        }
+        let before = self.queued_bytes();
+        self.content(channel, method, properties, body);
+        self.count_delivery(before);
+    }
+
+    /// Counts what was queued since [`Outbox::queued_bytes`] was `before`.
+    pub fn count_delivery(&mut self, before: usize) {
+        self.delivered_bytes += (self.queued_bytes() - before) as u64;
+    }
+
+    pub fn delivered_bytes(&self) -> u64 {
+        self.delivered_bytes + self.event_bytes as u64
+    }
+
+    pub fn heartbeat(&mut self) {
+        if self.events.is_some() { self.event(Event::Heartbeat) } else { write_heartbeat(&mut self.tail) }
+    }
+
+    pub fn raw(&mut self, bytes: &[u8]) {
+        self.make_room(bytes.len());
+        self.tail.put_slice(bytes);
+    }
+
+    pub fn queued_bytes(&self) -> usize {
+        self.ready_bytes + self.tail.len() + self.event_bytes
+    }
+
+    /// Returns the next bytes for the client. Settles the no-ack deliveries once all bytes are handed out.
+    pub fn transmit(&mut self) -> Option<Bytes> {
+        let bytes = match self.ready.pop_front() {
+            Some(bytes) => {
+                self.ready_bytes -= bytes.len();
+                bytes
+            }
+            None if self.tail.is_empty() => return None,
+            None => std::mem::take(&mut self.tail).freeze(),
+        };
+        if self.queued_bytes() == 0 {
+            self.copied_bytes = 0;
+            self.requests.extend(self.handed.drain(..).map(Request::Settle));
+        }
+        Some(bytes)
+    }
+
+    fn seal(&mut self) {
+        if !self.tail.is_empty() {
+            self.ready_bytes += self.tail.len();
+            self.ready.push_back(self.tail.split().freeze());
+        }
+    }
+
+    pub fn shrink(&mut self) {
+        self.requests.shrink_to_fit();
+        self.ready.shrink_to_fit();
+        self.events.iter_mut().for_each(|events| events.shrink_to_fit());
+    }
+
+    /// Drops the pending settlements. The connection has ended, and the engine returns all deliveries to their queues.
+    pub fn forget_handed(&mut self) {
+        self.handed.clear();
+    }
+}
+
+/// Extends `last` by `next` if `next` continues its range for the same consumer, queue and outcome.
+pub(crate) fn extend(last: &mut Settle, next: &Settle) -> bool {
+    let continues = last.channel == next.channel
+        && last.consumer == next.consumer
+        && last.queue == next.queue
+        && last.outcome == next.outcome
+        && last.last.checked_add(1) == Some(next.first);
+    if continues {
+        last.last = next.last;
+    }
+    continues
+}

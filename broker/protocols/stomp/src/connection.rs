@@ -1,0 +1,265 @@
+//! A STOMP connection. Frames are carried out in order: one that needs a response of the engine keeps the next waiting.
+//! Only publishes overlap.
+
+use std::collections::BTreeMap;
+
+use bytes::BytesMut;
+use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
+use holdfast_session::Refusal;
+use holdfast_session::dialect::links::LinkEvent;
+use holdfast_session::dialect::{Dialect, Event, Login, Publisher, Session, Step};
+
+use crate::frame::{Frame, Parser, Version, invalid};
+use crate::headers::short;
+use crate::sending::{Declared, Transaction};
+use crate::subscriptions::{Settlement, Subscription};
+
+pub(crate) const PUBLISH_CHANNEL: u16 = 1;
+pub(crate) const COMMIT_CHANNEL: u16 = 2;
+/// Each subscription has a channel, since `ack:client` is cumulative for that subscription alone.
+pub(crate) const FIRST_SUBSCRIPTION_CHANNEL: u16 = 3;
+const VERSIONS: [(&str, Version); 3] = [("1.2", Version::V12), ("1.1", Version::V11), ("1.0", Version::V10)];
+const LEAST_HEARTBEAT_MS: u32 = 1000;
+const MOST_LOGIN_BODY_BYTES: u64 = 1024;
+
+/// How the current frame continues once its calls have ended.
+#[derive(Debug)]
+pub(crate) enum Then {
+    Send(Frame),
+    Settle(Vec<Settlement>),
+    DeleteQueue(ShortStr),
+    Close,
+}
+
+#[derive(Debug)]
+pub struct Stomp {
+    parser: Parser,
+    pub(crate) version: Version,
+    /// The response to `CONNECT`, until the login has succeeded.
+    connected: Option<Frame>,
+    is_logged_in: bool,
+    /// The channels for whose calls the current frame waits.
+    pub(crate) awaited: Vec<u16>,
+    pub(crate) then: Option<Then>,
+    /// The receipt that the current frame asks for.
+    pub(crate) receipt: Option<ShortStr>,
+    pub(crate) publisher: Publisher<Option<ShortStr>>,
+    /// How this connection has declared its `/queue` destinations.
+    pub(crate) declared: BTreeMap<String, Declared>,
+    pub(crate) transactions: BTreeMap<String, Transaction>,
+    pub(crate) transaction_bytes: usize,
+    /// By channel.
+    pub(crate) subscriptions: BTreeMap<u16, Subscription>,
+    pub(crate) last_subscription: u64,
+}
+
+impl Default for Stomp {
+    fn default() -> Self {
+        Self {
+            parser: Parser::default(),
+            version: Version::default(),
+            connected: None,
+            is_logged_in: false,
+            awaited: Vec::new(),
+            then: None,
+            receipt: None,
+            publisher: Publisher::new(PUBLISH_CHANNEL),
+            declared: BTreeMap::new(),
+            transactions: BTreeMap::new(),
+            transaction_bytes: 0,
+            subscriptions: BTreeMap::new(),
+            last_subscription: 0,
+        }
+    }
+}
+
+pub(crate) fn session_name(session: &Session) -> String {
+    format!("session-{:016x}", session.config().tag_seed)
+}
+
+impl Stomp {
+    fn frame(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
+        if !self.is_logged_in {
+            return self.connect(&frame, session);
+        }
+        self.receipt = frame.get("receipt").map(|id| short("receipt", id)).transpose()?;
+        match frame.command.as_str() {
+            "SEND" => self.send(frame, session),
+            "SUBSCRIBE" => self.subscribe(&frame, session),
+            "UNSUBSCRIBE" => self.unsubscribe(&frame, session),
+            "ACK" | "NACK" => self.acknowledge(&frame, session),
+            "BEGIN" => self.begin(&frame, session),
+            "COMMIT" => self.commit(&frame, session),
+            "ABORT" => self.end_transaction(&frame).map(drop),
+            "DISCONNECT" => {
+                self.then = Some(Then::Close);
+                Ok(())
+            }
+            other => Err(invalid(format!("{other:?} is not a command for an open connection"))),
+        }
+    }
+
+    fn connect(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
+        if !matches!(frame.command.as_str(), "CONNECT" | "STOMP") {
+            return Err(invalid("the first frame must be CONNECT"));
+        }
+        let accepted = frame.get("accept-version").unwrap_or("1.0");
+        let common = VERSIONS.into_iter().find(|(name, _)| accepted.split(',').any(|it| it.trim() == *name));
+        let (name, version) = common.ok_or_else(|| invalid("the supported versions are 1.0, 1.1 and 1.2"))?;
+        self.version = version;
+        let interval =
+            |text: &str| text.trim().parse().ok().map(|ms: u32| if ms == 0 { 0 } else { ms.max(LEAST_HEARTBEAT_MS) });
+        let beats = frame.get("heart-beat").unwrap_or("0,0").split_once(',');
+        let beats = beats.and_then(|(sends, wants)| interval(sends).zip(interval(wants)));
+        let (sends_ms, wants_ms) =
+            beats.ok_or_else(|| invalid("heart-beat must be two numbers, such as 10000,10000"))?;
+        session.set_heartbeats(u64::from(wants_ms) * 1000 / 2, u64::from(sends_ms) * 1000 * 2);
+        self.connected = Some(
+            Frame::new("CONNECTED")
+                .with("server", concat!("Holdfast/", env!("CARGO_PKG_VERSION")))
+                .with("session", session_name(session))
+                .with("heart-beat", format!("{wants_ms},{sends_ms}"))
+                .with("version", name),
+        );
+        session.log_in(Login {
+            user: frame.get("login"),
+            password: frame.get("passcode").map(str::as_bytes),
+            vhost: frame.get("host").filter(|host| !host.is_empty()),
+            properties: FieldTable::from_entries([("product", FieldValue::text("STOMP client"))]).unwrap_or_default(),
+        })
+    }
+
+    fn write_receipt(&self, id: Option<&ShortStr>, session: &mut Session) {
+        if let Some(id) = id {
+            session.write(&Frame::new("RECEIPT").with("receipt-id", id).encode(self.version));
+        }
+    }
+
+    fn write_error(&self, Refusal { code, text }: Refusal, session: &mut Session) {
+        let mut error = Frame::new("ERROR")
+            .with("message", code.name().to_lowercase())
+            .with("version", "1.0,1.1,1.2")
+            .with("content-type", "text/plain")
+            .with("content-length", text.len());
+        if let Some(id) = &self.receipt {
+            error = error.with("receipt-id", id);
+        }
+        session.write(&Frame { body: text.into(), ..error }.encode(self.version));
+    }
+}
+
+impl Dialect for Stomp {
+    fn web_name(&self) -> &'static str {
+        match self.version {
+            Version::V10 => "Web STOMP 1.0",
+            Version::V11 => "Web STOMP 1.1",
+            Version::V12 => "Web STOMP 1.2",
+        }
+    }
+
+    fn subprotocols(&self) -> &'static [&'static str] {
+        &["v12.stomp", "v11.stomp", "v10.stomp"]
+    }
+
+    fn is_text(&self) -> bool {
+        true
+    }
+
+    fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
+        match event {
+            Event::LoggedIn => {
+                self.is_logged_in = true;
+                if let Some(connected) = self.connected.take() {
+                    session.write(&connected.encode(Version::V10));
+                }
+            }
+            Event::Confirmed { tag, multiple, is_stored } => {
+                self.publisher.resolve(tag, multiple, is_stored);
+                while let Some((receipt, is_stored)) = self.publisher.next_result() {
+                    if !is_stored {
+                        // A receipt covers all earlier frames, so none may follow.
+                        (self.receipt, self.publisher) = (receipt, Publisher::new(PUBLISH_CHANNEL));
+                        let text = "a queue has rejected the message: it is full, or has too few replicas in sync";
+                        return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
+                    }
+                    self.write_receipt(receipt.as_ref(), session);
+                }
+            }
+            Event::Delivered { channel, tag, redelivered, message } => {
+                self.deliver(channel, tag, redelivered, message, session)
+            }
+            Event::Declared { channel, queue } => {
+                if let Some(subscription) = self.subscriptions.get_mut(&channel) {
+                    subscription.queue = queue;
+                }
+            }
+            Event::Cancelled { channel } => {
+                if let Some(Subscription { id, .. }) = self.subscriptions.get(&channel) {
+                    return Err(Refusal::new(ReplyCode::NotFound, format!("the queue of subscription {id:?} is gone")));
+                }
+            }
+            Event::ChannelFailed { channel, refusal } => {
+                if let Some(receipt) = self.publisher.oldest().filter(|_| channel == PUBLISH_CHANNEL) {
+                    self.receipt.clone_from(receipt);
+                }
+                return Err(refusal);
+            }
+            Event::Heartbeat => session.write(b"\n"),
+            Event::Closed => self.write_receipt(self.receipt.as_ref(), session),
+            Event::Failed(refusal) => self.write_error(refusal, session),
+            Event::Link { channel, event: LinkEvent::Returned } => {
+                // The message is confirmed next, but must get no receipt.
+                let publisher = std::mem::replace(&mut self.publisher, Publisher::new(PUBLISH_CHANNEL));
+                if let Some(receipt) = publisher.oldest().filter(|_| channel == PUBLISH_CHANNEL) {
+                    self.receipt.clone_from(receipt);
+                }
+                return Err(Refusal::new(
+                    ReplyCode::NotFound,
+                    "the queue of a message was just deleted: send it again",
+                ));
+            }
+            Event::Mqtt(_) | Event::Link { .. } => {}
+        }
+        Ok(())
+    }
+
+    fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
+        self.awaited.retain(|channel| session.is_waiting(*channel));
+        let needs_confirms = self.receipt.is_some() && !self.publisher.is_idle();
+        if !self.awaited.is_empty() || needs_confirms || self.publisher.is_full() {
+            return Ok(Step::Waits);
+        }
+        match self.then.take() {
+            Some(Then::Send(frame)) => self.send(frame, session)?,
+            Some(Then::Settle(settlements)) => self.settle(&settlements, session)?,
+            Some(Then::DeleteQueue(queue)) => {
+                session.send(
+                    COMMIT_CHANNEL,
+                    Method::QueueDelete { queue, if_unused: false, if_empty: false, no_wait: false },
+                );
+                self.awaited.push(COMMIT_CHANNEL);
+            }
+            Some(Then::Close) => session.close(),
+            None => {
+                let receipt = self.receipt.take();
+                self.write_receipt(receipt.as_ref(), session);
+                let Some(input) = input else { return Ok(Step::Waits) };
+                let most = if self.is_logged_in { session.config().message_max_bytes } else { MOST_LOGIN_BODY_BYTES };
+                let Some(frame) = self.parser.next_frame(input, self.version, most)? else {
+                    return Ok(Step::NeedsInput);
+                };
+                self.frame(frame, session)?;
+            }
+        }
+        Ok(Step::Again)
+    }
+
+    fn has_pending_writes(&self) -> bool {
+        self.then.is_some()
+    }
+
+    fn assembling_bytes(&self) -> usize {
+        let waiting = if let Some(Then::Send(frame)) = &self.then { frame.body.len() } else { 0 };
+        self.parser.head_bytes + self.transaction_bytes + waiting
+    }
+}

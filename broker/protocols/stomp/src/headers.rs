@@ -1,0 +1,146 @@
+//! Headers as the properties of a message, and as the arguments of a queue or consumer.
+
+use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
+use holdfast_session::Refusal;
+
+use crate::destination::reply_destination;
+use crate::frame::{Frame, invalid};
+
+/// Headers with a meaning of their own. They are never taken from a message's headers, nor stored there.
+const RESERVED: [&str; 20] = [
+    "ack",
+    "amqp-message-id",
+    "app-id",
+    "content-encoding",
+    "content-length",
+    "content-type",
+    "correlation-id",
+    "destination",
+    "expiration",
+    "message-id",
+    "persistent",
+    "priority",
+    "receipt",
+    "redelivered",
+    "reply-to",
+    "subscription",
+    "timestamp",
+    "transaction",
+    "type",
+    "user-id",
+];
+const QUEUE_NUMBERS: [&str; 7] = [
+    "x-expires",
+    "x-max-length",
+    "x-max-length-bytes",
+    "x-max-priority",
+    "x-message-ttl",
+    "x-stream-filter-size-bytes",
+    "x-stream-max-segment-size-bytes",
+];
+const QUEUE_TEXTS: [&str; 5] =
+    ["x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-age", "x-overflow", "x-queue-type"];
+/// With these, ActiveMQ and Artemis deliver a message later. Ignoring them would deliver it too early.
+const SCHEDULING: [&str; 6] = [
+    "AMQ_SCHEDULED_CRON",
+    "AMQ_SCHEDULED_DELAY",
+    "AMQ_SCHEDULED_PERIOD",
+    "AMQ_SCHEDULED_REPEAT",
+    "AMQ_SCHEDULED_TIME",
+    "_AMQ_SCHED_DELIVERY",
+];
+
+pub(crate) fn short(header: &str, value: &str) -> Result<ShortStr, Refusal> {
+    ShortStr::new(value.to_owned()).map_err(|_| invalid(format!("the header '{header}' is longer than 255 bytes")))
+}
+
+fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> Result<FieldTable, Refusal> {
+    FieldTable::from_entries(entries).map_err(|_| invalid("the name of a header is longer than 255 bytes"))
+}
+
+pub(crate) fn properties_of(frame: &Frame) -> Result<BasicProperties, Refusal> {
+    if let Some(name) = SCHEDULING.into_iter().find(|name| !matches!(frame.get(name), None | Some("" | "0"))) {
+        let advice = "send the header x-delay to an exchange of type x-delayed-message";
+        return Err(invalid(format!("the header {name} is not supported: {advice}")));
+    }
+    let text = |name| frame.get(name).map(|value| short(name, value)).transpose();
+    let own = frame.headers.iter().filter(|(name, _)| !RESERVED.contains(&name.as_str()));
+    let headers = table(own.map(|(name, value)| (name.as_str(), FieldValue::text(value))))?;
+    Ok(BasicProperties {
+        content_type: text("content-type")?,
+        content_encoding: text("content-encoding")?,
+        headers: Some(headers).filter(|headers| !headers.is_empty()),
+        delivery_mode: matches!(frame.parsed("persistent"), Ok(Some(true))).then_some(2),
+        priority: frame.parsed("priority")?,
+        correlation_id: text("correlation-id")?,
+        reply_to: text("reply-to")?,
+        expiration: text("expiration")?,
+        message_id: text("amqp-message-id")?,
+        timestamp: frame.parsed("timestamp")?,
+        kind: text("type")?,
+        user_id: text("user-id")?,
+        app_id: text("app-id")?,
+        cluster_id: None,
+    })
+}
+
+/// Tables, arrays and binary values are left out.
+pub(crate) fn headers_of(properties: &Properties) -> impl Iterator<Item = (String, String)> {
+    let view = properties.view().unwrap_or_default();
+    let text = |value: Option<ShortStr>| value.map(|value| value.to_string());
+    let known = [
+        ("content-type", text(view.content_type)),
+        ("content-encoding", text(view.content_encoding)),
+        ("persistent", (view.delivery_mode == Some(2)).then(|| "true".to_owned())),
+        ("priority", view.priority.map(|priority| priority.to_string())),
+        ("correlation-id", text(view.correlation_id)),
+        ("reply-to", view.reply_to.map(|to| reply_destination(to.as_str()))),
+        ("expiration", text(view.expiration)),
+        ("amqp-message-id", text(view.message_id)),
+        ("timestamp", view.timestamp.map(|seconds| seconds.to_string())),
+        ("type", text(view.kind)),
+        ("user-id", text(view.user_id)),
+        ("app-id", text(view.app_id)),
+    ];
+    let own = view
+        .headers
+        .unwrap_or_default()
+        .iter()
+        .filter(|(name, _)| !name.is_empty() && !RESERVED.contains(&name.as_str()));
+    let own = own.filter_map(|(name, value)| Some((name.to_string(), value.to_plain_text()?)));
+    known.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).chain(own)
+}
+
+pub(crate) fn queue_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
+    let mut entries = Vec::new();
+    for name in QUEUE_NUMBERS {
+        entries.extend(frame.parsed(name)?.map(|number| (name, FieldValue::I64(number))));
+    }
+    for name in QUEUE_TEXTS {
+        if let Some(text) = frame.get(name) {
+            entries.push((name, FieldValue::LongStr(short(name, text)?.into_bytes())));
+        }
+    }
+    table(entries)
+}
+
+pub(crate) fn consumer_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
+    let list = |text: &str| FieldValue::Array(FieldArray::from_values(text.split(',').map(FieldValue::text)));
+    let entries = [
+        ("x-priority", frame.parsed("x-priority")?.map(FieldValue::I64)),
+        ("x-stream-offset", frame.get("x-stream-offset").map(stream_offset)),
+        ("x-stream-filter", frame.get("x-stream-filter").map(list)),
+        ("x-stream-match-unfiltered", frame.parsed("x-stream-match-unfiltered")?.map(FieldValue::Bool)),
+    ];
+    table(entries.into_iter().filter_map(|(name, value)| Some((name, value?))))
+}
+
+/// The engine checks other values, such as `first`.
+fn stream_offset(text: &str) -> FieldValue {
+    let number = match text.split_once('=') {
+        Some(("offset", offset)) => offset.parse().ok().map(FieldValue::I64),
+        Some(("timestamp", seconds)) => seconds.parse().ok().map(FieldValue::Timestamp),
+        _ => None,
+    };
+    number.unwrap_or_else(|| FieldValue::text(text))
+}

@@ -1,0 +1,117 @@
+//! Queues with `x-message-deduplication`: they take no second message with the same `x-deduplication-header` while the
+//! first one is in the queue or unacknowledged. The publisher of such a duplicate gets a confirm.
+
+#[cfg(feature = "mutants")]
+use super::dead_letters::DeathReason;
+use super::held::Held;
+use super::properties::header;
+use super::restoring::Restore;
+use super::state::Queue;
+use crate::codec::Message;
+use crate::ids::MessageRef;
+#[cfg(feature = "mutants")]
+use crate::mutants::{Mutant, is_planted};
+use bytes::Bytes;
+use holdfast_amqp_codec::FieldValue;
+use std::collections::BTreeMap;
+
+const HEADER: &str = "x-deduplication-header";
+
+/// The value by which messages are compared. Texts and numbers are different even if they look alike.
+fn value_of(message: &Message) -> Option<Bytes> {
+    Some(match header(&message.properties, HEADER)? {
+        FieldValue::Void => return None,
+        FieldValue::LongStr(text) => [b"S", &text[..]].concat().into(),
+        value => match value.as_i64() {
+            Some(number) => format!("I{number}").into(),
+            None => format!("{value:?}").into(),
+        },
+    })
+}
+
+/// The deduplication values of the messages that a queue holds.
+#[derive(Clone, Debug, Default)]
+pub(super) struct KnownValues {
+    pub(super) places: BTreeMap<Bytes, MessageRef>,
+    values: BTreeMap<MessageRef, Bytes>,
+}
+
+impl KnownValues {
+    fn add(&mut self, value: Bytes, at: MessageRef) {
+        self.places.insert(value.clone(), at);
+        self.values.insert(at, value);
+    }
+
+    /// Forgets the value of a message that has left the queue for good.
+    pub(super) fn forget(&mut self, at: &MessageRef) {
+        if !self.values.is_empty()
+            && let Some(value) = self.values.remove(at)
+        {
+            self.places.remove(&value);
+        }
+    }
+
+    /// Forgets the values of all messages in lost entries.
+    pub(super) fn forget_entries(&mut self, is_lost: &dyn Fn(u64) -> bool) {
+        self.values.retain(|at, _| !is_lost(at.index));
+        self.places.retain(|_, at| !is_lost(at.index));
+    }
+
+    /// Each message with its value, for snapshots.
+    pub(super) fn pairs(&self) -> Vec<(MessageRef, Bytes)> {
+        self.values.iter().map(|(at, value)| (*at, value.clone())).collect()
+    }
+
+    /// Copies the values, because slices of a snapshot would keep the whole snapshot in memory.
+    pub(super) fn of(pairs: Vec<(MessageRef, Bytes)>) -> KnownValues {
+        let mut known = KnownValues::default();
+        pairs.into_iter().for_each(|(at, value)| known.add(Bytes::copy_from_slice(&value), at));
+        known
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.values.len()
+    }
+}
+
+impl Queue {
+    fn value_of(&self, message: &Message) -> Option<Bytes> {
+        if self.retains() { Some(Bytes::copy_from_slice(&message.routing_key)) } else { value_of(message) }
+    }
+
+    /// True if the queue has a message with the same value.
+    pub(super) fn is_duplicate(&self, message: &Message) -> bool {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::DuplicateStored) {
+            return false;
+        }
+        self.limits.deduplicates
+            && self.value_of(message).is_some_and(|value| self.known_values.places.contains_key(&value))
+    }
+
+    /// True if a planted bug keeps the value of a message that leaves the queue for this reason.
+    #[cfg(feature = "mutants")]
+    pub(super) fn is_still_known(&self, reason: DeathReason) -> bool {
+        match reason {
+            DeathReason::Rejected => is_planted(Mutant::RejectedStillKnown),
+            DeathReason::Expired => is_planted(Mutant::ExpiredStillKnown),
+            DeathReason::MaxLength => is_planted(Mutant::DroppedStillKnown),
+            _ => false,
+        }
+    }
+
+    /// Stores a message that is no duplicate.
+    pub(super) fn store(&mut self, held: Held, message: &Message, now_ms: u64) {
+        // A publisher may learn that a restore is complete before the queue's leader does.
+        if self.restore == Restore::Filled {
+            self.start_timers(now_ms);
+        }
+        self.activity.published.count(now_ms);
+        if self.limits.deduplicates
+            && let Some(value) = self.value_of(message)
+        {
+            self.known_values.add(value, held.at);
+        }
+        self.ready.put_back(held);
+    }
+}

@@ -1,0 +1,182 @@
+//! Reads the copy of a member's hold, and the messages of a queue, for a restore into a running cluster.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use holdfast_journal::{
+    EntryReader, FileSystem, GroupKey, HeldView, JournalReader, Location, RecoveredGroup, Scrutiny, inspect_with_reader,
+};
+use holdfast_manifests::manifest::{FileEntry, GroupEntry, Manifest, StateEntry};
+use holdfast_queue::AnyMachine;
+use holdfast_queue::codec::message_at;
+use holdfast_queue::ids::{MessageRef, QueueId};
+use holdfast_queue::in_place::RestoredMessage;
+use holdfast_queue::meta::MetaMachine;
+use holdfast_replica::{GroupCopy, group_key};
+
+use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
+use crate::holds::{Streams, damage_in, differs, state_of};
+
+/// The approximate size of a message besides its body and properties, in bytes.
+const MESSAGE_BYTES: usize = 64;
+
+type Reader<F> = JournalReader<HeldView<F>>;
+
+/// A copy of one member's hold, whose files are all intact.
+pub struct OpenCopy<F: FileSystem> {
+    pub member: String,
+    groups: BTreeMap<GroupKey, RecoveredGroup>,
+    reader: Reader<F>,
+}
+
+/// The messages of a queue at a backup's cut or an archive's point, in order.
+pub struct OpenQueue<R> {
+    /// The position of each message, and how often it was returned to the queue.
+    messages: Vec<(MessageRef, u32)>,
+    places: BTreeMap<u64, Location>,
+    reader: R,
+    /// The entry that was read last. Messages that were published together are in one entry.
+    last: Option<(u64, Bytes)>,
+}
+
+fn backup(why: impl Into<String>) -> RestoreError {
+    RestoreError::Backup(why.into())
+}
+
+impl<F: FileSystem> OpenCopy<F> {
+    /// Verifies all files and reads the log. Reads only files that the manifest lists.
+    ///
+    /// # Errors
+    /// Describes what is wrong, by file.
+    pub fn open(manifest: &Manifest, copy: HoldCopy<F>) -> Result<Self, RestoreError> {
+        let HoldCopy { member: name, files } = copy;
+        let Some(member) = manifest.members.iter().find(|member| member.name == name) else {
+            return Err(backup(format!("the manifest has no files of member {name}")));
+        };
+        let problems: Vec<String> = damage_in(member, &files).iter().map(ToString::to_string).collect();
+        if !problems.is_empty() {
+            return Err(backup(format!("the copy of member {name} is damaged: {}", listed(&problems))));
+        }
+        let view = HeldView::new(files, member.files.iter().map(FileEntry::held));
+        let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart)
+            .map_err(|error| backup(format!("{name}: the log cannot be read: {error}")))?;
+        let groups = found.groups.into_iter().map(|group| (group.key, group)).collect();
+        Ok(Self { member: name, groups, reader })
+    }
+
+    /// Takes a group out of the copy, in its state at the cut, and checks that state against the manifest.
+    fn take(&mut self, group: &GroupEntry) -> Result<GroupCopy<AnyMachine>, RestoreError> {
+        let place = group.place.place().map_err(RestoreError::Backup)?;
+        let recovered = self.groups.remove(&group_key(place.group, place.incarnation));
+        let copy = recovered
+            .ok_or_else(|| "it is not there".to_owned())
+            .and_then(|recovered| GroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index))
+            .and_then(|copy| is_as_listed(&copy, &self.reader, &group.state).map(|()| copy));
+        copy.map_err(|why| backup(format!("{} in the copy of member {}: {why}", queues_of(&[group]), self.member)))
+    }
+
+    /// Returns the metadata at the cut. Can be called once.
+    ///
+    /// # Errors
+    /// Fails if they differ from the manifest.
+    pub fn metadata(&mut self, group: &GroupEntry) -> Result<MetaMachine, RestoreError> {
+        match self.take(group)?.machine {
+            AnyMachine::Meta(machine) => Ok(machine),
+            AnyMachine::Queue(_) => Err(backup("the metadata (group 0) are none")),
+        }
+    }
+
+    /// Returns the queues of a group. Messages that were delivered and not settled at the cut are back in their place,
+    /// marked as redelivered. Can be called once for each group.
+    ///
+    /// # Errors
+    /// Fails if they differ from the manifest.
+    pub fn queues(&mut self, group: &GroupEntry) -> Result<Vec<OpenQueue<Reader<F>>>, RestoreError> {
+        let mut copy = self.take(group)?;
+        let places: BTreeMap<u64, Location> = copy.live_payloads().map_err(backup)?.into_iter().collect();
+        let AnyMachine::Queue(machine) = &mut copy.machine else { return Err(backup("it is no group of queues")) };
+        machine.forget_gateways();
+        let open = |queue: &holdfast_manifests::manifest::QueueEntry| {
+            OpenQueue::new(machine.waiting(QueueId(queue.id)), places.clone(), self.reader.clone())
+        };
+        Ok(group.state.queues.iter().map(open).collect())
+    }
+}
+
+impl<R: EntryReader> OpenQueue<R> {
+    /// A queue of an archive's point. Messages that were delivered and not settled are back in their place, marked as
+    /// redelivered. Without its group it is empty.
+    pub fn archived(group: Option<&mut ArchivedGroup>, queue: QueueId, reader: R) -> Self {
+        let Some(ArchivedGroup { machine, places }) = group else {
+            return Self::new(Vec::new(), BTreeMap::new(), reader);
+        };
+        machine.forget_gateways();
+        Self::new(machine.waiting(queue), places.clone(), reader)
+    }
+
+    fn new(messages: Vec<(MessageRef, u32)>, places: BTreeMap<u64, Location>, reader: R) -> Self {
+        Self { messages, places, reader, last: None }
+    }
+
+    /// Keeps only the messages that came with entries above `index`.
+    pub fn keep_above(&mut self, index: u64) {
+        self.messages.retain(|(at, _)| at.index > index);
+    }
+
+    #[must_use]
+    pub fn len(&self) -> u64 {
+        self.messages.len() as u64
+    }
+
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.messages.is_empty()
+    }
+
+    /// Returns the messages from number `from` on, up to about `bytes` bytes, but at least one.
+    ///
+    /// # Errors
+    /// Fails if a message cannot be read.
+    pub fn read(&mut self, from: u64, bytes: usize) -> Result<Vec<RestoredMessage>, RestoreError> {
+        let (mut found, mut size) = (Vec::new(), 0);
+        let mut next = usize::try_from(from).unwrap_or(usize::MAX);
+        while let Some((at, returns)) = self.messages.get(next).copied().filter(|_| size < bytes) {
+            next += 1;
+            let message = self.message(at)?;
+            size += message.body.len() + message.properties.len() + MESSAGE_BYTES;
+            found.push(RestoredMessage { returns, message });
+        }
+        Ok(found)
+    }
+
+    fn message(&mut self, at: MessageRef) -> Result<holdfast_queue::codec::Message, RestoreError> {
+        let unreadable = |why: String| backup(format!("message {}: {why}", at.index));
+        if self.last.as_ref().is_none_or(|(index, _)| *index != at.index) {
+            let place = self.places.get(&at.index).ok_or_else(|| unreadable("it is not there".into()))?;
+            let payload = self.reader.read(*place).map_err(|error| unreadable(error.to_string()))?;
+            self.last = Some((at.index, payload));
+        }
+        let payload = self.last.as_ref().map(|(_, payload)| payload.clone()).unwrap_or_default();
+        message_at(&payload, at.sub).map_err(|error| unreadable(error.to_string()))
+    }
+}
+
+/// Lists some queues of the manifest, for an error about a queue that it does not contain.
+#[must_use]
+pub fn some_queues(manifest: &Manifest) -> String {
+    let queues = manifest.groups.iter().flat_map(|group| &group.state.queues);
+    let names: Vec<String> = queues.map(|queue| format!("{}/{}", queue.vhost, queue.name)).take(NAMED + 1).collect();
+    listed(&names)
+}
+
+/// Checks that a copy of a group has the state that the manifest lists.
+fn is_as_listed<R: EntryReader>(copy: &GroupCopy<AnyMachine>, reader: &R, expected: &StateEntry) -> Result<(), String> {
+    let found = state_of(copy, reader, Streams::Listed, &mut |_, _| {})?;
+    if let Some((expected, found)) = expected.queues.iter().zip(&found.queues).find(|(a, b)| a != b) {
+        return Err(format!("queue '{}' in vhost '{}': {}", expected.name, expected.vhost, differs(expected, found)));
+    }
+    match found == *expected {
+        true => Ok(()),
+        false => Err("its state is another than the manifest says".into()),
+    }
+}
