@@ -7,6 +7,7 @@ pub mod arguments;
 pub mod codec;
 pub mod ids;
 pub mod in_place;
+pub mod invariant;
 pub mod machine;
 pub mod meta;
 #[cfg(feature = "mutants")]

@@ -1,0 +1,86 @@
+//! Assertions for code that must not panic in production: [`invariant!`](crate::invariant!) and
+//! [`impossible!`](crate::impossible!).
+//!
+//! A panic in a replicated machine would hit every replica, and again at each replay. So a violation panics only with
+//! debug assertions. A release build logs and counts it, and continues with the code after the macro.
+//!
+//! Assert only what a bug alone can break. Bad input, a damaged disk and a late message are errors to handle.
+
+use std::cell::Cell;
+use std::fmt;
+use std::panic::Location;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+/// Asserts a condition. The text states the invariant. Every build evaluates the condition, so it must be cheap.
+#[macro_export]
+macro_rules! invariant {
+    ($condition:expr, $text:literal $(,)?) => {
+        match $condition {
+            true => (),
+            false => $crate::invariant::violated($text),
+        }
+    };
+}
+
+/// Marks a state that cannot happen. The text states the invariant that excludes it. A release build continues, so a
+/// safe fallback must follow.
+#[macro_export]
+macro_rules! impossible {
+    ($text:literal $(,)?) => {
+        $crate::invariant::violated($text)
+    };
+}
+
+/// So many violations are all logged. After that, one is logged whenever their count has doubled.
+const ALWAYS_LOGGED: u64 = 16;
+
+static COUNT: AtomicU64 = AtomicU64::new(0);
+
+thread_local! {
+    static FIRST: Cell<Option<Violation>> = const { Cell::new(None) };
+}
+
+/// An invariant that did not hold.
+#[derive(Clone, Copy, Debug)]
+pub struct Violation {
+    text: &'static str,
+    at: &'static Location<'static>,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "invariant violated at {}:{}: {}", self.at.file(), self.at.line(), self.text)
+    }
+}
+
+/// The number of violations in this process.
+pub fn violations() -> u64 {
+    COUNT.load(Ordering::Relaxed)
+}
+
+/// The first violation on this thread since the last call. A simulator cannot rely on the panic: a release build has
+/// none, and the host of a replica catches it.
+pub fn take_violation() -> Option<Violation> {
+    FIRST.take()
+}
+
+#[doc(hidden)]
+#[cold]
+#[inline(never)]
+#[track_caller]
+pub fn violated(text: &'static str) {
+    let violation = Violation { text, at: Location::caller() };
+    record(violation);
+    if cfg!(debug_assertions) {
+        panic!("{violation}");
+    }
+}
+
+/// All that a release build does.
+fn record(violation: Violation) {
+    FIRST.set(FIRST.get().or(Some(violation)));
+    let count = COUNT.fetch_add(1, Ordering::Relaxed) + 1;
+    if count <= ALWAYS_LOGGED || count.is_power_of_two() {
+        tracing::error!(count, "{violation}. This is a bug in Holdfast; please report it");
+    }
+}
