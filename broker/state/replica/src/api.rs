@@ -4,8 +4,8 @@ use bytes::Bytes;
 use holdfast_journal::{Batch, GroupKey, Incarnation as JournalIncarnation, Location, ReadError};
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
 
-use crate::encoding::Encoding;
 use crate::envelope::Envelope;
+use crate::log::encoding::Encoding;
 
 pub fn group_key(group: GroupId, incarnation: Incarnation) -> GroupKey {
     let incarnation = JournalIncarnation { counter: incarnation.counter, nonce: incarnation.nonce };

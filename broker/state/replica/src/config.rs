@@ -1,6 +1,6 @@
 use std::time::Duration;
 
-use crate::room::Claims;
+use crate::snapshot::room::Claims;
 
 /// Limits and times of a [`crate::Host`].
 #[derive(Clone, Debug)]

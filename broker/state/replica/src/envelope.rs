@@ -12,8 +12,8 @@ use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 
 use crate::api::{HOST_PAYLOAD, group_key};
 use crate::bytes_reader::{Malformed, Reader, put_bytes, put_varint};
-use crate::history::History;
-use crate::start_repair::{FoundEntry, put_indexes, read_indexes};
+use crate::log::history::History;
+use crate::repair::start_repair::{FoundEntry, put_indexes, read_indexes};
 
 /// The version that this build writes. Other versions are refused.
 pub const ENVELOPE_VERSION: u8 = 2;

@@ -1,12 +1,12 @@
 //! Checks for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the same
 //! checks. Each check panics if it fails.
 
-use crate::filesystem::{FileSystem, StoredFile};
-use crate::hold::{HeldView, HoldingFileSystem};
-use crate::inspection::{Scrutiny, inspect_with_reader};
-use crate::reader::{EntryReader, ReadError};
+use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::disk::hold::{HeldView, HoldingFileSystem};
+use crate::reading::reader::{EntryReader, ReadError};
+use crate::recovery::inspection::{Scrutiny, inspect_with_reader};
 use crate::types::{Batch, BatchId, GroupKey, Incarnation, JournalConfig, JournalError, Location, Op, Space};
-use crate::writer::Journal;
+use crate::writing::writer::Journal;
 use bytes::Bytes;
 use std::io;
 use std::sync::atomic::Ordering;

@@ -18,6 +18,16 @@
 //!                      └──────────────────────────────┴────────┴────────┴────────┴─────┘
 //! ```
 //!
+//! | folder | holds |
+//! |---|---|
+//! | `writing` | The path of a commit: one batch, one write, one sync. |
+//! | `reading` | Reads payloads and segments. |
+//! | `recovery` | Opens the journal after a stop or a crash. |
+//! | `upkeep` | Background work, which commits do not wait for: freeing space, checkpoints, scrubbing. |
+//! | `format` | The bytes of the journal's files. |
+//! | `disk` | The volume that the journal is on. |
+//! | `indexes` | Compact collections of Raft indexes. A journal may have many millions of records. |
+//!
 //! Invariants, each with the module that keeps it:
 //! - A batch starts on a block of its own, so a torn write cannot damage an older batch ([`writer`](Journal)).
 //! - A write is synced before the next one starts. So damage in the last batch of the log is a torn write, and damage
@@ -34,57 +44,25 @@
 //! - Old records in a file that is used again are never taken for new ones, and nobody else reads that file (`reuse`).
 //! - The files of a hold stay readable as they were, even if the journal changes or removes its own (`hold`).
 
-mod accounting;
-mod any_reader;
-mod aside;
-mod batch_buffer;
-mod blocks;
-mod checkpoint;
-mod checksum;
-mod chore;
 pub mod conformance;
-mod encoding;
-mod entry_run;
-mod filesystem;
-mod footer;
-mod gathering;
-mod hold;
-mod identity;
-mod idle_proof;
-mod index_set;
-mod inspection;
-mod keeper;
-mod kept_bodies;
-mod live_set;
-mod open_segment;
-mod own_records;
-mod reader;
-mod record;
+mod disk;
+mod format;
+mod indexes;
+mod reading;
 mod recovery;
-mod relocation;
-mod replay;
-mod reuse;
-mod runs;
-mod scan;
-mod scrub;
-mod scrub_checkpoints;
-mod segment;
-mod space;
-mod spare;
 mod types;
-mod unnamed;
-mod whole_segment;
-mod writer;
+mod upkeep;
+mod writing;
 
-pub use any_reader::AnyReader;
-pub use chore::{Chore, Done};
-pub use filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
-pub use hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
-pub use inspection::{Inspection, Scrutiny, SegmentReport, inspect, inspect_with_reader};
-pub use reader::{EntryReader, JournalReader, ReadError};
+pub use disk::filesystem::{DiskSpace, FileSystem, RealFileSystem, StoredFile};
+pub use disk::hold::{HeldFile, HeldView, HeldViewFile, HoldingFileSystem, is_segment};
+pub use reading::any_reader::AnyReader;
+pub use reading::reader::{EntryReader, JournalReader, ReadError};
+pub use recovery::inspection::{Inspection, Scrutiny, SegmentReport, inspect, inspect_with_reader};
 pub use types::{
     Batch, BatchId, Checkpoint, CheckpointStored, Corruption, Damage, Finding, GroupKey, HardState, Incarnation,
     JournalConfig, JournalError, Location, MovedBody, Moves, Op, Recovered, RecoveredEntry, RecoveredGroup, Space,
     Upkeep, Written, WrittenRecord,
 };
-pub use writer::Journal;
+pub use upkeep::chore::{Chore, Done};
+pub use writing::writer::Journal;

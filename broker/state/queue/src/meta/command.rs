@@ -1,15 +1,15 @@
 //! The commands of the metadata machine.
 
-use super::archiving::ArchiveCommand;
-use super::closed_queues::ClosedQueues;
-use super::links::LinkCommand;
-use super::mqtt::{ClientId, SessionCommand};
-use super::next_incarnation::NextIncarnation;
-use super::policies::{NewPolicy, PolicyKind};
+use super::access::tenants::{Limits, TopicPermission, VhostDetails};
+use super::links::parameters::LinkCommand;
+use super::protocols::mqtt::{ClientId, SessionCommand};
+use super::protocols::topics::TopicCommand;
+use super::safekeeping::archiving::ArchiveCommand;
+use super::safekeeping::next_incarnation::NextIncarnation;
+use super::settings::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
-use super::super_streams::NewSuperStream;
-use super::tenants::{Limits, TopicPermission, VhostDetails};
-use super::topics::TopicCommand;
+use super::topology::closed_queues::ClosedQueues;
+use super::topology::super_streams::NewSuperStream;
 use crate::arguments::Arguments;
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{BootId, GroupId, MemberId, QueueId, ReplicaId, SessionId};

@@ -1,6 +1,6 @@
 //! The effects of metadata commands: replies to gateways, and notices of changes.
 
-use super::closed_queues::ClosedQueues;
+use super::topology::closed_queues::ClosedQueues;
 use crate::codec::{codec_enum, codec_struct};
 use crate::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, SessionId};
 use std::fmt;

@@ -1,10 +1,10 @@
 //! Invariants of the metadata that hold after every log entry, checked by simulators and tests.
 
 use super::command::Destination;
+use super::groups::placement::{self, Load};
 use super::machine::MetaMachine;
-use super::placement::{self, Load};
 use super::state::{GroupInfo, Placement, QueueInfo, Vhost};
-use super::transients::Transients;
+use super::topology::transients::Transients;
 use crate::ids::{GroupId, MemberId, QueueId};
 use std::collections::{BTreeMap, BTreeSet};
 

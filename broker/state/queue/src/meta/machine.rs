@@ -1,21 +1,21 @@
 //! The metadata machine: its state, the execution of commands, and snapshots.
 
-use super::archiving::ArchiveRecord;
+use super::access::namesakes::Namesakes;
+use super::access::tenants::Tenants;
 use super::command::MetaCommand;
 use super::effect::{Change, MetaEffect, MetaReply, Refusal};
-use super::first_copies::FirstCopies;
-use super::in_place::Restoring;
-use super::links::Links;
-use super::mqtt::MqttSessions;
-use super::namesakes::Namesakes;
-use super::placement::{self, Chosen, Load};
-use super::policies::EffectivePolicy;
-use super::queues::Declarer;
-use super::replication::check_min_in_sync;
+use super::groups::placement::{self, Chosen, Load};
+use super::groups::replication::check_min_in_sync;
+use super::links::parameters::Links;
+use super::protocols::mqtt::MqttSessions;
+use super::protocols::topics::TopicSettings;
+use super::safekeeping::archiving::ArchiveRecord;
+use super::safekeeping::first_copies::FirstCopies;
+use super::safekeeping::in_place::Restoring;
+use super::settings::policies::EffectivePolicy;
 use super::state::{ClusterInfo, ExchangeInfo, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, UserInfo, Vhost};
-use super::tenants::Tenants;
-use super::topics::TopicSettings;
-use super::transients::Transients;
+use super::topology::queues::Declarer;
+use super::topology::transients::Transients;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
 use crate::ids::{BootId, GroupId, MemberId, QueueId};
 use crate::machine::{ApplyMeta, Machine};

@@ -1,83 +1,68 @@
 //! The metadata machine, the state machine of group 0: cluster, members, users, virtual hosts, exchanges, queues,
 //! policies.
+//!
+//! `machine` applies a `command` to the `state`, and returns an `effect`. The folders hold what the commands do.
+//!
+//! | folder | holds |
+//! |---|---|
+//! | `cluster` | What belongs to the cluster as a whole. |
+//! | `access` | Users, and what they may do. |
+//! | `topology` | Virtual hosts, exchanges, queues and bindings. |
+//! | `settings` | Policies, and the settings that follow from them and from arguments. |
+//! | `groups` | Where the replicas and leaders of Raft groups are, and where they should be. |
+//! | `links` | Shovels and federation. |
+//! | `protocols` | What single protocols keep in the metadata. |
+//! | `safekeeping` | The archive, restores and forced recovery. |
 
 mod access;
-mod archiving;
-mod balance;
-mod canary;
-mod closed_queues;
 mod cluster;
 mod command;
-mod delayed;
 mod effect;
-mod exchanges;
-mod federation;
-mod first_copies;
-mod global_parameters;
-mod in_place;
-mod internal_queues;
+mod groups;
 mod invariants;
-mod leaders;
 mod links;
 mod machine;
-pub mod mqtt;
-mod namesakes;
-mod next_incarnation;
 mod pattern;
-mod placement;
-mod policies;
-mod policy_keys;
-mod queue_limits;
-mod queue_types;
-mod queues;
-mod recovery;
-mod replicas;
-mod replication;
-mod restore;
-mod shovel_backlogs;
+mod protocols;
+mod safekeeping;
+mod settings;
 mod state;
-mod streams;
-mod super_streams;
-mod synchronising;
-mod tenants;
-mod topics;
-mod tracing;
-mod transients;
-mod versions;
+mod topology;
 
-pub use access::Permission;
-pub use archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded};
-pub use balance::Relocation;
-pub use canary::CANARY_VHOST;
-pub use closed_queues::ClosedQueues;
+pub use access::namesakes::AccessEra;
+pub use access::tenants::{Limits, TopicPermission, VhostDetails};
+pub use access::users::Permission;
+pub use cluster::canary::CANARY_VHOST;
+pub use cluster::global_parameters::CLUSTER_NAME;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};
-pub use federation::Upstreams;
-pub use global_parameters::CLUSTER_NAME;
-pub use in_place::Restoring;
-pub use internal_queues::{InternalQueue, QueueOperation, QueueRule, TOPICS_EXCHANGE};
-pub use links::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
+pub use groups::balance::Relocation;
+pub use groups::placement::{Chosen, Load, Wish, place};
+pub use groups::replication::MAX_REPLICAS;
+pub use links::federation::Upstreams;
+pub use links::parameters::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
+pub use links::shovel_backlogs::name_in_restored_vhost;
 pub use machine::MetaMachine;
-pub use namesakes::AccessEra;
-pub use next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
 pub use pattern::names::{Spelling, has_wildcard_word};
 pub use pattern::{ClientIdInKeys, Pattern};
-pub use placement::{Chosen, Load, Wish, place};
-pub use policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
-pub use policy_keys::Promote;
-pub use queue_limits::DeadLetterTarget;
-pub use queue_types::{Capabilities, QueueType};
-pub use queues::queue_settings;
-pub use recovery::{Adopted, Reborn, Recovery, SEEDED_GENERATION, SOURCE_GENERATION};
-pub use replication::MAX_REPLICAS;
-pub use restore::{Refounded, Restoration, restored_incarnation};
-pub use shovel_backlogs::name_in_restored_vhost;
+pub use protocols::mqtt;
+pub use protocols::topics::{EXISTS, GROUPS_QUEUE, KAFKA_TOPIC, TopicCommand, TopicSettings};
+pub use safekeeping::archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded};
+pub use safekeeping::in_place::Restoring;
+pub use safekeeping::next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
+pub use safekeeping::recovery::{Adopted, Reborn, Recovery, SEEDED_GENERATION, SOURCE_GENERATION};
+pub use safekeeping::restore::{Refounded, Restoration, restored_incarnation};
+pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
+pub use settings::policy_keys::Promote;
+pub use settings::queue_limits::DeadLetterTarget;
+pub use settings::streams::{PARTITION_ORDER, StreamRules, interval_ms};
 pub use state::{
     ClusterInfo, ExchangeInfo, ExchangeKind, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, Standing, Target,
     UserInfo, Vhost,
 };
-pub use streams::{PARTITION_ORDER, StreamRules, interval_ms};
-pub use super_streams::{MOST_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};
-pub use tenants::{Limits, TopicPermission, VhostDetails};
-pub use topics::{EXISTS, GROUPS_QUEUE, KAFKA_TOPIC, TopicCommand, TopicSettings};
-pub use tracing::TRACE_EXCHANGE;
+pub use topology::closed_queues::ClosedQueues;
+pub use topology::internal_queues::{InternalQueue, QueueOperation, QueueRule, TOPICS_EXCHANGE};
+pub use topology::queue_types::{Capabilities, QueueType};
+pub use topology::queues::queue_settings;
+pub use topology::super_streams::{MOST_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};
+pub use topology::tracing::TRACE_EXCHANGE;

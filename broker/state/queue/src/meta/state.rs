@@ -1,8 +1,8 @@
 //! The types of which the metadata consist.
 
-use super::access::Grant;
+use super::access::users::Grant;
 use super::command::{Binding, Destination, ExpectedMember};
-use super::policies::Policy;
+use super::settings::policies::Policy;
 use crate::arguments::{Arguments, Value};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{BootId, GroupId, Incarnation, MemberId, QueueId, ReplicaId, SessionId};

@@ -1,13 +1,13 @@
 //! Reading a journal as a start does, without changing it.
 
 use super::{Recovery, UnreadFiles};
-use crate::filesystem::FileSystem;
-use crate::identity;
-use crate::inspection::{Inspection, Scrutiny, SegmentReport};
-use crate::reader::JournalReader;
-use crate::segment::{SealedSegment, segment_name, segment_number};
+use crate::disk::filesystem::FileSystem;
+use crate::disk::identity;
+use crate::format::segment::{SealedSegment, segment_name, segment_number};
+use crate::reading::reader::JournalReader;
+use crate::recovery::inspection::{Inspection, Scrutiny, SegmentReport};
 use crate::types::{Finding, JournalConfig, JournalError};
-use crate::unnamed;
+use crate::upkeep::unnamed;
 
 impl<F: FileSystem> Recovery<F> {
     pub(crate) fn look(fs: &F, scrutiny: Scrutiny) -> Result<(Inspection, JournalReader<F>), JournalError> {

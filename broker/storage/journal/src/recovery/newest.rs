@@ -1,16 +1,16 @@
 //! The newest segment. Only this segment may end in a torn write, and no newer header says how long it is.
 
 use super::{Recovery, rebuilt_footer};
-use crate::accounting::JOURNAL_KEY;
-use crate::filesystem::{FileSystem, StoredFile};
-use crate::footer::{Footer, FooterBuilder};
-use crate::reader::ReadableSegment;
-use crate::record::{Kind, indexes_of};
-use crate::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn, scan};
-use crate::segment::{SealedSegment, SegmentHeader, segment_name};
+use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::format::footer::{Footer, FooterBuilder};
+use crate::format::record::{Kind, indexes_of};
+use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
+use crate::reading::reader::ReadableSegment;
+use crate::reading::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn, scan};
+use crate::reading::whole_segment::WholeSegment;
 use crate::types::JournalError;
-use crate::whole_segment::WholeSegment;
-use crate::writer::Unsealed;
+use crate::upkeep::accounting::JOURNAL_KEY;
+use crate::writing::writer::Unsealed;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 

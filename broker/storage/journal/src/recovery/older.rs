@@ -3,12 +3,12 @@
 
 use super::Recovery;
 use super::newest::{Newest, removals};
-use crate::accounting::JOURNAL_KEY;
-use crate::filesystem::FileSystem;
-use crate::record::Record;
-use crate::scan::{ScanLimit, ScanPlan, Scanned, scan};
-use crate::segment::{SealedSegment, SegmentHeader, segment_name};
+use crate::disk::filesystem::FileSystem;
+use crate::format::record::Record;
+use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
+use crate::reading::scan::{ScanLimit, ScanPlan, Scanned, scan};
 use crate::types::JournalError;
+use crate::upkeep::accounting::JOURNAL_KEY;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Whether the first batch of a segment is a copy of the previous segment's last batch. A start writes such copies.

@@ -7,8 +7,8 @@
 //! No member can start without its identity, or without any of its log. If the identity or the whole log is unreadable,
 //! every start fails.
 
-use crate::filesystem::FileSystem;
-use crate::space::SpaceWatch;
+use crate::disk::filesystem::FileSystem;
+use crate::disk::space::SpaceWatch;
 use crate::types::{Finding, JournalError};
 use std::collections::BTreeSet;
 

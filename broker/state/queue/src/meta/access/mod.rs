@@ -1,0 +1,11 @@
+//! Users, and what they may do.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `users` | users and their permissions |
+//! | `tenants` | topic permissions, limits and descriptions |
+//! | `namesakes` | tells a user or virtual host from a deleted one of the same name |
+
+pub(super) mod namesakes;
+pub(super) mod tenants;
+pub(super) mod users;

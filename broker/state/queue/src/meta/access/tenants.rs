@@ -1,0 +1,336 @@
+//! Topic permissions, limits and descriptions of virtual hosts and users. They exist from
+//! [`crate::MachineVersion::MANAGEMENT`] on.
+
+use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::meta::access::users::Permission;
+use crate::meta::effect::{Change, MetaReply, Refusal};
+use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::pattern::names::{Spelling, literal};
+use crate::meta::pattern::{ClientIdInKeys, Pattern};
+use crate::meta::state::{ExchangeKind, QueueInfo};
+use crate::meta::topology::queue_types::QueueType;
+use crate::version::MachineVersion;
+use std::collections::BTreeMap;
+
+/// Limits of a virtual host or a user. `None` = no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Limits {
+    /// Maximum number of client connections, over all members.
+    pub connections: Option<u64>,
+    /// Maximum number of queues of a virtual host.
+    pub queues: Option<u64>,
+    /// Maximum number of channels of a user, over all members.
+    pub channels: Option<u64>,
+}
+
+/// Details of a virtual host that its administrators can set.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct VhostDetails {
+    pub description: String,
+    /// Tags. The broker does not interpret them.
+    pub tags: Vec<String>,
+    /// The type of queues that are declared without one.
+    pub default_queue_type: Option<QueueType>,
+}
+
+/// Which routing keys a user may use with a topic exchange. Without a topic permission, the user may use all keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TopicPermission {
+    pub vhost: String,
+    pub user: String,
+    pub exchange: String,
+    /// A regular expression for the keys of publishes. `{username}` and `{vhost}` stand for the names of the user and
+    /// the virtual host, and `{client_id}` for the id of an MQTT client.
+    pub write: String,
+    /// As `write`, for the keys of bindings.
+    pub read: String,
+}
+
+impl TopicPermission {
+    /// Fills the names of the user and the virtual host into one of the patterns.
+    pub(in crate::meta) fn with_names(&self, text: &str, spelling: Spelling) -> String {
+        text.replace("{username}", &literal(&self.user, spelling)).replace("{vhost}", &literal(&self.vhost, spelling))
+    }
+
+    /// The text that must be a regular expression for a machine of this version to accept the pattern.
+    fn as_validated(&self, text: &str, version: MachineVersion) -> String {
+        match version >= MachineVersion::LITERAL_NAMES {
+            true => self.with_names(text, Spelling::Unchanged),
+            false => text.replace("{username}", &self.user).replace("{vhost}", &self.vhost),
+        }
+    }
+}
+
+/// One pattern of a [`TopicPermission`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct KeyPattern {
+    /// As it was set.
+    text: String,
+    with_names: Pattern,
+    /// Only if MQTT spells the names differently.
+    for_mqtt: Option<Box<Pattern>>,
+}
+
+impl KeyPattern {
+    /// A stored pattern that was valid only while names were a part of its syntax allows nothing.
+    fn new(permission: &TopicPermission, text: &str) -> KeyPattern {
+        let [usual, mqtt] = [Spelling::Unchanged, Spelling::Mqtt].map(|spelling| permission.with_names(text, spelling));
+        let compiled = |text: &str| Pattern::of_permission(text).unwrap_or_else(|_| Pattern::nothing());
+        let for_mqtt = (mqtt != usual).then(|| Box::new(compiled(&mqtt)));
+        KeyPattern { text: text.to_owned(), with_names: compiled(&usual), for_mqtt }
+    }
+
+    fn matches(&self, key: &str, client_id: Option<&ClientIdInKeys>) -> bool {
+        match client_id {
+            Some(id) => id.matches(self.for_mqtt.as_deref().unwrap_or(&self.with_names), key),
+            None => self.with_names.matches(key),
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct TopicGrant {
+    write: KeyPattern,
+    read: KeyPattern,
+}
+
+/// Topic permissions by virtual host, user and exchange.
+type Topics = BTreeMap<String, BTreeMap<String, BTreeMap<String, TopicGrant>>>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::meta) struct Tenants {
+    topics: Topics,
+    vhost_limits: BTreeMap<String, Limits>,
+    user_limits: BTreeMap<String, Limits>,
+    vhosts: BTreeMap<String, VhostDetails>,
+}
+
+codec_struct! {
+    Limits { connections, queues, channels }
+    TopicPermission { vhost, user, exchange, write, read }
+}
+
+/// The default type is stored as its name, which is empty if none is set.
+impl Codec for VhostDetails {
+    fn encode(&self, out: &mut Writer) {
+        self.description.encode(out);
+        self.tags.encode(out);
+        self.default_queue_type.map_or("", QueueType::name).to_owned().encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (description, tags) = (Codec::decode(input)?, Codec::decode(input)?);
+        let default_queue_type = QueueType::from_default(&String::decode(input)?)
+            .map_err(|_| DecodeError::Invalid("the default queue type of a virtual host is unknown"))?;
+        Ok(VhostDetails { description, tags, default_queue_type })
+    }
+}
+
+impl Codec for Tenants {
+    fn encode(&self, out: &mut Writer) {
+        self.topic_permissions().collect::<Vec<_>>().encode(out);
+        self.vhost_limits.encode(out);
+        self.user_limits.encode(out);
+        self.vhosts.encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let mut tenants = Tenants::default();
+        for permission in Vec::<TopicPermission>::decode(input)? {
+            tenants.set_topic(permission);
+        }
+        tenants.vhost_limits = Codec::decode(input)?;
+        tenants.user_limits = Codec::decode(input)?;
+        tenants.vhosts = Codec::decode(input)?;
+        Ok(tenants)
+    }
+}
+
+impl Tenants {
+    fn set_topic(&mut self, permission: TopicPermission) {
+        let [write, read] = [&permission.write, &permission.read].map(|text| KeyPattern::new(&permission, text));
+        let grant = TopicGrant { write, read };
+        let TopicPermission { vhost, user, exchange, .. } = permission;
+        self.topics.entry(vhost).or_default().entry(user).or_default().insert(exchange, grant);
+    }
+
+    fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
+        let pairs = self.topics.iter().flat_map(|(vhost, users)| users.keys().map(move |user| (user, vhost)));
+        pairs.flat_map(|(user, vhost)| self.topic_permissions_of(user, vhost))
+    }
+
+    fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
+        let exchanges = self.topics.get(vhost).and_then(|users| users.get(user)).into_iter().flatten();
+        let permission = |(exchange, grant): (&String, &TopicGrant)| {
+            let (write, read) = (grant.write.text.clone(), grant.read.text.clone());
+            TopicPermission { vhost: vhost.to_owned(), user: user.to_owned(), exchange: exchange.clone(), write, read }
+        };
+        exchanges.map(permission).collect()
+    }
+
+    pub(in crate::meta) fn vhost_deleted(&mut self, name: &str) {
+        self.topics.remove(name);
+        self.vhost_limits.remove(name);
+        self.vhosts.remove(name);
+    }
+
+    pub(in crate::meta) fn user_deleted(&mut self, name: &str) {
+        self.user_limits.remove(name);
+        self.topics.values_mut().for_each(|users| drop(users.remove(name)));
+    }
+}
+
+/// Keeps only limits that limit something.
+fn set_limits(all: &mut BTreeMap<String, Limits>, name: &str, limits: Limits) {
+    if limits == Limits::default() {
+        all.remove(name);
+    } else {
+        all.insert(name.to_owned(), limits);
+    }
+}
+
+impl MetaMachine {
+    /// Whether a user may publish with this routing key ([`Permission::Write`]), or bind with it. As in RabbitMQ, topic
+    /// permissions limit only exchanges of the type `topic`.
+    pub fn may_use_topic(
+        &self,
+        user: &str,
+        vhost: &str,
+        permission: Permission,
+        exchange: &str,
+        key: &[u8],
+        client_id: Option<&ClientIdInKeys>,
+    ) -> bool {
+        let Some(pattern) = self.key_pattern(user, vhost, permission, exchange) else { return true };
+        std::str::from_utf8(key).is_ok_and(|key| pattern.matches(key, client_id))
+    }
+
+    /// Whether no topic permission limits a user on this exchange.
+    pub fn may_use_all_topics(&self, user: &str, vhost: &str, permission: Permission, exchange: &str) -> bool {
+        self.key_pattern(user, vhost, permission, exchange)
+            .is_none_or(|pattern| pattern.text.trim_start_matches('^').trim_end_matches('$') == ".*")
+    }
+
+    fn key_pattern(&self, user: &str, vhost: &str, permission: Permission, exchange: &str) -> Option<&KeyPattern> {
+        let grant = self.tenants.topics.get(vhost)?.get(user)?.get(exchange)?;
+        if self.exchange(vhost, exchange).is_ok_and(|exchange| exchange.kind != ExchangeKind::Topic) {
+            return None;
+        }
+        Some(if permission == Permission::Write { &grant.write } else { &grant.read })
+    }
+
+    /// All topic permissions, ordered by virtual host, user and exchange.
+    pub fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
+        self.tenants.topic_permissions()
+    }
+
+    /// The topic permissions of a user in a virtual host, ordered by exchange.
+    pub fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
+        self.tenants.topic_permissions_of(user, vhost)
+    }
+
+    pub fn vhost_limits(&self, vhost: &str) -> Limits {
+        self.tenants.vhost_limits.get(vhost).copied().unwrap_or_default()
+    }
+
+    pub fn user_limits(&self, user: &str) -> Limits {
+        self.tenants.user_limits.get(user).copied().unwrap_or_default()
+    }
+
+    pub fn users_with_limits(&self) -> impl Iterator<Item = &str> {
+        self.tenants.user_limits.keys().map(String::as_str)
+    }
+
+    /// The details of a virtual host; empty if none were set.
+    pub fn vhost_details(&self, vhost: &str) -> VhostDetails {
+        self.tenants.vhosts.get(vhost).cloned().unwrap_or_default()
+    }
+
+    pub(in crate::meta) fn set_topic_permission(
+        &mut self,
+        permission: TopicPermission,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        if !self.users.contains_key(&permission.user) {
+            return Err(Refusal { code: 404, text: format!("no user '{}'", permission.user) });
+        }
+        self.vhost_mut(&permission.vhost)?;
+        let compiled = |text| {
+            Pattern::of_permission(&permission.as_validated(text, self.version))
+                .map_err(|text| Refusal { code: 406, text })
+        };
+        for pattern in [compiled(&permission.write)?, compiled(&permission.read)?] {
+            self.check_pattern(&pattern)?;
+        }
+        self.tenants.set_topic(permission);
+        changes.push(Change::Access);
+        Ok(MetaReply::Done)
+    }
+
+    /// Removes a user's topic permissions in a virtual host: for one exchange, or with an empty name for all.
+    pub(in crate::meta) fn clear_topic_permissions(
+        &mut self,
+        (vhost, user, exchange): (&str, &str, &str),
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        if let Some(users) = self.tenants.topics.get_mut(vhost)
+            && let Some(exchanges) = users.get_mut(user)
+        {
+            exchanges.retain(|name, _| !exchange.is_empty() && name != exchange);
+            if exchanges.is_empty() {
+                users.remove(user);
+            }
+            self.tenants.topics.retain(|_, users| !users.is_empty());
+        }
+        changes.push(Change::Access);
+        Ok(MetaReply::Done)
+    }
+
+    pub(in crate::meta) fn set_vhost_limits(
+        &mut self,
+        vhost: &str,
+        limits: Limits,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        self.vhost_mut(vhost)?;
+        set_limits(&mut self.tenants.vhost_limits, vhost, limits);
+        changes.push(Change::Access);
+        Ok(MetaReply::Done)
+    }
+
+    pub(in crate::meta) fn set_user_limits(
+        &mut self,
+        user: &str,
+        limits: Limits,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        if !self.users.contains_key(user) {
+            return Err(Refusal { code: 404, text: format!("no user '{user}'") });
+        }
+        set_limits(&mut self.tenants.user_limits, user, limits);
+        changes.push(Change::Access);
+        Ok(MetaReply::Done)
+    }
+
+    pub(in crate::meta) fn set_vhost_details(&mut self, vhost: &str, details: VhostDetails) -> Outcome {
+        self.vhost_mut(vhost)?;
+        self.tenants.vhosts.insert(vhost.to_owned(), details);
+        Ok(MetaReply::Done)
+    }
+
+    /// Refuses a new queue if its virtual host has reached its limit.
+    pub(in crate::meta) fn check_room_for_queue(&self, asked: &QueueInfo) -> Result<(), Refusal> {
+        let QueueInfo { vhost, name, .. } = asked;
+        match self
+            .vhost_limits(vhost)
+            .queues
+            .filter(|most| self.counted_queues(vhost) >= *most && !self.is_uncounted(name))
+        {
+            None => Ok(()),
+            Some(most) => {
+                let text = format!("cannot declare queue '{name}': queue limit in vhost '{vhost}' ({most}) is reached");
+                Err(Refusal { code: 406, text })
+            }
+        }
+    }
+}

@@ -1,0 +1,13 @@
+//! What belongs to the cluster as a whole.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `members` | its bootstrap and its members |
+//! | `versions` | its machine version |
+//! | `global_parameters` | named values, such as its name |
+//! | `canary` | the queues of the members' canaries |
+
+pub(super) mod canary;
+pub(super) mod global_parameters;
+pub(super) mod members;
+pub(super) mod versions;

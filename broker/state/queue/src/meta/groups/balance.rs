@@ -1,0 +1,266 @@
+//! Decides which replicas of existing queues should move to another member.
+//!
+//! A new queue is placed on the members that exist at that moment. Without later moves, new members and zones would
+//! stay empty. The leader of group 0 therefore looks for useful moves regularly ([`MetaMachine::relocations`]). It
+//! requests each with [`crate::meta::MetaCommand::Relocate`], which changes the target of the group.
+//!
+//! A move has one of three purposes, in this order of priority:
+//! - a voter in a zone where a policy wants the leader;
+//! - a more even distribution of a group over zones;
+//! - a smaller difference between the replica counts of two members.
+//!
+//! No move undoes one of higher priority, so the moves always come to an end.
+
+use crate::ids::{GroupId, MemberId};
+use crate::meta::effect::{Change, MetaReply, Refusal};
+use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
+use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::state::{GroupInfo, Standing};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The smallest difference between two members that is reduced. With a difference of 1, a move would only exchange the
+/// counts of the two members.
+const LEAST_GAP: u64 = 2;
+/// Differences below 1/10 of the mean are tolerated too, since queues come and go. Cruise Control has the same
+/// tolerance (`replica.count.balance.threshold` is 1.1).
+const TOLERATED_PART: u64 = 10;
+
+/// The smallest difference that is worth a move, for members with these numbers of replicas or leaders.
+pub(in crate::meta) fn tolerated(counts: impl Iterator<Item = u64>) -> u64 {
+    let (members, total) = counts.fold((0, 0), |(members, total), count| (members + 1, total + count));
+    LEAST_GAP.max(total / (TOLERATED_PART * members.max(1)))
+}
+
+/// A move of a voter from one member to another, or only of the leadership if the other member already votes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Relocation {
+    pub group: GroupId,
+    /// The member that loses its voter or the leadership.
+    pub from: MemberId,
+    pub to: MemberId,
+    /// The reason, which `GET /v1/rebalance` shows.
+    pub why: String,
+}
+
+/// A member that can hold replicas.
+struct Seat<'a> {
+    name: &'a str,
+    zone: &'a str,
+    /// Number of replicas that it holds or should hold, without group 0.
+    replicas: u64,
+}
+
+type Seats<'a> = BTreeMap<MemberId, Seat<'a>>;
+
+/// The value of a move. Values are compared field by field, and the greatest is the best.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Worth {
+    /// The number of the group's other voters in the old zone, minus their number in the new zone. A positive result
+    /// means that the move distributes the group more evenly.
+    spread: i64,
+    /// Number of replicas on the old member minus the number on the new member.
+    gap: i64,
+    /// True if the moving voter is not the preferred leader, so that no leadership moves with it.
+    follows: bool,
+}
+
+impl MetaMachine {
+    /// The next replicas to move: at most `at_most`, and at most one of each group. Empty if no move is useful. An even
+    /// distribution over zones has priority over equal numbers of replicas.
+    ///
+    /// # Errors
+    /// Says why nothing should move now: a member is down or leaving, a restore is running, or groups are already being
+    /// moved.
+    pub fn relocations(&self, at_most: usize) -> Result<Vec<Relocation>, String> {
+        self.check_calm()?;
+        let mut seats = self.seats();
+        let mut found: Vec<Relocation> = Vec::new();
+        while found.len() < at_most {
+            let is_taken = |group: GroupId| found.iter().any(|it| it.group == group);
+            let Some(next) = self.next_relocation(&seats, &is_taken) else { break };
+            for (member, change) in [(next.from, -1), (next.to, 1)] {
+                if let Some(seat) = seats.get_mut(&member) {
+                    seat.replicas = seat.replicas.saturating_add_signed(change);
+                }
+            }
+            found.push(next);
+        }
+        Ok(found)
+    }
+
+    /// Fails, with the reason, if nothing should be moved now.
+    pub(in crate::meta) fn check_calm(&self) -> Result<(), String> {
+        if let Some(member) = self.members.values().find(|it| it.standing != Standing::Present || it.boot.is_none()) {
+            return Err(format!("member '{}' is missing or on its way out", member.name));
+        }
+        if let Some((vhost, _)) = self.restores.iter().find(|(_, marks)| marks.values().any(|mark| !mark.complete)) {
+            return Err(format!("something is being restored in vhost '{vhost}'"));
+        }
+        if !self.unsettled.is_empty() {
+            return Err("groups are on their way already".to_owned());
+        }
+        Ok(())
+    }
+
+    fn seats(&self) -> Seats<'_> {
+        let present = self.members.iter().filter(|(_, member)| member.standing == Standing::Present);
+        let seat = |id: &MemberId| self.loads.get(id).map_or(0, |load| load.replicas);
+        present.map(|(id, it)| (*id, Seat { name: &it.name, zone: &it.zone, replicas: seat(id) })).collect()
+    }
+
+    fn next_relocation(&self, seats: &Seats<'_>, is_taken: &dyn Fn(GroupId) -> bool) -> Option<Relocation> {
+        let groups = || self.groups.iter().filter(|(id, _)| **id != GroupId::META && !is_taken(**id));
+        // A group can only be distributed more evenly if two of its voters are in the same zone. That excludes most
+        // groups quickly.
+        let crowded = |group: &GroupInfo| {
+            let zones: BTreeSet<&str> = zones_of(seats, group).collect();
+            zones.len() < group.target.voters.len()
+        };
+        if let Some(next) = groups().find_map(|(id, group)| self.to_leader_zone(seats, *id, group)) {
+            return Some(next);
+        }
+        let has_zones = seats.values().any(|seat| seats.values().next().is_some_and(|first| first.zone != seat.zone));
+        for (id, group) in groups().filter(|(_, group)| has_zones && crowded(group)) {
+            if let Some((_, from, to)) = self.best_move(seats, group, &|worth, _| worth.spread > 0) {
+                let why = format!("spreads the group over zones: '{}' has fewer of its voters", seats.get(&to)?.zone);
+                return Some(Relocation { group: *id, from, to, why });
+            }
+        }
+        let counts = || seats.values().map(|seat| seat.replicas);
+        let tolerated = tolerated(counts());
+        let widest = counts().max()?.saturating_sub(counts().min()?);
+        if widest < tolerated {
+            return None;
+        }
+        let (tolerated, widest) = (i64::try_from(tolerated).ok()?, i64::try_from(widest).ok()?);
+        let mut best: Option<(Worth, GroupId, MemberId, MemberId)> = None;
+        for (id, group) in groups() {
+            let found = self.best_move(seats, group, &|worth, _| worth.spread == 0 && worth.gap >= tolerated);
+            let Some((worth, from, to)) = found else { continue };
+            if best.is_none_or(|(other, ..)| worth > other) {
+                best = Some((worth, *id, from, to));
+            }
+            if worth.gap == widest && worth.follows {
+                break; // No move can be better.
+            }
+        }
+        let (_, group, from, to) = best?;
+        let (full, empty) = (seats.get(&from)?, seats.get(&to)?);
+        let why = format!(
+            "evens the members out: '{}' holds {} replicas, '{}' {}",
+            full.name, full.replicas, empty.name, empty.replicas
+        );
+        Some(Relocation { group, from, to, why })
+    }
+
+    /// Returns the move of a voter to a zone where a policy wants the group's leader, if no present voter is in an
+    /// equally preferred zone. This is useful if the zone had no running members when the queue was declared.
+    fn to_leader_zone(&self, seats: &Seats<'_>, id: GroupId, group: &GroupInfo) -> Option<Relocation> {
+        let zones = self.leader_zones(group);
+        if zones.is_empty() {
+            return None;
+        }
+        let rank = |member: MemberId| zone_rank(zones, &self.members, member);
+        let best = group.target.voters.iter().map(|voter| rank(voter.member)).min()?;
+        let (_, from, to) = self.best_move(seats, group, &|_, to| rank(to) < best)?;
+        let why = format!("brings the group to zone '{}', where a policy wants its leader", seats.get(&to)?.zone);
+        Some(Relocation { group: id, from, to, why })
+    }
+
+    /// The best move of a voter that satisfies `is_enough`, or `None` if there is none or the group must not move.
+    fn best_move(
+        &self,
+        seats: &Seats<'_>,
+        group: &GroupInfo,
+        is_enough: &dyn Fn(Worth, MemberId) -> bool,
+    ) -> Option<(Worth, MemberId, MemberId)> {
+        let in_zone = |zone: &str| zones_of(seats, group).filter(|other| *other == zone).count() as i64;
+        let mut moves = Vec::new();
+        for voter in &group.target.voters {
+            let Some(from) = seats.get(&voter.member) else { continue };
+            for (to, seat) in seats.iter().filter(|(to, _)| !group.concerns(**to)) {
+                let spread = if from.zone == seat.zone { 0 } else { in_zone(from.zone) - 1 - in_zone(seat.zone) };
+                let gap = from.replicas as i64 - seat.replicas as i64;
+                let worth = Worth { spread, gap, follows: group.target.preferred_leader != voter.member };
+                if is_enough(worth, *to) {
+                    moves.push((worth, voter.member, *to));
+                }
+            }
+        }
+        moves.retain(|(worth, ..)| worth.follows || !self.is_canary(group));
+        if moves.is_empty() {
+            return None;
+        }
+        let wish = self.movable(group).ok()?;
+        moves.retain(|(_, from, to)| {
+            let is_allowed = wish.among.as_ref().is_none_or(|among| among.contains(to));
+            is_allowed && self.keeps_leader_zone(&wish, group, *from, *to)
+        });
+        moves.into_iter().max_by_key(|(worth, from, to)| (*worth, std::cmp::Reverse((*from, *to))))
+    }
+
+    /// True if the group can still be led from an equally preferred zone after a voter has moved.
+    fn keeps_leader_zone(&self, wish: &Wish, group: &GroupInfo, from: MemberId, to: MemberId) -> bool {
+        let rank = |member: MemberId| wish.zone_rank(&self.members, member);
+        let stay = group.target.voters.iter().map(|voter| voter.member).filter(|member| *member != from);
+        stay.map(rank).chain([rank(to)]).min() <= group.target.voters.iter().map(|voter| rank(voter.member)).min()
+    }
+
+    /// Returns the placement rules of a group if its replicas may move.
+    ///
+    /// # Errors
+    /// Says why they may not: replicas are already being moved, voters are missing, or replicas are unsynchronised.
+    pub(in crate::meta) fn movable(&self, group: &GroupInfo) -> Result<Wish, &'static str> {
+        let wish = self.wish_for_group(&self.members, group);
+        if !group.is_settled() {
+            return Err("its replicas are on their way");
+        }
+        if !group.target.unsynchronised.is_empty() || group.voters.len() < wish.voters.min(self.members.len()) {
+            return Err("it lacks voters");
+        }
+        Ok(wish)
+    }
+
+    /// Moves a voter of a group to another member, or the leadership if that member already votes. Refused if a change
+    /// of the group has made the move useless.
+    pub(in crate::meta) fn relocate(
+        &mut self,
+        id: GroupId,
+        from: MemberId,
+        to: MemberId,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        let refused = |why: &str| Refusal { code: 406, text: format!("group {id} does not go to member {to}: {why}") };
+        let Some(group) = self.groups.get(&id).filter(|_| id != GroupId::META) else {
+            return Err(refused("there is no such group"));
+        };
+        let wish = self.movable(group).map_err(refused)?;
+        if group.target.voters.iter().any(|voter| voter.member == to) {
+            return self.lead_instead(id, (from, to), &wish, changes);
+        }
+        if group.concerns(to) || wish.among.as_ref().is_some_and(|among| !among.contains(&to)) {
+            return Err(refused("it is there already, or a policy wants it elsewhere"));
+        }
+        if !self.keeps_leader_zone(&wish, group, from, to) {
+            return Err(refused("a policy wants its leader in the zone that it would leave"));
+        }
+        let mut chosen = Chosen::of(&group.target);
+        let Some(place) = chosen.voters.iter_mut().find(|member| **member == from) else {
+            return Err(refused("the member that it was to leave does not vote in it"));
+        };
+        *place = to;
+        chosen.voters.sort_unstable();
+        if chosen.leader == from {
+            let leads = |member: MemberId| self.loads.get(&member).map_or(0, |load| load.leaders);
+            let least_leading = |member: &&MemberId| (wish.zone_rank(&self.members, **member), leads(**member));
+            chosen.leader = chosen.voters.iter().min_by_key(least_leading).copied().unwrap_or(to);
+        }
+        self.set_target(id, chosen, changes)?;
+        self.share_leaderships(id, changes);
+        Ok(MetaReply::Done)
+    }
+}
+
+fn zones_of<'a>(seats: &'a Seats<'a>, group: &'a GroupInfo) -> impl Iterator<Item = &'a str> {
+    group.target.voters.iter().filter_map(|voter| seats.get(&voter.member).map(|seat| seat.zone))
+}

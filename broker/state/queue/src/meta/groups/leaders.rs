@@ -1,0 +1,107 @@
+//! Decides which groups should be led by another of their voters.
+//!
+//! A new queue is led by the member to which the declaring client is connected, unless an argument or policy says
+//! otherwise. A client that declares many queues through one connection therefore makes one member lead them all.
+//! Leaders are moved later to correct this, whatever the queue's leader locator says. RabbitMQ does the same only when
+//! an administrator runs `rabbitmq-queues rebalance all`.
+//!
+//! The zones in `queue-leader-zones` have priority: no leader moves to a less preferred zone. Every other move takes a
+//! leader from a member that leads at least two groups more than the new one. The numbers of leaders thus become more
+//! even with each move, and the moves come to an end.
+
+use crate::ids::{GroupId, MemberId};
+use crate::meta::effect::{Change, MetaReply, Refusal};
+use crate::meta::groups::balance::{Relocation, tolerated};
+use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
+use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::state::GroupInfo;
+
+impl MetaMachine {
+    /// The next group whose leader should move to another voter. `None` if no move is useful or possible. `may_lead`
+    /// says whether a member can take over a group now. The caller requests the move with
+    /// [`crate::meta::MetaCommand::Relocate`].
+    ///
+    /// # Errors
+    /// As for [`MetaMachine::relocations`].
+    pub fn next_lead(&self, may_lead: &dyn Fn(GroupId, MemberId) -> bool) -> Result<Option<Relocation>, String> {
+        self.check_calm()?;
+        if let Some(misplaced) = self.next_in_wrong_zone(may_lead) {
+            return Ok(Some(misplaced));
+        }
+        let leads = |member: MemberId| self.leads(member);
+        let counts = || self.members.keys().map(|member| leads(*member));
+        let widest = counts().max().unwrap_or(0) - counts().min().unwrap_or(0);
+        let tolerated = tolerated(counts());
+        if widest < tolerated {
+            return Ok(None);
+        }
+        let mut best: Option<(u64, GroupId, MemberId, MemberId)> = None;
+        for (id, group) in self.groups.iter().filter(|(id, _)| **id != GroupId::META) {
+            let from = group.target.preferred_leader;
+            let gap = |to: MemberId| leads(from).saturating_sub(leads(to));
+            let least = best.map_or(tolerated, |(gap, ..)| gap + 1);
+            let voters = group.target.voters.iter().map(|voter| voter.member);
+            let mut better: Vec<MemberId> = voters.filter(|to| gap(*to) >= least && may_lead(*id, *to)).collect();
+            if better.is_empty() || self.is_canary(group) {
+                continue;
+            }
+            let Ok(wish) = self.movable(group) else { continue };
+            better.retain(|to| self.pleases_as_much(&wish, from, *to));
+            let Some(to) = better.into_iter().min_by_key(|to| (leads(*to), *to)) else { continue };
+            best = Some((gap(to), *id, from, to));
+            if gap(to) == widest {
+                break; // No move can be better.
+            }
+        }
+        let name = |member: MemberId| self.members.get(&member).map_or("", |info| &info.name);
+        Ok(best.map(|(_, group, from, to)| {
+            let (full, empty) = (leads(from), leads(to));
+            let why = format!("evens leaders out: '{}' leads {full} groups, '{}' {empty}", name(from), name(to));
+            Relocation { group, from, to, why }
+        }))
+    }
+
+    fn leads(&self, member: MemberId) -> u64 {
+        self.loads.get(&member).map_or(0, |load| load.leaders)
+    }
+
+    /// The first group whose leader could move to a zone that its policy prefers.
+    fn next_in_wrong_zone(&self, may_lead: &dyn Fn(GroupId, MemberId) -> bool) -> Option<Relocation> {
+        self.groups.iter().find_map(|(id, group)| {
+            // Checked first because there can be ten thousand groups, and few of them have leader zones.
+            let zones = Some(self.leader_zones(group)).filter(|zones| !zones.is_empty())?;
+            let rank = |member: MemberId| zone_rank(zones, &self.members, member);
+            let from = group.target.preferred_leader;
+            let voters = group.target.voters.iter().map(|voter| voter.member);
+            let better = voters.filter(|to| rank(*to) < rank(from) && may_lead(*id, *to));
+            let to = better.min_by_key(|to| (rank(*to), self.leads(*to), *to))?;
+            self.movable(group).ok()?;
+            let why = "is in a zone that a policy wants its leader in".to_owned();
+            Some(Relocation { group: *id, from, to, why })
+        })
+    }
+
+    /// True if the zone of `to` is at least as preferred for the leader as that of `from`.
+    fn pleases_as_much(&self, wish: &Wish, from: MemberId, to: MemberId) -> bool {
+        wish.zone_rank(&self.members, to) <= wish.zone_rank(&self.members, from)
+    }
+
+    /// Makes the voter `to` the preferred leader of a group instead of `from`. Refused if `from` is no longer the
+    /// preferred leader.
+    pub(in crate::meta) fn lead_instead(
+        &mut self,
+        id: GroupId,
+        (from, to): (MemberId, MemberId),
+        wish: &Wish,
+        changes: &mut Vec<Change>,
+    ) -> Outcome {
+        let leads = |group: &&GroupInfo| group.target.preferred_leader == from;
+        let Some(group) = self.groups.get(&id).filter(leads).filter(|_| self.pleases_as_much(wish, from, to)) else {
+            let text = format!("group {id} is not to be led by member {to} in the place of member {from}");
+            return Err(Refusal { code: 406, text });
+        };
+        let chosen = Chosen { leader: to, ..Chosen::of(&group.target) };
+        self.set_target(id, chosen, changes)?;
+        Ok(MetaReply::Done)
+    }
+}

@@ -1,0 +1,61 @@
+//! The replicated queues in which shovels from an exchange of this cluster keep their backlogs. A shovel declares and
+//! binds its own, with its own permissions.
+
+use crate::ids::{QueueId, SessionId};
+use crate::meta::command::{Binding, Destination};
+use crate::meta::links::parameters::Component;
+use crate::meta::machine::MetaMachine;
+use crate::meta::state::QueueInfo;
+use crate::snapshot::digest;
+use crate::version::MachineVersion;
+use std::collections::BTreeSet;
+
+/// Permissions for the exclusive queues of shovels cover these names too. So they have the same characters and length.
+pub(in crate::meta) const BACKLOG_PREFIX: &str = "amq.gen-shovel-";
+const RESTORED_SUFFIX: &str = "-restored";
+
+/// The name of a queue in a restored virtual host. A backlog returns as a queue that belongs to no shovel, because its
+/// own may be deleted, or still run on the original. Otherwise it would be deleted with that shovel.
+pub fn name_in_restored_vhost(queue: &str) -> String {
+    match queue.starts_with(BACKLOG_PREFIX) && !queue.ends_with(RESTORED_SUFFIX) {
+        true => format!("{queue}{RESTORED_SUFFIX}"),
+        false => queue.to_owned(),
+    }
+}
+
+impl MetaMachine {
+    /// The name that a shovel's queue has or would have. It lasts from the shovel's creation to its deletion.
+    pub fn backlog_name(&self, vhost: &str, shovel: &str) -> Option<String> {
+        let id = self.link_parameter(vhost, Component::Shovel, shovel)?.creation?.id;
+        // A virtual host that is restored under another name has shovels with the ids of the original ones.
+        let own = digest(format!("{id} {vhost}").as_bytes()) >> 4;
+        (self.version >= MachineVersion::SHOVEL_BACKLOGS).then(|| format!("{BACKLOG_PREFIX}{own:015x}"))
+    }
+
+    pub fn backlog_queues(&self) -> impl Iterator<Item = (QueueId, &QueueInfo)> {
+        let named = self.vhosts.values().flat_map(|vhost| {
+            vhost.queues.range(BACKLOG_PREFIX.to_owned()..).take_while(|(name, _)| name.starts_with(BACKLOG_PREFIX))
+        });
+        named.filter(|(name, _)| !name.ends_with(RESTORED_SUFFIX)).filter_map(|(_, id)| Some((*id, self.queue(*id)?)))
+    }
+
+    pub fn bindings_of_backlog(&self, queue: &QueueInfo) -> impl Iterator<Item = &Binding> {
+        let destination = Destination::Queue { name: queue.name.clone() };
+        self.vhost(&queue.vhost).and_then(|vhost| vhost.bindings.get(&destination)).into_iter().flatten()
+    }
+
+    /// A shovel collects nothing that is published after its pause.
+    pub(in crate::meta) fn unbind_paused_backlogs(&mut self) {
+        let paused =
+            self.link_parameters().filter(|(_, kind, _, it)| *kind == Component::Shovel && it.paused.is_some());
+        let names: BTreeSet<String> = paused.filter_map(|(vhost, _, name, _)| self.backlog_name(vhost, name)).collect();
+        let mut bindings = Vec::new();
+        for (_, queue) in self.backlog_queues().filter(|(_, queue)| names.contains(&queue.name)) {
+            bindings.extend(self.bindings_of_backlog(queue).map(|binding| (queue.vhost.clone(), binding.clone())));
+        }
+        for (vhost, binding) in bindings {
+            // This fails only during a restore. The shovel's member unbinds the queue afterwards.
+            let _ = self.unbind(&vhost, binding, SessionId::default());
+        }
+    }
+}

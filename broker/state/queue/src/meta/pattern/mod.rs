@@ -1,0 +1,282 @@
+//! Regular expressions for names, used by permissions and policies.
+//!
+//! A member checks the size of a pattern before it proposes the command that sets it. The machine itself accepts
+//! patterns of any size, so that those in old logs and snapshots keep their meaning.
+
+mod backtracking;
+mod client_id;
+pub(super) mod names;
+mod plain;
+
+use super::command::MetaCommand;
+use super::effect::Refusal;
+use super::links::federation::UPSTREAM_PATTERN;
+use crate::arguments::Value;
+use backtracking::Backtracking;
+pub use client_id::ClientIdInKeys;
+use names::Spelling;
+use plain::Plain;
+
+const ANYTHING: &str = ".*";
+
+/// The longest pattern that can be set. A permission may list many names.
+const MOST_TEXT_BYTES: usize = 16 << 10;
+
+/// A regular expression. As in RabbitMQ, it matches a name if any part of the name fits.
+#[derive(Clone, Debug)]
+pub struct Pattern {
+    text: String,
+    matcher: Matcher,
+}
+
+#[derive(Clone, Debug)]
+enum Matcher {
+    Everything,
+    Nothing,
+    /// Takes time in proportion to the length of the name.
+    Plain(Plain),
+    /// A pattern with look-around or back-references, which needs a backtracking matcher. Definitions that were
+    /// exported from RabbitMQ contain such patterns.
+    Perl(Box<Backtracking>),
+}
+
+impl Matcher {
+    fn new(text: &str) -> Result<Matcher, String> {
+        if let Some(plain) = Plain::new(text) {
+            return Ok(Matcher::Plain(plain));
+        }
+        Backtracking::new(text).map(|regex| Matcher::Perl(Box::new(regex))).map_err(|why| invalid(text, &why))
+    }
+}
+
+/// The beginning of a pattern, for error texts.
+fn quoted(text: &str) -> String {
+    match text.char_indices().nth(255) {
+        Some((end, _)) => format!("'{}…'", &text[..end]),
+        None => format!("'{text}'"),
+    }
+}
+
+fn invalid(text: &str, why: &str) -> String {
+    format!("{} is not a regular expression: {why}", quoted(text))
+}
+
+fn too_large(text: &str) -> String {
+    format!(
+        "the pattern {} is too large once its repetitions are written out; use smaller counts in {{…}}, or * and + instead",
+        quoted(text)
+    )
+}
+
+impl MetaCommand {
+    /// Checks the patterns that the command sets, before it is proposed.
+    ///
+    /// # Errors
+    /// 406 for a pattern that [`Pattern::bounded`] refuses.
+    pub fn check_patterns(&self) -> Result<(), Refusal> {
+        let check = |text: &String| Pattern::bounded(text).map(drop);
+        let checked = match self {
+            MetaCommand::PutPolicy { name, policy, .. } => {
+                let of_upstreams = policy.definition.get(UPSTREAM_PATTERN).and_then(Value::as_text);
+                check(&policy.pattern)
+                    .and_then(|()| of_upstreams.map_or(Ok(()), |text| Pattern::bounded(text).map(drop)))
+                    .map_err(|why| format!("policy '{name}': {why}"))
+            }
+            MetaCommand::SetPermissions { configure, write, read, .. } => {
+                [configure, write, read].into_iter().try_for_each(check)
+            }
+            MetaCommand::SetTopicPermission { permission } => {
+                [&permission.write, &permission.read].into_iter().try_for_each(|text| {
+                    check_length(text).and_then(|()| check(&permission.with_names(text, Spelling::Unchanged)))
+                })
+            }
+            _ => Ok(()),
+        };
+        checked.map_err(|text| Refusal { code: 406, text })
+    }
+}
+
+fn check_length(text: &str) -> Result<(), String> {
+    if text.len() <= MOST_TEXT_BYTES {
+        return Ok(());
+    }
+    Err(format!(
+        "the pattern {} is too large: it has {} bytes; at most {MOST_TEXT_BYTES} are allowed",
+        quoted(text),
+        text.len()
+    ))
+}
+
+#[cfg(test)]
+thread_local! {
+    /// How many names this thread has compared with a pattern.
+    pub(super) static COMPARED: std::cell::Cell<usize> = const { std::cell::Cell::new(0) };
+}
+
+impl Pattern {
+    /// Creates a pattern from a user's text. An empty one matches everything; one that begins with `(?i)` ignores case.
+    ///
+    /// # Errors
+    /// A sentence that says why the text is not a regular expression, or that matching it would cost too much.
+    pub fn bounded(text: &str) -> Result<Pattern, String> {
+        check_length(text)?;
+        match plain::is_small(text) {
+            Some(true) => {}
+            Some(false) => return Err(too_large(text)),
+            None => backtracking::check_size(text)?,
+        }
+        let pattern = Pattern::new(text)?;
+        if let Matcher::Perl(regex) = &pattern.matcher {
+            regex.check_steps()?;
+        }
+        Ok(pattern)
+    }
+
+    /// Creates the pattern of a permission. An empty one matches only the empty name.
+    ///
+    /// # Errors
+    /// A sentence that says why the text is not a regular expression.
+    pub(super) fn of_permission(text: &str) -> Result<Pattern, String> {
+        if text.is_empty() {
+            return Ok(Pattern { text: String::new(), matcher: Matcher::new("^$")? });
+        }
+        Pattern::new(text)
+    }
+
+    /// Creates any other pattern. An empty one matches everything.
+    ///
+    /// # Errors
+    /// A sentence that says why the text is not a regular expression.
+    pub(super) fn new(text: &str) -> Result<Pattern, String> {
+        let matcher = match text {
+            ANYTHING | "" => Matcher::Everything,
+            _ => Matcher::new(text)?,
+        };
+        Ok(Pattern { text: text.to_owned(), matcher })
+    }
+
+    pub(super) fn everything() -> Pattern {
+        Pattern { text: ANYTHING.to_owned(), matcher: Matcher::Everything }
+    }
+
+    pub(super) fn nothing() -> Pattern {
+        Pattern { text: names::NOTHING.to_owned(), matcher: Matcher::Nothing }
+    }
+
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub fn matches(&self, name: &str) -> bool {
+        #[cfg(test)]
+        COMPARED.set(COMPARED.get() + 1);
+        match &self.matcher {
+            Matcher::Everything => true,
+            Matcher::Nothing => false,
+            Matcher::Plain(regex) => regex.matches(name),
+            Matcher::Perl(regex) => regex.matches(name),
+        }
+    }
+
+    /// Whether members of the first release can read the pattern.
+    pub(super) fn is_plain(&self) -> bool {
+        !matches!(self.matcher, Matcher::Perl(_))
+    }
+
+    /// Whether only members with [`crate::MachineVersion::COUNTED_CLASSES`] can read the pattern.
+    pub(super) fn needs_ascii_classes(&self) -> bool {
+        matches!(&self.matcher, Matcher::Perl(regex) if regex.as_written().is_none())
+    }
+}
+
+impl PartialEq for Pattern {
+    fn eq(&self, other: &Pattern) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for Pattern {}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn patterns_match_as_in_rabbitmq() {
+        let cases = [
+            ("^(?!amq\\.).*", "orders", true),
+            ("^(?!amq\\.).*", "amq.gen-7", false),
+            ("^(?=.*eu)(?!.*test).*$", "orders.eu", true),
+            ("^(?=.*eu)(?!.*test).*$", "test.eu", false),
+            ("(a)\\1", "xaa", true),
+            ("(?<!dead)letters$", "deadletters", false),
+            ("^orders\\.", "orders.eu", true),
+            ("eu", "orders.eu.1", true),
+        ];
+        for (pattern, name, expected) in cases {
+            assert_eq!(Pattern::new(pattern).expect("a pattern").matches(name), expected, "{pattern} {name}");
+        }
+        assert!(Pattern::new("(").is_err());
+    }
+
+    #[test]
+    fn usual_patterns_can_be_set() {
+        let names: Vec<String> = (0..600).map(|number| format!("orders\\.eu-{number}")).collect();
+        let (listed, listed_unless) = (format!("^({})$", names.join("|")), format!("^(?!amq)({})$", names.join("|")));
+        let cases = [
+            (r"^(?!amq\.)\w+", "orders", "amq.gen"),
+            (r"^(?!amq\.)\w+$", "größe", "a-b"),
+            (r"^(?!amq\.)[\w.-]{1,255}$", "orders.eu-1", "a b"),
+            (r"^(?!amq\.)\w{1,255}$", "orders", "a.b"),
+            (r"^(?!\d)\S+\s\D\W$", "a b!", "1 b!"),
+            (r"^(?!x)[^\W\d]+\\w$", r"ab\w", r"a1\w"),
+            (r"(?i)^(?!AMQ\.)[a-z]+", "Orders", "amq.gen"),
+            (r"(?<!dead\.)\bletters\b", "my.letters", "newsletters"),
+            (r"^\p{L}+$", "größe", "a1"),
+            (r"^(\w+)\.\1$", "a.a", "a.b"),
+            (r"^((?!amq).)*$", "orders", "x.amq"),
+            (r".*\..*(?<!dlq)$", "a.b", "a.dlq"),
+            (r"^[a-z]{1,255}\.[a-z]{1,255}$", "a.b", "a.1"),
+            (r"^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$", "01234567-89ab-cdef-0123-456789abcdef", "0"),
+            (&listed, "orders.eu-599", "orders.eu-600"),
+            (&listed_unless, "orders.eu-599", "orders.eu-600"),
+        ];
+        for (text, fits, other) in cases {
+            let pattern = Pattern::bounded(text).unwrap_or_else(|why| panic!("{why}"));
+            assert!(pattern.matches(fits) && !pattern.matches(other), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_refusal_names_the_true_reason() {
+        let long = "a".repeat(MOST_TEXT_BYTES + 1);
+        let cases = [
+            ("(.?){9000}x", "too large"),
+            ("((.?){40}){40}x", "too large"),
+            (".?{9000}x", "too large"),
+            ("((a{1000}){1000}){1000}", "too large"),
+            ("(?=(.?){9000}x)", "too large"),
+            ("((?=a)){4000000000}", "too large"),
+            ("(?=a)((a{4000000000}){4000000000}){4000000000}", "too large"),
+            (r"\p{L}{500}", "too large"),
+            (&long, "at most 16384"),
+            ("(.*)*(?=!)x", "10000 steps"),
+            (r"(a)\k<99999999999>", "no such group"),
+            (r"(a)(?(+99999999999)b)", "no such group"),
+            (r"^(?:(a|\1)b)+$", "inside the group"),
+            ("^(?!amq)(", "parenthesis"),
+            ("^(?!amq)[z-a]", "range"),
+            ("(?<!a+)b", "constant size"),
+        ];
+        for (text, reason) in cases {
+            let why = Pattern::bounded(text).expect_err(text);
+            assert!(why.contains(reason) && !why.contains("not supported") && why.len() < 500, "{why}");
+        }
+    }
+
+    #[test]
+    fn a_pattern_with_endless_backtracking_does_not_match() {
+        let slow = Pattern::new("^(?=(a+)+$)(a+)+\\1$").expect("a pattern");
+        assert!(!slow.matches(&format!("{}b", "a".repeat(200))));
+    }
+}

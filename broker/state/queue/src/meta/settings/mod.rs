@@ -1,0 +1,13 @@
+//! Policies, and the settings that follow from them and from arguments.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `policies` | storing, matching and merging |
+//! | `policy_keys` | the keys and their permitted values |
+//! | `queue_limits` | the settings of a queue |
+//! | `streams` | the settings of a stream |
+
+pub(super) mod policies;
+pub(super) mod policy_keys;
+pub(super) mod queue_limits;
+pub(super) mod streams;

@@ -1,0 +1,56 @@
+//! Checks of a replica's state between two calls, for simulators and tests. The crate's documentation lists all
+//! invariants. Those about sent messages cannot be checked here, since they do not show in the state.
+
+use holdfast_journal::EntryReader;
+use holdfast_queue::Machine;
+use holdfast_queue::ids::GroupId;
+
+use crate::group::Group;
+use crate::host::Host;
+use crate::host::replica::Replica;
+
+impl<M: Machine, R: EntryReader> Host<M, R> {
+    /// Checks the group's replica here, and its machine. Skips a replica that takes no part.
+    ///
+    /// # Errors
+    /// Describes the first invariant that is violated.
+    pub fn check_invariants(&self, group: GroupId) -> Result<(), String> {
+        let Some(Replica::Running(running)) = self.replicas.get(&group) else {
+            return match self.cx.active.contains(&group) {
+                true => Err(format!("the clock of group {group} runs, and its replica does not")),
+                false => Ok(()),
+            };
+        };
+        if running.id != group || running.quiesced == self.cx.active.contains(&group) {
+            return Err(format!("group {group} is awake and quiesced, or neither"));
+        }
+        let checked = running.check_indexes().and_then(|()| running.machine.check_invariants());
+        checked.map_err(|broken| format!("group {group}: {broken}"))
+    }
+}
+
+impl<M: Machine, R: EntryReader> Group<M, R> {
+    fn check_indexes(&self) -> Result<(), String> {
+        let log = self.log();
+        let ascending = [
+            ("the journal's log begins after", log.compacted()),
+            ("the log in memory begins after", log.prefix().0),
+            ("applied", self.applied),
+            ("committed", self.commit()),
+            ("last", self.last()),
+        ];
+        if !ascending.is_sorted_by_key(|(_, index)| *index) {
+            return Err(format!("indexes do not ascend: {ascending:?}"));
+        }
+        match self.checkpoint <= self.applied && self.durable_vote.0 <= self.term() {
+            true => Ok(()),
+            false => Err(format!(
+                "its checkpoint {} is above what is applied, {}; or its durable vote {:?} above its term {}",
+                self.checkpoint,
+                self.applied,
+                self.durable_vote,
+                self.term()
+            )),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! The state that all groups of a replica host share.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use holdfast_journal::GroupKey;
+use holdfast_queue::ids::{BootId, GroupId, MemberId, ReplicaId};
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::api::HostOutput;
+use crate::archive::floor::Archived;
+use crate::config::HostConfig;
+use crate::envelope::{Body, Envelope, Generations};
+use crate::group::writes::Writes;
+use crate::host::raft_warnings::RaftWarnings;
+use crate::snapshot::pace::Pace;
+use crate::snapshot::room::Room;
+
+/// Everything that a group's code uses besides the group itself.
+pub(crate) struct Context<E> {
+    pub config: HostConfig,
+    pub me: MemberId,
+    pub seed: u64,
+    /// The time of the present call.
+    pub now: Instant,
+    pub outbox: VecDeque<HostOutput<E>>,
+    pub writes: Writes,
+    pub cache: Cache,
+    pub pace: Pace,
+    /// Members that the caller of the replica host considers dead or unreachable.
+    pub suspected: BTreeSet<MemberId>,
+    /// Members that report that their disks have stalled.
+    pub stalled: BTreeSet<MemberId>,
+    pub boots: BTreeMap<MemberId, BootId>,
+    /// Groups whose raft-rs node may have a Ready to process.
+    pub dirty: BTreeSet<GroupId>,
+    /// Groups that get ticks, because they are not quiesced.
+    pub active: BTreeSet<GroupId>,
+    /// Groups whose replicas have done anything since [`crate::Host::take_touched`]. `None` while nobody asks.
+    pub touched: Option<BTreeSet<GroupId>>,
+    /// How often a quiesced replica of a queue was woken.
+    pub woken: u64,
+    /// Groups whose replica was restarted from its disk after a panic, in this run of the process.
+    pub rebuilt: BTreeSet<GroupKey>,
+    /// Scheduled campaigns, by time. Of campaigns with the same time, those of groups that were not quiesced come
+    /// first.
+    pub campaigns: BTreeSet<(Instant, bool, GroupId)>,
+    /// Groups whose last checkpoint found no room on the disk, with the time of the retry. They are listed here because
+    /// a quiesced group gets no ticks.
+    pub checkpoint_retries: BTreeSet<(Instant, GroupId)>,
+    /// The id of the last encoding of a machine's state that was started. By the id, a group tells a late result from
+    /// the one that it waits for.
+    pub last_encoding: u64,
+    /// Until this time, this member hands its leaderships over and does not campaign.
+    pub draining_until: Option<Instant>,
+    /// Until this time, nothing is checkpointed, compacted or reported as dead. A backup is about to hold the journal's
+    /// files, which must still show every group as it was at the barrier.
+    pub history_until: Option<Instant>,
+    pub archived: Archived,
+    pub raft_warnings: RaftWarnings,
+    pub room: Room,
+    /// The bytes that may still be read for followers in this tick; see [`HostConfig::max_tick_reads`].
+    pub reads_left: u64,
+    /// How long the oldest unfinished batch of this member's replica hosts has been at the journal.
+    pub disk_age: Duration,
+    /// When this member last handed a group over because its followers got entries too late.
+    pub left_slow_links: Option<Instant>,
+}
+
+impl<E> Context<E> {
+    /// Tells whether the replica's member is not suspected.
+    pub fn is_up(&self, raft_id: u64) -> bool {
+        self.is_live(ReplicaId::from_raft_id(raft_id).member)
+    }
+
+    pub fn is_live(&self, member: MemberId) -> bool {
+        !self.suspected.contains(&member)
+    }
+
+    pub fn touch(&mut self, group: GroupId) {
+        if let Some(touched) = &mut self.touched {
+            touched.insert(group);
+        }
+    }
+
+    pub fn next_encoding(&mut self) -> u64 {
+        self.last_encoding += 1;
+        self.last_encoding
+    }
+
+    /// Tells whether a backup needs the groups' history to stay on disk.
+    pub fn keeps_history(&self) -> bool {
+        self.history_until.is_some_and(|until| self.now < until)
+    }
+
+    /// Queues an envelope for sending, with the present time.
+    pub fn send(&mut self, header: Header, body: Body) {
+        let envelope = Envelope {
+            cluster: self.config.cluster,
+            key: header.key,
+            generations: Generations { from: header.from, to: header.to.generation },
+            term: header.term,
+            sent_at: self.now,
+            echo: header.echo,
+            floor: header.floor,
+            body,
+        };
+        self.outbox.push_back(HostOutput::Send { to: header.to.member, envelope });
+    }
+}
+
+/// The fields that a group puts on every envelope.
+#[derive(Clone, Copy)]
+pub(crate) struct Header {
+    pub key: GroupKey,
+    /// The sender's generation.
+    pub from: u32,
+    pub to: ReplicaId,
+    pub term: u64,
+    pub echo: Instant,
+    pub floor: u64,
+}
+
+/// The memory budget for durable payloads of all groups together. The oldest payloads are evicted first.
+pub(crate) struct Cache {
+    budget: usize,
+    bytes: usize,
+    queue: VecDeque<(GroupId, u64, usize)>,
+    last_added: Instant,
+}
+
+impl Cache {
+    pub fn new(budget: usize) -> Self {
+        Self { budget, bytes: 0, queue: VecDeque::new(), last_added: Instant(0) }
+    }
+
+    /// Counts a durable payload that stays in memory.
+    pub fn add(&mut self, group: GroupId, index: u64, bytes: usize, now: Instant) {
+        self.last_added = now;
+        // An entry of `queue` takes memory too.
+        let bytes = bytes + 64;
+        self.bytes += bytes;
+        self.queue.push_back((group, index, bytes));
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn set_budget(&mut self, bytes: usize) {
+        self.budget = bytes;
+    }
+
+    /// Returns the next payload to evict: the oldest one, if the cache is over its budget or the payload `is_gone`
+    /// already.
+    pub fn next_to_evict(&mut self, is_gone: impl Fn(GroupId, u64) -> bool) -> Option<(GroupId, u64)> {
+        let is_over = self.bytes > self.budget;
+        let (group, index, bytes) = self.queue.pop_front_if(|(group, index, _)| is_over || is_gone(*group, *index))?;
+        self.bytes -= bytes;
+        Some((group, index))
+    }
+
+    /// Returns all payloads for eviction if none was added for `idle`.
+    pub fn take_idle(&mut self, now: Instant, idle: Duration) -> VecDeque<(GroupId, u64, usize)> {
+        if now.since(self.last_added) < idle {
+            return VecDeque::new();
+        }
+        self.bytes = 0;
+        std::mem::take(&mut self.queue)
+    }
+}
+
+/// A well-mixed hash of numbers (splitmix64's finaliser), for seeded choices.
+pub(crate) fn mix(numbers: &[u64]) -> u64 {
+    let mut state = 0x9e37_79b9_7f4a_7c15u64;
+    for number in numbers {
+        state = (state ^ number).wrapping_add(0x9e37_79b9_7f4a_7c15);
+        state = (state ^ (state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        state = (state ^ (state >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        state ^= state >> 31;
+    }
+    state
+}

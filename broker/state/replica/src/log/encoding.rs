@@ -1,0 +1,198 @@
+//! Encodes machine states without blocking the replica host.
+//!
+//! Encoding ten million messages takes most of a second, in which a member would serve nobody. So the host gives its
+//! caller a copy of the machine as an [`Encoding`]. Any thread may run it, and [`crate::Host::handle_encoded`] takes
+//! the result. The copy is cheap, since it shares packed records with the machine. A small state is encoded
+//! immediately.
+//!
+//! Payloads that a snapshot needs from the disk take the same way ([`crate::snapshot::reads`]).
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use bytes::Bytes;
+use holdfast_journal::{EntryReader, GroupKey};
+use holdfast_queue::Machine;
+use holdfast_queue::ids::GroupId;
+use holdfast_queue::time::Instant;
+
+use crate::api::HostOutput;
+use crate::group::Group;
+use crate::host::Host;
+use crate::host::context::Context;
+use crate::host::guard::guarded;
+use crate::host::replica::Replica;
+use crate::log::bodies::{Bodies, has_bodies};
+use crate::membership::conf::StoredConf;
+use crate::snapshot::reads::Read;
+
+/// A copy of a machine at some index, to be encoded. It must be run: otherwise its group takes no checkpoint and sends
+/// no snapshot until the process restarts.
+pub struct Encoding {
+    key: GroupKey,
+    work: Work,
+}
+
+enum Work {
+    State(Place, Box<dyn FnOnce() -> State + Send>),
+    Payloads(Box<dyn FnOnce() -> Read + Send>),
+}
+
+pub struct Encoded {
+    key: GroupKey,
+    done: Done,
+}
+
+enum Done {
+    /// The encoded state, or the reason why encoding failed. Only a defect of the machine makes it fail.
+    State(Box<Place>, Result<State, String>),
+    Payloads(Read),
+}
+
+/// The id of an encoding, and the position in the log that the state belongs to.
+#[derive(Clone)]
+pub(crate) struct Place {
+    pub id: u64,
+    pub index: u64,
+    pub term: u64,
+    pub conf: StoredConf,
+}
+
+pub(crate) struct State {
+    pub machine: Bytes,
+    /// Only for a snapshot.
+    pub payloads: Option<Payloads>,
+}
+
+/// The payloads that a snapshot brings besides the state.
+pub(crate) struct Payloads {
+    /// Indexes of the payloads with live messages, ascending.
+    pub live: Vec<u64>,
+    /// All of these payloads are on this member.
+    pub are_here: bool,
+    /// The checksum of the machine's state.
+    pub crc: u32,
+}
+
+/// A snapshot whose state is being encoded. Meanwhile, payloads that are live at the snapshot's index are kept.
+pub(crate) struct Preparing {
+    pub id: u64,
+    pub index: u64,
+    /// The followers that wait for the snapshot.
+    pub wanted: BTreeSet<u64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Purpose {
+    Checkpoint,
+    Snapshot,
+}
+
+impl Encoding {
+    pub(crate) fn of_payloads(key: GroupKey, work: impl FnOnce() -> Read + Send + 'static) -> Self {
+        Self { key, work: Work::Payloads(Box::new(work)) }
+    }
+
+    /// Whether the work is to wait for the disk, instead of computing.
+    pub fn reads_disk(&self) -> bool {
+        matches!(self.work, Work::Payloads(_))
+    }
+
+    pub fn run(self) -> Encoded {
+        let done = match self.work {
+            Work::State(place, work) => Done::State(Box::new(place), guarded(work)),
+            Work::Payloads(work) => Done::Payloads(work()),
+        };
+        Encoded { key: self.key, done }
+    }
+}
+
+impl Encoded {
+    pub fn group(&self) -> GroupId {
+        GroupId(self.key.group)
+    }
+}
+
+impl fmt::Debug for Encoding {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.work {
+            Work::State(place, _) => {
+                write!(f, "the state of {} at index {}, to be written down", self.key, place.index)
+            }
+            Work::Payloads(_) => write!(f, "payloads of {}, to be read", self.key),
+        }
+    }
+}
+
+impl fmt::Debug for Encoded {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.done {
+            Done::State(place, state) => {
+                let bytes = state.as_ref().map_or(0, |state| state.machine.len());
+                write!(f, "the state of {} at index {}, {bytes} bytes", self.key, place.index)
+            }
+            Done::Payloads(read) => write!(f, "payloads of {}, {} bytes", self.key, read.bytes),
+        }
+    }
+}
+
+impl<M: Machine, R: EntryReader> Host<M, R> {
+    /// Takes back the result of an [`Encoding`] of this replica host.
+    pub fn handle_encoded(&mut self, encoded: Encoded, now: Instant) {
+        self.set_time(now);
+        let (id, key) = (encoded.group(), encoded.key);
+        if let Some(Replica::RunningRepair(repair)) = self.replicas.get_mut(&id)
+            && repair.group.key == key
+            && let Done::State(place, _) = &encoded.done
+        {
+            // The replica has stopped, so this result is dropped. The checkpoint is taken again once the replica runs.
+            return repair.checkpoint_stored(place.id, false);
+        }
+        self.guarded(id, |group, cx| match encoded.done {
+            _ if group.key != key => {}
+            Done::State(place, state) => group.encoded(*place, state, cx),
+            Done::Payloads(read) => group.snapshot_payloads_read(read, cx),
+        });
+        // The group may now have messages for followers that waited for the snapshot.
+        self.cx.dirty.insert(id);
+    }
+}
+
+impl<M: Machine, R: EntryReader> Group<M, R> {
+    /// Encodes the machine's present state. The result of a large state comes later, by [`Host::handle_encoded`].
+    pub fn encode(&mut self, purpose: Purpose, place: Place, cx: &mut Context<M::Effect>) {
+        let prefix = self.log().prefix().0;
+        let is_snapshot = purpose == Purpose::Snapshot;
+        if self.machine.records() < cx.config.encode_aside_records {
+            let state = written_down(&self.machine, is_snapshot.then(|| (prefix, self.log().bodies())));
+            return self.encoded(place, Ok(state), cx);
+        }
+        let (machine, bodies) = (self.machine.clone(), is_snapshot.then(|| self.log().bodies().clone()));
+        let work = Box::new(move || written_down(&machine, bodies.as_ref().map(|bodies| (prefix, bodies))));
+        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(place, work) }));
+    }
+
+    /// Takes the result of an encoding. Ignores a result that the group no longer waits for.
+    ///
+    /// # Panics
+    /// If encoding failed. The replica is then out of service, as after a panic of its own code.
+    fn encoded(&mut self, place: Place, state: Result<State, String>, cx: &mut Context<M::Effect>) {
+        let written = |state: Result<State, String>| {
+            state.unwrap_or_else(|why| panic!("the state at index {} cannot be written down: {why}", place.index))
+        };
+        if let Some(preparing) = self.preparing.take_if(|preparing| preparing.id == place.id) {
+            self.snapshot_encoded(*preparing, place.clone(), written(state), cx);
+        } else if self.checkpoint_pending.is_some_and(|(id, _)| id == place.id) {
+            self.checkpoint_encoded(place.clone(), written(state).machine, cx);
+        }
+    }
+}
+
+fn written_down<M: Machine>(machine: &M, for_snapshot: Option<(u64, &Bodies)>) -> State {
+    let bytes = machine.snapshot();
+    let payloads = for_snapshot.map(|(prefix, bodies)| {
+        let live = machine.live_indexes();
+        Payloads { are_here: has_bodies(bodies, prefix, &live), live, crc: crc32c::crc32c(&bytes) }
+    });
+    State { machine: bytes, payloads }
+}

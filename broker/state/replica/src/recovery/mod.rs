@@ -1,0 +1,9 @@
+//! Forced recovery of a group that has lost quorum for good.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `salvage` | reads a stopped member's copy of the group |
+//! | `succession` | turns a running member's copy into the first replica of the next incarnation |
+
+pub(crate) mod salvage;
+pub(crate) mod succession;

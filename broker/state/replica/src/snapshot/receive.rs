@@ -1,0 +1,448 @@
+//! Receives Raft snapshots. Payloads are written to the journal as they arrive. raft-rs gets the snapshot only when all
+//! payloads are durable and the machine's state is complete. It answers the leader only when the log's new position is
+//! durable too.
+//!
+//! A transfer of a large group may outlast several leaders. The payloads that have arrived are of committed entries, so
+//! a later snapshot need not bring them again ([`Received`]).
+
+use bytes::{Bytes, BytesMut};
+use holdfast_journal::{BatchId, EntryReader, Location, Op};
+use holdfast_queue::Machine;
+use holdfast_queue::codec::DecodeError;
+use holdfast_queue::ids::ReplicaId;
+use holdfast_queue::time::Instant;
+use raft::StateRole;
+use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
+use tracing::{info, warn};
+
+use crate::api::HostOutput;
+use crate::bytes_reader::{Malformed, Reader};
+use crate::envelope::{Body, SnapshotAnswer, SnapshotChunk, SnapshotOffer, SnapshotState};
+use crate::group::Group;
+use crate::group::writes::After;
+use crate::host::context::Context;
+use crate::log::bodies::{Bodies, PlacedBody, Seeker};
+use crate::membership::conf::StoredConf;
+use crate::repair::outdated::Unfit;
+use crate::snapshot::room::{Crowded, Promise};
+use crate::snapshot::send::first_payload;
+
+/// How far an unfinished snapshot has come. A payload never becomes live again, so all that a snapshot at `index` or
+/// above needs up to `up_to` is here too.
+#[derive(Clone, Copy)]
+pub(crate) struct Received {
+    index: u64,
+    up_to: u64,
+    bytes: u64,
+}
+
+pub(crate) struct Incoming<M> {
+    from: ReplicaId,
+    term: u64,
+    offer: SnapshotOffer,
+    /// The sender leaves out payloads up to this index. They are already here, or this replica is a partial one and
+    /// does without them.
+    have: u64,
+    /// Up to this index the log's own entries serve as payloads. Later ones may not be committed.
+    committed: u64,
+    /// The position of the next expected chunk.
+    position: u64,
+    machine_bytes: BytesMut,
+    /// The machine, its encoded state and its live indexes, once the state is complete and verified.
+    machine: Option<(M, Bytes, Vec<u64>)>,
+    pub(crate) bodies: Bodies,
+    /// The size of the payloads that have arrived.
+    bytes: u64,
+    /// If an earlier snapshot of this group found no room, disk space is reserved for this one, so that no copy of
+    /// another group takes it. The reservation is as large as the part of the earlier snapshot that had arrived.
+    _promise: Option<Promise>,
+    /// Everything up to this position is durable.
+    written: u64,
+    /// The disk has too little room for the rest. The snapshot is given up once all payloads that are being written are
+    /// durable.
+    crowded: bool,
+    last_heard: Instant,
+    /// The position of the last missing chunk that the sender was asked to repeat.
+    asked_again: Option<u64>,
+    /// Why the machine's state cannot be decoded, although its checksum is right.
+    unreadable: Option<DecodeError>,
+}
+
+/// A complete snapshot that raft-rs has accepted, and is about to hand out in a Ready.
+pub(crate) struct Install<M> {
+    index: u64,
+    machine: M,
+    machine_bytes: Bytes,
+    conf: StoredConf,
+    live: Vec<u64>,
+    pub(crate) bodies: Bodies,
+}
+
+impl<M: Machine, R: EntryReader> Group<M, R> {
+    /// Handles a leader's offer of a snapshot. The leader may repeat the offer after an interruption.
+    pub fn snapshot_offered(&mut self, from: ReplicaId, term: u64, offer: SnapshotOffer, cx: &mut Context<M::Effect>) {
+        let raft = &self.raw.raft;
+        let of_use = term >= raft.term
+            && raft.state != StateRole::Leader
+            && offer.index > self.commit()
+            && (1..=cx.config.max_machine_bytes).contains(&offer.machine_bytes);
+        if !of_use || self.installing {
+            // This answer need not contain the position of this replica's log. The leader learns the position from
+            // raft-rs' next answer.
+            let done = offer.index <= self.commit() || self.installing;
+            let state = if done { SnapshotState::Done } else { SnapshotState::Refused };
+            self.answer_snapshot(from, offer.id, state, cx);
+            return;
+        }
+        let continued =
+            self.incoming.as_ref().is_some_and(|incoming| incoming.from == from && incoming.offer.id == offer.id);
+        if !continued {
+            // If another snapshot is unfinished, its sender has given it up. It is dropped here, because its
+            // reservation of disk space could keep the new snapshot waiting.
+            self.incoming = None;
+            if self.crowded.is_some_and(|crowded| crowded.is_pause(&cx.room, cx.now)) {
+                // No answer is sent, so the sender repeats its offer until it gives up. After a refusal, it would
+                // immediately encode the whole state again.
+                return;
+            }
+        }
+        self.wake(cx);
+        if !continued {
+            let here = if self.distrust_bodies || self.is_unproven(&offer) {
+                0
+            } else {
+                self.commit().min(raft_persisted(self))
+            };
+            // A partial replica does not ask for the older payloads, since it is meant to follow the group without
+            // them.
+            let have = here.max(self.missing_with(&offer));
+            let received = self.received.take().filter(|received| received.index <= offer.index);
+            let have = have.max(received.map_or(0, |received| received.up_to));
+            self.received = received;
+            info!(group = %self.id, %from, index = offer.index, have, "receiving a raft snapshot");
+            self.incoming = Some(Box::new(Incoming {
+                from,
+                term,
+                committed: here.max(self.missing_with(&offer)),
+                offer,
+                have,
+                position: 0,
+                machine_bytes: BytesMut::new(),
+                machine: None,
+                bodies: Bodies::default(),
+                bytes: received.map_or(0, |received| received.bytes),
+                _promise: self.crowded.map(|crowded| cx.room.promise(crowded.bytes)),
+                written: 0,
+                crowded: false,
+                last_heard: cx.now,
+                asked_again: None,
+                unreadable: None,
+            }));
+        }
+        self.want_more(cx);
+    }
+
+    fn want_more(&mut self, cx: &mut Context<M::Effect>) {
+        let Some(incoming) = &mut self.incoming else { return };
+        incoming.last_heard = cx.now;
+        if incoming.written < incoming.position {
+            // Answer only once the present chunks are durable. After each answer the sender sends more chunks, which
+            // would wait for the disk too.
+            return;
+        }
+        let state = SnapshotState::Want { position: incoming.position, have: incoming.have };
+        let (from, id) = (incoming.from, incoming.offer.id);
+        self.answer_snapshot(from, id, state, cx);
+    }
+
+    fn answer_snapshot(&mut self, to: ReplicaId, id: u64, state: SnapshotState, cx: &mut Context<M::Effect>) {
+        let header = self.header(to, cx);
+        cx.send(header, Body::SnapshotAnswer(SnapshotAnswer { id, state }));
+    }
+
+    pub fn snapshot_chunk(&mut self, from: ReplicaId, chunk: SnapshotChunk, cx: &mut Context<M::Effect>) {
+        let Some(incoming) = &mut self.incoming else { return };
+        let is_expected = incoming.from == from && incoming.offer.id == chunk.id && !incoming.crowded;
+        if !is_expected || chunk.position < incoming.position {
+            return;
+        }
+        if chunk.position > incoming.position || crc32c::crc32c(&chunk.piece) != chunk.crc {
+            // A chunk was lost or damaged. This is reported once. If the report is lost too, the sender asks after a
+            // while.
+            let position = incoming.position;
+            if incoming.asked_again.replace(position) != Some(position) {
+                self.answer_snapshot(from, chunk.id, SnapshotState::Again { position }, cx);
+            }
+            return;
+        }
+        incoming.last_heard = cx.now;
+        let taken = if chunk.position < incoming.offer.machine_bytes {
+            incoming.take_machine(&chunk)
+        } else {
+            incoming.take_payloads(&chunk)
+        };
+        match taken {
+            Ok(payloads) => {
+                let brought = payloads.iter().map(|(_, payload)| payload.len() as u64).sum::<u64>();
+                if !cx.room.bears(incoming.bytes, brought) {
+                    incoming.crowded = true;
+                    return self.give_up_if_crowded(cx);
+                }
+                cx.room.take(brought);
+                incoming.position = chunk.next;
+                incoming.bytes += brought;
+                self.store_payloads(from, &chunk, payloads, cx);
+            }
+            Err(Malformed) => {
+                warn!(group = %self.id, %from, "a raft snapshot does not verify");
+                let unreadable = self.incoming.take().and_then(|incoming| incoming.unreadable);
+                if let Some(error) = unreadable.filter(DecodeError::is_of_newer_build) {
+                    self.outdated = Some(Unfit::unreadable("the state that its leader sends", &error));
+                }
+                self.answer_snapshot(from, chunk.id, SnapshotState::Refused, cx);
+            }
+        }
+    }
+
+    fn store_payloads(
+        &mut self,
+        from: ReplicaId,
+        chunk: &SnapshotChunk,
+        payloads: Vec<(u64, Bytes)>,
+        cx: &mut Context<M::Effect>,
+    ) {
+        let key = self.key;
+        let mut batch: Option<BatchId> = None;
+        for (index, payload) in payloads {
+            batch = Some(cx.writes.push(Op::Body { key, index, payload }));
+        }
+        let (snapshot, next, last) = (chunk.id, chunk.next, chunk.last);
+        let Some(batch) = batch else {
+            self.chunk_written(from, snapshot, next, last, cx);
+            return;
+        };
+        self.last_write = Some(batch);
+        let _ = cx.writes.after(batch, After::Bodies { key, from, snapshot, next, last });
+    }
+
+    /// Called when a payload of the snapshot is durable.
+    pub fn body_written(&mut self, index: u64, location: Location) {
+        self.log_mut().push_body(index, location);
+        if let Some(incoming) = &mut self.incoming {
+            incoming.bodies.insert(PlacedBody { index, location });
+        }
+    }
+
+    /// Called when everything up to a chunk's end is durable.
+    pub fn chunk_written(
+        &mut self,
+        from: ReplicaId,
+        snapshot: u64,
+        next: u64,
+        last: bool,
+        cx: &mut Context<M::Effect>,
+    ) {
+        let Some(incoming) = &mut self.incoming else { return };
+        if incoming.from != from || incoming.offer.id != snapshot {
+            return;
+        }
+        incoming.written = next;
+        if self.missing_up_to == 0 {
+            self.received = incoming.received().or(self.received);
+        }
+        if incoming.crowded {
+            self.give_up_if_crowded(cx);
+        } else if last {
+            self.step_snapshot(cx);
+        } else {
+            let state = SnapshotState::Want { position: next, have: incoming.have };
+            self.answer_snapshot(from, snapshot, state, cx);
+        }
+    }
+
+    /// Gives up a snapshot for which the disk has too little room, and drops its payloads. Another snapshot may be
+    /// accepted after a pause.
+    fn give_up_if_crowded(&mut self, cx: &mut Context<M::Effect>) {
+        let is_over = |incoming: &mut Box<Incoming<M>>| incoming.crowded && incoming.written == incoming.position;
+        let Some(incoming) = self.incoming.take_if(is_over) else { return };
+        let (from, bytes) = (incoming.from, incoming.bytes);
+        warn!(group = %self.id, %from, bytes, "the disk has too little room for a raft snapshot; make the volume larger");
+        self.crowded = Some(Crowded::again(self.crowded, bytes, cx.now, cx.config.snapshot_give_up));
+        cx.room.give_back(bytes);
+        self.received = None;
+        // All bodies above the prefix belong to this snapshot, unless another one is about to be installed. Above the
+        // prefix, only bodies of committed entries may be dropped ([`Op::Dead`]). A snapshot has no others.
+        if self.install.is_none() && !self.installing {
+            let first = self.log().prefix().0 + 1;
+            let indexes: Vec<u64> = self.log().bodies().from(first).map(|body| body.index).collect();
+            self.log_mut().forget(&indexes);
+            self.last_write = Some(cx.writes.push(Op::Dead { key: self.key, indexes }));
+        }
+        self.answer_snapshot(from, incoming.offer.id, SnapshotState::Refused, cx);
+    }
+
+    /// Passes the complete snapshot to raft-rs, which decides whether the snapshot is still useful.
+    fn step_snapshot(&mut self, cx: &mut Context<M::Effect>) {
+        let Some(incoming) = self.incoming.take().map(|incoming| *incoming) else { return };
+        if self.install.is_some() {
+            // Another snapshot was accepted a moment ago, and is about to be written.
+            self.answer_snapshot(incoming.from, incoming.offer.id, SnapshotState::Done, cx);
+            return;
+        }
+        let (from, term, offer) = (incoming.from, incoming.term, incoming.offer);
+        let (Some((machine, machine_bytes, live)), Ok(conf)) = (incoming.machine, StoredConf::decode(&offer.conf))
+        else {
+            self.answer_snapshot(from, offer.id, SnapshotState::Refused, cx);
+            return;
+        };
+        let missing_up_to = self.missing_with(&offer);
+        let mut came = Seeker::new(incoming.bodies.iter());
+        let here = live.iter().zip(self.log().body_locations(&live));
+        let found = here.filter_map(|(index, here)| {
+            let earlier = || self.log().bodies().get(index).filter(|_| *index <= incoming.have);
+            let here = here.filter(|_| *index <= incoming.committed).or_else(|| Some(earlier()?.location));
+            match came.seek(*index).or(here) {
+                Some(location) => Some(Ok(PlacedBody { index: *index, location })),
+                None => (*index > missing_up_to).then_some(Err(*index)),
+            }
+        });
+        let bodies = match found.collect::<Result<Bodies, u64>>() {
+            Ok(bodies) => bodies,
+            Err(index) => {
+                warn!(group = %self.id, index, "a payload that should be here is not; asking for all of them");
+                (self.distrust_bodies, self.received) = (true, None);
+                self.answer_snapshot(from, offer.id, SnapshotState::Refused, cx);
+                return;
+            }
+        };
+        let (index, index_term) = (offer.index, offer.index_term);
+        let conf = StoredConf { generation: self.me.generation, missing_up_to, ..conf };
+        // Only payloads that are here are listed. The journal would report all others as lost.
+        let live = if missing_up_to > 0 { bodies.iter().map(|body| body.index).collect() } else { live };
+        let metadata = SnapshotMetadata {
+            conf_state: Some(conf.conf.clone()).into(),
+            index,
+            term: index_term,
+            ..SnapshotMetadata::default()
+        };
+        let mut snapshot = Snapshot::default();
+        snapshot.set_metadata(metadata);
+        let mut message = Message { from: from.raft_id(), to: self.me.raft_id(), term, ..Message::default() };
+        message.set_msg_type(MessageType::MsgSnapshot);
+        message.set_snapshot(snapshot);
+        self.install = Some(Box::new(Install { index, machine, machine_bytes, conf, live, bodies }));
+        let _ = self.raw.step(message);
+        if self.raw.snap().is_none() {
+            // raft-rs has refused the snapshot, because it has a longer log by now or follows another leader.
+            self.install = None;
+        }
+        self.answer_snapshot(from, offer.id, SnapshotState::Done, cx);
+    }
+
+    /// Installs the snapshot that a Ready hands out. Replaces this replica's machine and log, and puts the records into
+    /// the pending batch.
+    pub fn collect_snapshot(&mut self, snapshot: &Snapshot, cx: &mut Context<M::Effect>) -> BatchId {
+        let (index, term) = (snapshot.get_metadata().index, snapshot.get_metadata().term);
+        let install = self.install.take().filter(|install| install.index == index);
+        // This replica must not continue without the machine of the snapshot. The panic quarantines it.
+        let Some(install) = install.map(|install| *install) else {
+            panic!("raft takes a snapshot at {index} that was not received")
+        };
+        let (key, conf, live) = (self.key, install.conf.encode(), install.live);
+        self.changed_at = install.conf.changed_at;
+        self.missing_up_to = install.conf.missing_up_to;
+        self.change_known.in_snapshot = self.changed_at;
+        self.checkpoint_size = install.machine_bytes.len() as u64;
+        cx.writes.push(Op::Checkpoint { key, index, term, conf, machine: install.machine_bytes });
+        cx.writes.push(Op::Reset { key, index, term });
+        let batch = cx.writes.push(Op::Compact { key, above: 0, up_to: index, live });
+        self.log_mut().reset(index, term, install.bodies);
+        self.machine = install.machine;
+        self.history = install.conf.history;
+        self.applied = index;
+        self.applied_since = (0, 0);
+        self.checkpoint_pending = None;
+        self.deferred_dead.clear();
+        self.dead_but_needed.clear();
+        (self.birth, self.pins) = Default::default();
+        self.distrust_bodies = false;
+        (self.crowded, self.received) = (None, None);
+        self.installing = true;
+        self.note_membership();
+        info!(group = %self.id, index, term, "installed a raft snapshot");
+        cx.outbox.push_back(HostOutput::SnapshotInstalled { group: self.id, index });
+        batch
+    }
+
+    /// Forgets a transfer whose sender has fallen silent.
+    pub fn tick_receiving(&mut self, cx: &Context<M::Effect>) {
+        let lost = self
+            .incoming
+            .as_ref()
+            .is_some_and(|incoming| cx.now.since(incoming.last_heard) >= cx.config.snapshot_give_up);
+        if lost {
+            self.incoming = None;
+        }
+    }
+}
+
+fn raft_persisted<M: Machine, R: EntryReader>(group: &Group<M, R>) -> u64 {
+    group.raw.raft.raft_log.persisted
+}
+
+impl<M: Machine> Incoming<M> {
+    /// `None` until the state has arrived.
+    fn received(&self) -> Option<Received> {
+        let (_, _, live) = self.machine.as_ref()?;
+        let count = usize::try_from(self.written.checked_sub(self.offer.machine_bytes)?).ok()?;
+        Some(Received { index: self.offer.index, up_to: *live.get(count.checked_sub(1)?)?, bytes: self.bytes })
+    }
+
+    /// Takes a chunk of the machine's state. The last chunk completes the state, which is then verified.
+    fn take_machine(&mut self, chunk: &SnapshotChunk) -> Result<Vec<(u64, Bytes)>, Malformed> {
+        let total = self.offer.machine_bytes;
+        self.machine_bytes.extend_from_slice(&chunk.piece);
+        let size = self.machine_bytes.len() as u64;
+        if size < total {
+            return if chunk.next == size && !chunk.last { Ok(Vec::new()) } else { Err(Malformed) };
+        }
+        let bytes = self.machine_bytes.split().freeze();
+        if size > total || crc32c::crc32c(&bytes) != self.offer.machine_crc {
+            return Err(Malformed);
+        }
+        let machine = M::restore(&bytes).map_err(|error| {
+            self.unreadable = Some(error);
+            Malformed
+        })?;
+        let live = machine.live_indexes();
+        let end = total + live.len() as u64;
+        let next = first_payload(total, &live, self.have);
+        if chunk.next != next || chunk.last != (next == end) {
+            return Err(Malformed);
+        }
+        self.machine = Some((machine, bytes, live));
+        Ok(Vec::new())
+    }
+
+    /// Takes a chunk of payloads. They must be those of the live indexes, in order.
+    fn take_payloads(&mut self, chunk: &SnapshotChunk) -> Result<Vec<(u64, Bytes)>, Malformed> {
+        let (_, _, live) = self.machine.as_ref().ok_or(Malformed)?;
+        let total = self.offer.machine_bytes;
+        let mut number = usize::try_from(chunk.position - total).map_err(|_| Malformed)?;
+        let mut payloads = Vec::new();
+        let mut reader = Reader::new(chunk.piece.clone());
+        while !reader.is_empty() {
+            let index = reader.varint()?;
+            if live.get(number) != Some(&index) {
+                return Err(Malformed);
+            }
+            payloads.push((index, reader.bytes()?));
+            number += 1;
+        }
+        let next = total + number as u64;
+        if payloads.is_empty() || chunk.next != next || chunk.last != (number == live.len()) {
+            return Err(Malformed);
+        }
+        Ok(payloads)
+    }
+}

@@ -1,0 +1,17 @@
+//! The bytes of the journal's files.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `segment` | names and headers of segment files |
+//! | `record` | records and batch headers |
+//! | `footer` | the list of a sealed segment's records |
+//! | `checkpoint` | checkpoint files |
+//! | `encoding` | numbers and index sets |
+//! | `checksum` | CRC-32C |
+
+pub(crate) mod checkpoint;
+pub(crate) mod checksum;
+pub(crate) mod encoding;
+pub(crate) mod footer;
+pub(crate) mod record;
+pub(crate) mod segment;

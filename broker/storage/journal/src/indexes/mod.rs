@@ -1,0 +1,17 @@
+//! Compact collections of Raft indexes. A journal may have many millions of records.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `index_set` | a compact set |
+//! | `runs` | a set that is fast for runs of neighbours |
+//! | `blocks` | a map that is fast for runs of neighbours |
+//! | `entry_run` | consecutive entries, handled together |
+//! | `live_set` | the live records of a group, with their sizes |
+//! | `kept_bodies` | the bodies that remain after a compaction |
+
+pub(crate) mod blocks;
+pub(crate) mod entry_run;
+pub(crate) mod index_set;
+pub(crate) mod kept_bodies;
+pub(crate) mod live_set;
+pub(crate) mod runs;

@@ -1,0 +1,197 @@
+//! Reads payloads on any thread, while the writer continues.
+
+use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::format::record::{RECORD_HEADER_BYTES, RecordHeader};
+use crate::types::Location;
+use bytes::Bytes;
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::sync::{Arc, PoisonError, RwLock};
+
+/// Clones are cheap and see the same segments.
+pub trait EntryReader: Clone + Send + 'static {
+    fn read(&self, location: Location) -> Result<Bytes, ReadError>;
+
+    /// The same as [`EntryReader::read`], but returns `None` instead of waiting for the disk. For threads that must not
+    /// wait. Another thread can then read the payload.
+    fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
+        Some(self.read(location))
+    }
+
+    /// Reads each location, in this order. Faster than single reads if the locations follow each other, like the
+    /// entries of a log.
+    fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Result<Bytes, ReadError>> {
+        locations.iter().map(|location| self.read(*location))
+    }
+}
+
+/// `Gone` is a mistake of the caller. All other errors mean that the disk is damaged. The replica that needs the
+/// payload must then stop serving.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ReadError {
+    #[error("segment {} was removed, because nothing in it was live", .location.segment)]
+    Gone { location: Location },
+    #[error("the record in segment {} at {} has a wrong checksum", .location.segment, .location.offset)]
+    Damaged { location: Location },
+    #[error("reading segment {} at {} failed: {kind}", .location.segment, .location.offset)]
+    Io { location: Location, kind: io::ErrorKind },
+}
+
+/// Payloads are read together if at most this many bytes are between them. Copying a page is cheaper than another
+/// system call.
+const MOST_BYTES_BETWEEN: u64 = 4 << 10;
+/// A single system call reads at most this many bytes, unless one payload is longer.
+const MOST_BYTES_AT_ONCE: u64 = 256 << 10;
+
+pub(crate) struct ReadableSegment<F> {
+    pub file: F,
+    pub epoch: u64,
+}
+
+impl<F: StoredFile> ReadableSegment<F> {
+    /// Reads and verifies the payload of a record.
+    pub(crate) fn read(&self, location: Location) -> Result<Bytes, ReadError> {
+        let read = self.read_by(location, |offset, buffer| self.file.read_at(offset, buffer).map(Some));
+        read.unwrap_or(Err(ReadError::Damaged { location }))
+    }
+
+    /// The same as [`Self::read`], but returns `None` instead of waiting for the disk. Also returns `None` if the
+    /// record fails to verify, so that [`Self::read`] reads it again.
+    fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
+        self.read_by(location, |offset, buffer| self.file.read_cached(offset, buffer)).filter(Result::is_ok)
+    }
+
+    fn read_by(
+        &self,
+        location: Location,
+        read: impl FnOnce(u64, &mut [u8]) -> io::Result<Option<usize>>,
+    ) -> Option<Result<Bytes, ReadError>> {
+        let mut buffer = vec![0; RECORD_HEADER_BYTES + location.len as usize];
+        let count = match read(u64::from(location.offset), &mut buffer) {
+            Ok(count) => count?,
+            Err(error) => return Some(Err(ReadError::Io { location, kind: error.kind() })),
+        };
+        let verified = self.verify(location, &buffer[..count]);
+        Some(verified.map(|()| Bytes::from(buffer).slice(RECORD_HEADER_BYTES..)))
+    }
+
+    fn read_span(&self, span: &Span<'_>, payloads: &mut VecDeque<Result<Bytes, ReadError>>) {
+        if let [location] = span.locations {
+            payloads.push_back(self.read(*location));
+            return;
+        }
+        let mut buffer = vec![0; (span.end - span.start) as usize];
+        let Ok(count) = self.file.read_at(span.start, &mut buffer) else {
+            // Read each payload on its own, because one bad block must not affect the neighbouring records.
+            payloads.extend(span.locations.iter().map(|location| self.read(*location)));
+            return;
+        };
+        buffer.truncate(count);
+        payloads.extend(span.locations.iter().map(|location| {
+            let start = (u64::from(location.offset) - span.start) as usize;
+            let end = start + RECORD_HEADER_BYTES + location.len as usize;
+            let record = buffer.get(start..end.min(count)).unwrap_or_default();
+            self.verify(*location, record)?;
+            // Copied, so that the payload does not keep the whole buffer in memory.
+            Ok(Bytes::copy_from_slice(&record[RECORD_HEADER_BYTES..]))
+        }));
+    }
+
+    /// Whether `record` is what was written at this location.
+    fn verify(&self, location: Location, record: &[u8]) -> Result<(), ReadError> {
+        let verified = record.len() == RECORD_HEADER_BYTES + location.len as usize
+            && RecordHeader::decode(record, self.epoch, location.offset)
+                .is_some_and(|header| header.len == location.len && header.verify(&record[RECORD_HEADER_BYTES..]));
+        if verified { Ok(()) } else { Err(ReadError::Damaged { location }) }
+    }
+}
+
+/// Records of one segment that are read together.
+struct Span<'a> {
+    locations: &'a [Location],
+    start: u64,
+    end: u64,
+}
+
+impl<'a> Span<'a> {
+    /// Takes locations from the front as long as they are close to each other. Returns `None` if there are no
+    /// locations.
+    fn first_of(locations: &'a [Location]) -> Option<Self> {
+        let end_of =
+            |location: &Location| u64::from(location.offset) + RECORD_HEADER_BYTES as u64 + u64::from(location.len);
+        let first = locations.first()?;
+        let start = u64::from(first.offset);
+        let (mut end, mut count) = (end_of(first), 1);
+        for next in &locations[1..] {
+            let (begins, ends) = (u64::from(next.offset), end_of(next));
+            let is_close = begins >= end && begins - end <= MOST_BYTES_BETWEEN && ends - start <= MOST_BYTES_AT_ONCE;
+            if next.segment != first.segment || !is_close {
+                break;
+            }
+            end = ends;
+            count += 1;
+        }
+        Some(Self { locations: &locations[..count], start, end })
+    }
+}
+
+/// By number.
+pub(crate) type Segments<F> = BTreeMap<u32, Arc<ReadableSegment<F>>>;
+
+/// Reads the payloads that a [`crate::Journal`] wrote.
+pub struct JournalReader<F: FileSystem> {
+    segments: Arc<RwLock<Segments<F::File>>>,
+}
+
+impl<F: FileSystem> Clone for JournalReader<F> {
+    fn clone(&self) -> Self {
+        Self { segments: Arc::clone(&self.segments) }
+    }
+}
+
+impl<F: FileSystem> JournalReader<F> {
+    pub(crate) fn new(segments: Segments<F::File>) -> Self {
+        Self { segments: Arc::new(RwLock::new(segments)) }
+    }
+
+    pub(crate) fn insert(&self, number: u32, segment: Arc<ReadableSegment<F::File>>) {
+        self.segments.write().unwrap_or_else(PoisonError::into_inner).insert(number, segment);
+    }
+
+    pub(crate) fn remove(&self, number: u32) -> Option<Arc<ReadableSegment<F::File>>> {
+        self.segments.write().unwrap_or_else(PoisonError::into_inner).remove(&number)
+    }
+
+    pub(crate) fn segment(&self, number: u32) -> Option<Arc<ReadableSegment<F::File>>> {
+        self.segments.read().unwrap_or_else(PoisonError::into_inner).get(&number).cloned()
+    }
+}
+
+impl<F: FileSystem> EntryReader for JournalReader<F> {
+    fn read(&self, location: Location) -> Result<Bytes, ReadError> {
+        let segment = self.segment(location.segment).ok_or(ReadError::Gone { location })?;
+        segment.read(location)
+    }
+
+    fn read_now(&self, location: Location) -> Option<Result<Bytes, ReadError>> {
+        match self.segment(location.segment) {
+            Some(segment) => segment.read_now(location),
+            None => Some(Err(ReadError::Gone { location })),
+        }
+    }
+
+    fn read_all<'a>(&'a self, locations: &'a [Location]) -> impl Iterator<Item = Result<Bytes, ReadError>> {
+        let (mut left, mut read) = (locations, VecDeque::new());
+        std::iter::from_fn(move || {
+            if read.is_empty() {
+                let span = Span::first_of(left)?;
+                left = &left[span.locations.len()..];
+                match self.segment(span.locations[0].segment) {
+                    Some(segment) => segment.read_span(&span, &mut read),
+                    None => read.extend(span.locations.iter().map(|at| Err(ReadError::Gone { location: *at }))),
+                }
+            }
+            read.pop_front()
+        })
+    }
+}

@@ -1,0 +1,389 @@
+//! Replays records in log order, to find what each group has on disk.
+
+use crate::disk::filesystem::FileSystem;
+use crate::format::checkpoint;
+use crate::format::record::{HardStatePayload, Kind, ListedGroup, Mark, Record, Summary, corruption_of, indexes_of};
+use crate::indexes::blocks::Blocks;
+use crate::indexes::entry_run::EntryRun;
+use crate::indexes::runs::Runs;
+use crate::types::{Corruption, GroupKey, HardState, Location, RecoveredEntry, RecoveredGroup};
+use crate::upkeep::accounting::JOURNAL_KEY;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+
+#[derive(Debug, Default)]
+pub(crate) struct Replay {
+    groups: BTreeMap<GroupKey, ReplayGroup>,
+    /// Why records were lost that may have belonged to any group; `None` if there was no such loss. The last reason
+    /// replaces earlier ones.
+    lost: Option<String>,
+    /// Groups that were destroyed after records were lost. If such a key is used again, the new group is complete.
+    begun_since: BTreeSet<GroupKey>,
+}
+
+#[derive(Debug, Default)]
+struct ReplayGroup {
+    hard_state: Option<HardState>,
+    mark: Option<Mark>,
+    compacted: u64,
+    /// A slot without a location belongs to a damaged entry.
+    log: Blocks<LogSlot>,
+    bodies: Blocks<Option<Location>>,
+    corruption: Option<Corruption>,
+    /// First and last index of the uncommitted entries that lost records may have replaced.
+    doubtful: Option<(u64, u64)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LogSlot {
+    term: u64,
+    location: Option<Location>,
+}
+
+impl ReplayGroup {
+    fn entry(&mut self, index: u64, slot: LogSlot) {
+        if index > self.compacted {
+            self.replace_from(index);
+            self.log.insert(index, slot);
+        }
+    }
+
+    fn replace_from(&mut self, index: u64) {
+        self.log.truncate(index);
+        if let Some((first, last)) = self.doubtful {
+            self.doubtful = (first < index).then_some((first, last.min(index - 1)));
+        }
+    }
+
+    /// Called when lost records may have belonged to this group. The lost records may have replaced uncommitted
+    /// entries, so the uncommitted entries become doubtful.
+    fn doubt(&mut self) {
+        let commit = self.hard_state.map_or(0, |state| state.commit);
+        let known = commit.max(self.mark.as_ref().map_or(0, |mark| mark.index)).max(self.compacted);
+        let first = self.doubtful.map_or(known + 1, |(first, _)| first.min(known + 1));
+        self.doubtful = self.log.last().filter(|last| first <= *last).map(|last| (first, last));
+    }
+
+    /// Marks doubtful entries up to this index as lost. Called for a later record that relies on the log up to this
+    /// index.
+    fn give_up_doubtful(&mut self, up_to: u64) {
+        let Some((first, last)) = self.doubtful.filter(|(first, _)| *first <= up_to) else { return };
+        for index in first..=last.min(up_to) {
+            if let Some(slot) = self.log.get_mut(index) {
+                slot.location = None;
+            }
+        }
+        self.doubtful = (last > up_to).then(|| (up_to + 1, last));
+    }
+
+    fn entries(&mut self, run: &EntryRun) {
+        let slot = |location| LogSlot { term: run.term, location: Some(location) };
+        if run.first > self.compacted {
+            self.replace_from(run.first);
+            self.log.extend(run.iter().map(|(index, location)| (index, slot(location))));
+        } else {
+            run.iter().for_each(|(index, location)| self.entry(index, slot(location)));
+        }
+    }
+
+    fn compact(&mut self, up_to: u64, live: &Runs) {
+        self.give_up_doubtful(up_to);
+        self.bodies.keep_up_to(up_to, live);
+        for (first, last, slots) in self.log.take_up_to(up_to).pieces() {
+            if live.covers(first, last + 1) && self.bodies.last().is_none_or(|body| body < first) {
+                self.bodies.extend(slots.map(|(index, slot)| (index, slot.location)));
+                continue;
+            }
+            for (index, slot) in slots {
+                if live.contains(index) && !self.bodies.contains(index) {
+                    self.bodies.insert(index, slot.location);
+                }
+            }
+        }
+        // Listed bodies that are not here were lost. Usually there are none.
+        if self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to) {
+            for index in live.iter() {
+                if !self.bodies.contains(index) {
+                    self.bodies.insert(index, None);
+                }
+            }
+        }
+        self.compacted = self.compacted.max(up_to);
+    }
+
+    fn reset(&mut self, index: u64) {
+        self.give_up_doubtful(index);
+        self.doubtful = None;
+        for (entry, slot) in std::mem::take(&mut self.log).take_up_to(index).iter() {
+            if !self.bodies.contains(entry) {
+                self.bodies.insert(entry, slot.location);
+            }
+        }
+        self.compacted = index;
+        if let Some(corruption) = self.corruption.take()
+            && corruption.hard_state
+        {
+            self.corruption = Some(Corruption { hard_state: true, why: corruption.why, ..Corruption::default() });
+        }
+    }
+
+    /// Replays the corruption that an earlier start recorded, and adds it to the damage that this start has found.
+    ///
+    /// `Corruption::default()` records a repair instead. A repair ends corruption that consists only of missing entries
+    /// and bodies. [`ReplayGroup::missing`] finds out later whether any are still missing.
+    fn corrupt(&mut self, said: Corruption) {
+        if said == Corruption::default() {
+            self.corruption.take_if(|known| !known.hard_state && !known.checkpoint && !known.unknown);
+            return;
+        }
+        let known = self.suspect(&said.why);
+        known.hard_state |= said.hard_state;
+        known.checkpoint |= said.checkpoint;
+        known.unknown |= said.unknown;
+        known.missing = said.missing;
+    }
+
+    fn suspect(&mut self, why: &str) -> &mut Corruption {
+        let corruption = self.corruption.get_or_insert_default();
+        if !corruption.why.contains(why) {
+            if !corruption.why.is_empty() {
+                corruption.why.push_str("; ");
+            }
+            corruption.why.push_str(why);
+        }
+        corruption
+    }
+
+    /// Replaces the group's whole state, except for payloads. Damage to earlier records therefore no longer matters.
+    /// Corruption found by an earlier start is recorded again after the summary.
+    fn summary(&mut self, summary: &Summary) {
+        self.give_up_doubtful(u64::MAX);
+        self.hard_state = summary.hard_state;
+        self.mark.clone_from(&summary.mark);
+        self.log.truncate(summary.last.saturating_add(1));
+        self.bodies.keep_up_to(u64::MAX - 1, &summary.live_bodies);
+        self.compact(summary.compacted, &summary.live_bodies);
+        let here = self.log.last().unwrap_or(0).max(self.compacted);
+        for index in here + 1..=summary.last {
+            self.log.insert(index, LogSlot { term: 0, location: None });
+        }
+        self.corruption = None;
+    }
+
+    /// Indexes of the group that should be on this disk but are not.
+    fn missing(&self) -> Vec<RangeInclusive<u64>> {
+        let mut missing = Ranges::default();
+        for (index, body) in self.bodies.iter() {
+            if body.is_none() {
+                missing.add(index, index);
+            }
+        }
+        let mut expected = self.compacted + 1;
+        for (index, slot) in self.log.iter() {
+            if index > expected {
+                missing.add(expected, index - 1);
+            }
+            if slot.location.is_none() {
+                missing.add(index, index);
+            }
+            expected = index + 1;
+        }
+        missing.0
+    }
+
+    fn finish<F: FileSystem>(mut self, fs: &F, key: GroupKey) -> RecoveredGroup {
+        let missing = self.missing();
+        if !missing.is_empty() {
+            let corruption = self.suspect("entries or bodies in damaged blocks");
+            corruption.missing = missing;
+        }
+        let checkpoint = self.mark.as_ref().and_then(|mark| checkpoint::load(fs, key, mark));
+        let reaches = checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.index) >= self.compacted;
+        if (self.mark.is_some() && checkpoint.is_none()) || !reaches {
+            self.suspect("its checkpoint is missing or damaged").checkpoint = true;
+        }
+        if let (Some(state), Some(checkpoint)) = (&mut self.hard_state, &checkpoint) {
+            state.commit = state.commit.max(checkpoint.index);
+        }
+        // Allocated with its final size, because growing the list to ten million entries would take a second.
+        let mut entries = Vec::with_capacity(self.log.len() as usize);
+        entries.extend(
+            self.log
+                .iter()
+                .filter_map(|(index, slot)| Some(RecoveredEntry { index, term: slot.term, location: slot.location? })),
+        );
+        let mut bodies = Vec::with_capacity(self.bodies.len() as usize);
+        bodies.extend(self.bodies.iter().filter_map(|(index, body)| Some((index, body?))));
+        RecoveredGroup {
+            key,
+            hard_state: self.hard_state,
+            checkpoint,
+            compacted: self.compacted,
+            entries,
+            bodies,
+            corruption: self.corruption,
+        }
+    }
+}
+
+/// Whether a damaged batch has only one record for each index. If an index has two, the intact one may be outdated,
+/// because the damaged one has replaced it.
+fn is_each_written_once(listed: &ListedGroup, verified: &[&(Record, Location)]) -> bool {
+    let Some((first, last)) = listed.entries else { return true };
+    let of_kind = |kind: Kind| verified.iter().map(|(record, _)| record).filter(move |record| record.kind == kind);
+    let indexes: Vec<u64> = of_kind(Kind::Entry).map(|record| record.index).collect();
+    let is_state_lost = listed.hard_state.is_some() && of_kind(Kind::HardState).next().is_none();
+    let lost = u64::from(listed.records).saturating_sub(verified.len() as u64 + u64::from(is_state_lost));
+    let ascend = indexes.is_sorted_by(|one, next| one < next) && indexes.iter().all(|at| (first..=last).contains(at));
+    ascend && indexes.len() as u64 + lost == last - first + 1
+}
+
+/// Ascending ranges. Adjacent ranges are joined.
+#[derive(Default)]
+struct Ranges(Vec<RangeInclusive<u64>>);
+
+impl Ranges {
+    fn add(&mut self, first: u64, last: u64) {
+        match self.0.last_mut() {
+            Some(range) if *range.end() + 1 == first => *range = *range.start()..=last,
+            _ => self.0.push(first..=last),
+        }
+    }
+}
+
+impl Replay {
+    fn group(&mut self, key: GroupKey) -> &mut ReplayGroup {
+        let lost = self.lost.as_ref().filter(|_| !self.begun_since.contains(&key));
+        self.groups.entry(key).or_insert_with(|| {
+            let mut group = ReplayGroup::default();
+            if let Some(why) = lost {
+                group.suspect(why).unknown = true;
+            }
+            group
+        })
+    }
+
+    pub(crate) fn entries(&mut self, run: &EntryRun) {
+        self.group(run.key).entries(run);
+    }
+
+    pub(crate) fn apply(&mut self, record: &Record, location: Location) {
+        if record.key == JOURNAL_KEY {
+            return;
+        }
+        if record.kind == Kind::Destroy {
+            self.groups.remove(&record.key);
+            if self.lost.is_some() {
+                self.begun_since.insert(record.key);
+            }
+            return;
+        }
+        let group = self.group(record.key);
+        match record.kind {
+            Kind::Entry => group.entry(record.index, LogSlot { term: record.term, location: Some(location) }),
+            Kind::Body => {
+                group.bodies.insert(record.index, Some(location));
+            }
+            Kind::HardState => group.hard_state = HardStatePayload::decode(record).map(|payload| payload.0),
+            Kind::Mark => group.mark = Mark::decode(record),
+            Kind::Compact => group.compact(record.index, &indexes_of(record).unwrap_or_default()),
+            Kind::Dead => {
+                for index in indexes_of(record).unwrap_or_default().iter() {
+                    group.bodies.remove(index);
+                }
+            }
+            Kind::Reset => group.reset(record.index),
+            Kind::Summary => {
+                if let Some(summary) = Summary::decode(record) {
+                    group.summary(&summary);
+                }
+            }
+            Kind::Corrupt => {
+                if let Some(said) = corruption_of(record) {
+                    group.corrupt(said);
+                }
+            }
+            Kind::Destroy | Kind::Removed => {}
+        }
+    }
+
+    /// Replays an entry or a body whose payload is damaged.
+    pub(crate) fn unreadable(&mut self, record: &Record) {
+        let group = self.group(record.key);
+        if record.kind == Kind::Entry {
+            group.entry(record.index, LogSlot { term: record.term, location: None });
+        } else {
+            group.bodies.insert(record.index, None);
+        }
+    }
+
+    /// Called for the damaged records of one group in a batch. `listed` comes from the batch header.
+    pub(crate) fn damaged(&mut self, listed: &ListedGroup, why: &str) {
+        if listed.key == JOURNAL_KEY {
+            return;
+        }
+        let group = self.group(listed.key);
+        let named = listed.entries.map_or(0, |(first, last)| last + 1 - first) + u64::from(listed.hard_state.is_some());
+        if listed.control || u64::from(listed.records) > named {
+            // One of the damaged records may be a body. The log may have another, uncommitted entry at the same index,
+            // which must not be taken for the body.
+            group.doubt();
+        }
+        if let Some((first, last)) = listed.entries {
+            for index in first..=last {
+                group.entry(index, LogSlot { term: 0, location: None });
+            }
+        }
+        if listed.hard_state.is_some() {
+            group.hard_state = listed.hard_state;
+        }
+        if listed.control {
+            group.suspect(why).unknown = true;
+        }
+    }
+
+    /// Replays the valid entries and bodies of a group after [`Replay::damaged`]. Only the damaged ones then count as
+    /// missing.
+    pub(crate) fn take_rest(&mut self, listed: &ListedGroup, rest: &[(Record, Location)]) {
+        let own: Vec<&(Record, Location)> = rest.iter().filter(|(record, _)| record.key == listed.key).collect();
+        if listed.key == JOURNAL_KEY || listed.control || !is_each_written_once(listed, &own) {
+            return;
+        }
+        let group = self.group(listed.key);
+        for (record, location) in own {
+            let (index, location) = (record.index, Some(*location));
+            match record.kind {
+                Kind::Body => group.bodies.insert(index, location),
+                Kind::Entry if index > group.compacted => {
+                    if let Some(slot) = group.log.get_mut(index) {
+                        *slot = LogSlot { term: record.term, location };
+                    }
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Called when whole batches are lost, so that their groups are unknown.
+    pub(crate) fn lost(&mut self, why: &str) {
+        for group in self.groups.values_mut() {
+            group.doubt();
+            group.suspect(why).unknown = true;
+        }
+        self.lost = Some(why.to_owned());
+        self.begun_since.clear();
+    }
+
+    /// Whether records were lost that may have belonged to any group.
+    pub(crate) fn is_forgetful(&self) -> bool {
+        self.lost.is_some()
+    }
+
+    pub(crate) fn marks(&self) -> BTreeMap<GroupKey, Mark> {
+        self.groups.iter().filter_map(|(key, group)| Some((*key, group.mark.clone()?))).collect()
+    }
+
+    pub(crate) fn finish<F: FileSystem>(self, fs: &F) -> Vec<RecoveredGroup> {
+        self.groups.into_iter().map(|(key, group)| group.finish(fs, key)).collect()
+    }
+}

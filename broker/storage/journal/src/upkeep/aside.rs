@@ -1,0 +1,233 @@
+//! Work that commits do not wait for: storing checkpoints, reading them back, and removing files.
+//!
+//! Creating and syncing a checkpoint file takes as long as hundreds of commits, so a chore ([`crate::upkeep::chore`]) does it
+//! in the background. Afterwards the journal writes a `Mark` record, which makes the checkpoint valid. The mark goes
+//! into the next batch, or into one of its own if none comes.
+//!
+//! If the group writes another checkpoint, is reset or is destroyed in the meantime, the unfinished checkpoint is
+//! dropped. It would restore an older state.
+
+use crate::disk::filesystem::FileSystem;
+use crate::format::checkpoint::{checkpoint_name, mark_for};
+use crate::format::record::{Mark, Record};
+use crate::format::segment::segment_name;
+use crate::types::{Batch, Checkpoint, CheckpointStored, GroupKey, JournalError, Op};
+use crate::upkeep::chore::Task;
+use crate::upkeep::unnamed::Unnamed;
+use crate::writing::writer::{Journal, added_bytes};
+use std::collections::{BTreeSet, VecDeque};
+
+/// A checkpoint that is not valid yet.
+pub(crate) struct Pending {
+    key: GroupKey,
+    /// Chosen by the caller.
+    id: u64,
+    term: u64,
+    mark: Mark,
+}
+
+/// Unfinished checkpoints, and files to remove.
+#[derive(Default)]
+pub(crate) struct Aside {
+    /// Checkpoints to store, oldest first.
+    waiting: VecDeque<(Pending, String, Checkpoint)>,
+    /// The checkpoint that a chore is storing.
+    storing: Option<(Pending, String)>,
+    /// Stored checkpoints whose marks are written with the next batch.
+    stored: Vec<Pending>,
+    /// True if `stored` was not empty at the last call of `upkeep`, and no batch has been written since then.
+    seen_by_upkeep: bool,
+    /// Checkpoints whose marks are in the batch that is being written.
+    leaving: Vec<Pending>,
+    /// Groups whose checkpoint is to be read back.
+    read_back: VecDeque<GroupKey>,
+    gone: Vec<String>,
+    /// Segments that the disk cannot read completely. Their unreadable parts may have had live records.
+    unread: BTreeSet<u32>,
+    /// Unreadable segments without a readable live record. They are renamed, not removed.
+    doubtful: Vec<String>,
+    /// Checkpoint files that damaged groups may need, although no record names them.
+    unnamed: Unnamed,
+}
+
+impl Aside {
+    fn cancel(&mut self, key: GroupKey) {
+        self.waiting.retain(|(pending, ..)| pending.key != key);
+        self.stored.retain(|pending| {
+            let stays = pending.key != key;
+            if !stays {
+                self.gone.extend(checkpoint_name(key, &pending.mark));
+            }
+            stays
+        });
+        // A chore is still writing this checkpoint's file. The file is removed when the chore is done.
+        self.storing.take_if(|(pending, _)| pending.key == key);
+    }
+
+    fn is_under_way(&self, key: GroupKey) -> bool {
+        let waiting = self.waiting.iter().map(|(pending, ..)| pending);
+        let storing = self.storing.iter().map(|(pending, _)| pending);
+        waiting.chain(storing).chain(&self.stored).chain(&self.leaving).any(|pending| pending.key == key)
+    }
+
+    pub(crate) fn keep(&mut self, unnamed: Unnamed, unread: BTreeSet<u32>) {
+        (self.unnamed, self.unread) = (unnamed, unread);
+    }
+
+    /// Lets the next chore remove the file of a segment that has no readable live records. If a part of the segment is
+    /// unreadable and the disk has room for it (`is_room`), the chore renames the file instead.
+    pub(crate) fn let_segment_go(&mut self, number: u32, is_room: bool) {
+        let is_doubtful = self.unread.remove(&number) && is_room;
+        let files = if is_doubtful { &mut self.doubtful } else { &mut self.gone };
+        files.push(segment_name(number));
+    }
+
+    /// Checkpoint files kept for the group although no record names them.
+    pub(crate) fn unnamed(&self, key: &GroupKey) -> &[String] {
+        self.unnamed.get(key).map_or(&[], Vec::as_slice)
+    }
+
+    pub(crate) fn let_go(&mut self, name: String) {
+        self.gone.push(name);
+    }
+
+    pub(crate) fn has_stored(&self) -> bool {
+        !self.stored.is_empty()
+    }
+
+    /// Bytes that the marks add to the next batch.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        let records: Vec<Record> =
+            self.stored.iter().map(|pending| pending.mark.record(pending.key, pending.term)).collect();
+        added_bytes(&records)
+    }
+
+    pub(crate) fn has_work(&self) -> bool {
+        let are_all_gone = self.gone.is_empty() && self.doubtful.is_empty();
+        let is_idle = self.waiting.is_empty() && self.stored.is_empty() && are_all_gone;
+        !is_idle || !self.read_back.is_empty()
+    }
+
+    /// Whether stored checkpoints have waited for a batch since the previous call of this method.
+    pub(crate) fn waited_long_enough(&mut self) -> bool {
+        let has_stored = self.has_stored();
+        std::mem::replace(&mut self.seen_by_upkeep, has_stored) && has_stored
+    }
+}
+
+impl<F: FileSystem> Journal<F> {
+    /// Handles the operations on checkpoints in the batches that are about to be written.
+    pub(crate) fn note_aside(&mut self, batches: &[Batch]) {
+        let mut number = 0;
+        for op in batches.iter().flat_map(|batch| &batch.ops) {
+            match op {
+                Op::Checkpoint { key, .. } | Op::Reset { key, .. } | Op::Destroy { key } => {
+                    self.keeper.aside.cancel(*key);
+                    if matches!(op, Op::Destroy { .. }) {
+                        // `Journal::plan` has noted the files. They are removed once the destruction is durable.
+                        self.keeper.aside.unnamed.remove(key);
+                    }
+                }
+                Op::CheckpointAside { key, id, index, term, conf, machine } => {
+                    self.keeper.aside.cancel(*key);
+                    let checkpoint =
+                        Checkpoint { index: *index, term: *term, conf: conf.clone(), machine: machine.clone() };
+                    // Sequence numbers are part of the names of checkpoint files. Each call of `write_many` has 65,536
+                    // of them. Checkpoints of [`Op::Checkpoint`] use the lower half.
+                    let sequence = (self.next_sequence() << 16) + 0x8000 + number;
+                    number += 1;
+                    let mark = mark_for(*key, &checkpoint, sequence, self.small_checkpoint_bytes());
+                    let name = checkpoint_name(*key, &mark);
+                    let pending = Pending { key: *key, id: *id, term: *term, mark };
+                    let aside = &mut self.keeper.aside;
+                    match name {
+                        Some(name) => aside.waiting.push_back((pending, name, checkpoint)),
+                        None => aside.stored.push(pending),
+                    }
+                }
+                Op::ReadBack { key } => self.keeper.aside.read_back.push_back(*key),
+                _ => {}
+            }
+        }
+    }
+
+    pub(crate) fn aside_task(&mut self) -> Option<Task<F>> {
+        let aside = &mut self.keeper.aside;
+        if !aside.gone.is_empty() {
+            return Some(Task::Remove { names: std::mem::take(&mut aside.gone) });
+        }
+        if !aside.doubtful.is_empty() {
+            return Some(Task::SetAside { names: std::mem::take(&mut aside.doubtful) });
+        }
+        // A read waits while the group has an unfinished checkpoint.
+        if let Some(at) = aside.read_back.iter().position(|key| !aside.is_under_way(*key))
+            && let Some(key) = aside.read_back.remove(at)
+        {
+            return Some(Task::ReadBack { key, mark: self.accounting().mark(key).cloned() });
+        }
+        let (pending, name, checkpoint) = aside.waiting.pop_front()?;
+        let key = pending.key;
+        aside.storing = Some((pending, name.clone()));
+        Some(Task::Store { name, key, checkpoint })
+    }
+
+    /// Called when a chore has stored a checkpoint, or found the disk full. On a full disk, the previous checkpoint
+    /// stays valid.
+    pub(crate) fn aside_stored(&mut self, name: String, stored: Result<(), JournalError>) -> Result<(), JournalError> {
+        let aside = &mut self.keeper.aside;
+        let Some((pending, _)) = aside.storing.take_if(|(_, storing)| *storing == name) else {
+            aside.gone.extend([format!("{name}.tmp"), name]);
+            return match stored {
+                Err(JournalError::NoSpace { .. }) | Ok(()) => Ok(()),
+                Err(error) => Err(error),
+            };
+        };
+        match stored {
+            Ok(()) => aside.stored.push(pending),
+            Err(JournalError::NoSpace { .. }) => {
+                aside.gone.extend([format!("{name}.tmp"), name]);
+                let Pending { key, id, .. } = pending;
+                self.keeper.news.checkpoints.push(CheckpointStored { key, id, stored: false });
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Called when a checkpoint was read back. If a newer checkpoint has become valid meanwhile, the newer one is read
+    /// instead.
+    pub(crate) fn was_read_back(&mut self, key: GroupKey, mark: Option<Mark>, checkpoint: Option<Checkpoint>) {
+        if self.accounting().mark(key) == mark.as_ref() {
+            self.keeper.news.read_back.push((key, checkpoint));
+        } else {
+            self.keeper.aside.read_back.push_back(key);
+        }
+    }
+
+    pub(crate) fn add_marks(&mut self, records: &mut Vec<Record>) {
+        let active = self.active_number();
+        for pending in std::mem::take(&mut self.keeper.aside.stored) {
+            let before = self.accounting().mark(pending.key);
+            let superseded = before.and_then(|mark| checkpoint_name(pending.key, mark));
+            let record = pending.mark.record(pending.key, pending.term);
+            self.accounting_mut().apply(&record, active, record.payload.len() as u32);
+            records.push(record);
+            self.keeper.aside.leaving.push(pending);
+            // No chore runs before this batch is durable, so the file is not removed too early.
+            self.keeper.aside.gone.extend(superseded);
+        }
+    }
+
+    /// Called when the batch with the marks is durable.
+    pub(crate) fn marks_written(&mut self) {
+        for Pending { key, id, .. } in std::mem::take(&mut self.keeper.aside.leaving) {
+            self.keeper.news.checkpoints.push(CheckpointStored { key, id, stored: true });
+        }
+    }
+
+    /// Removes the files in `gone` immediately, without waiting for a chore, to free space.
+    pub(crate) fn remove_gone(&mut self) {
+        let gone = std::mem::take(&mut self.keeper.aside.gone);
+        gone.iter().for_each(|name| self.remove(name));
+    }
+}

@@ -1,0 +1,184 @@
+//! Background work of the journal, which commits do not wait for. [`crate::Journal::next_chore`] returns one chore at a
+//! time. Any thread may run it. [`crate::Journal::chore_done`] takes the outcome.
+
+use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::disk::space::make_reserve;
+use crate::format::checkpoint;
+use crate::format::footer::Footer;
+use crate::format::record::Mark;
+use crate::format::segment::{SealedSegment, segment_name};
+use crate::reading::reader::{ReadError, ReadableSegment};
+use crate::recovery::set_aside;
+use crate::types::{Checkpoint, Finding, GroupKey, JournalError};
+use crate::upkeep::relocation::LiveBody;
+use crate::upkeep::reuse::{Reclaimed, reclaim};
+use crate::upkeep::scrub::{ScrubPlace, Scrubbed, scrub};
+use crate::upkeep::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
+use crate::upkeep::spare::{Piece, Spare};
+use bytes::Bytes;
+use std::io;
+use std::sync::Arc;
+
+/// One piece of background work. It must be run: if it is dropped, the journal never returns another chore. This costs
+/// speed and disk space, but no data.
+pub struct Chore<F: FileSystem> {
+    pub(crate) fs: F,
+    pub(crate) task: Task<F>,
+}
+
+pub struct Done<F: FileSystem>(pub(crate) Outcome<F>);
+
+type Segment<F> = Arc<ReadableSegment<<F as FileSystem>::File>>;
+
+pub(crate) struct Sealing<F: FileSystem> {
+    pub number: u32,
+    pub end: u32,
+    pub footer: Vec<u8>,
+    pub segment: Segment<F>,
+}
+
+pub(crate) enum Task<F: FileSystem> {
+    /// Create the file of the next segment.
+    Spare { number: u32, size_bytes: u64 },
+    /// Write the next zero bytes into the file of the next segment.
+    Prepare(Piece),
+    /// Keep the file of a dead segment for a later one.
+    Reclaim { number: u32, segment: Segment<F>, size_bytes: u64 },
+    /// Write the footer of a full segment, and cut off the space reserved behind it.
+    Seal(Sealing<F>),
+    /// Create the file [`crate::disk::space::RESERVE`] again, which was removed when the disk was full.
+    Reserve { size_bytes: u64 },
+    /// Store a checkpoint file.
+    Store { name: String, key: GroupKey, checkpoint: Checkpoint },
+    /// Read the group's checkpoint, if it has one.
+    ReadBack { key: GroupKey, mark: Option<Mark> },
+    /// Remove files that are no longer needed.
+    Remove { names: Vec<String> },
+    /// Rename segments that could not be read completely.
+    SetAside { names: Vec<String> },
+    /// Read the footer of the segment that is being emptied.
+    Open { segment: Segment<F>, sealed: SealedSegment },
+    /// Read the bodies that are to be moved.
+    Read { segment: Segment<F>, bodies: Vec<LiveBody> },
+    /// Read the next part of a segment, and check it.
+    Scrub { segment: Segment<F>, place: ScrubPlace },
+    /// Read the next part of a checkpoint file, and check it.
+    ScrubCheckpoint(CheckpointPlace),
+}
+
+pub(crate) enum Outcome<F: FileSystem> {
+    Spare {
+        number: u32,
+        spare: Result<Spare<F>, JournalError>,
+    },
+    Prepared {
+        number: u32,
+        written: Result<(), JournalError>,
+    },
+    Reclaimed(Result<Reclaimed, JournalError>),
+    /// `footer_bytes` is 0 if there was no space for the footer.
+    Sealed {
+        sealing: Sealing<F>,
+        footer_bytes: Result<u32, JournalError>,
+    },
+    Reserve(Result<(), JournalError>),
+    Stored {
+        name: String,
+        stored: Result<(), JournalError>,
+    },
+    ReadBack {
+        key: GroupKey,
+        mark: Option<Mark>,
+        checkpoint: Option<Checkpoint>,
+    },
+    /// Files that could not be removed.
+    Removed(Vec<Finding>),
+    /// All renamed files.
+    SetAside(Vec<Finding>),
+    Opened(Option<Footer>),
+    Read(Vec<(LiveBody, Result<Bytes, ReadError>)>),
+    Scrubbed {
+        number: u32,
+        found: Scrubbed,
+    },
+    CheckpointScrubbed(CheckpointScrubbed),
+}
+
+impl<F: FileSystem> Outcome<F> {
+    /// Whether a footer or a checkpoint found the disk full. With a quota, the free space does not show that.
+    pub(crate) fn lacked_space(&self) -> bool {
+        matches!(
+            self,
+            Self::Sealed { footer_bytes: Ok(0), .. } | Self::Stored { stored: Err(JournalError::NoSpace { .. }), .. }
+        )
+    }
+}
+
+impl<F: FileSystem> Chore<F> {
+    /// Runs the chore. This may take as long as writing a whole segment.
+    pub fn run(self) -> Done<F> {
+        let fs = self.fs;
+        Done(match self.task {
+            Task::Spare { number, size_bytes } => {
+                Outcome::Spare { number, spare: Spare::make(&fs, number, size_bytes) }
+            }
+            Task::Prepare(piece) => Outcome::Prepared { number: piece.number, written: piece.write(&fs) },
+            Task::Reclaim { number, segment, size_bytes } => {
+                Outcome::Reclaimed(reclaim(&fs, number, segment, size_bytes))
+            }
+            Task::Seal(sealing) => {
+                let Sealing { number, end, footer, segment } = &sealing;
+                let footer_bytes = seal(&segment.file, &segment_name(*number), *end, footer);
+                Outcome::Sealed { sealing, footer_bytes }
+            }
+            Task::Reserve { size_bytes } => Outcome::Reserve(make_reserve(&fs, size_bytes)),
+            Task::Store { name, key, checkpoint } => {
+                let stored = checkpoint::store(&fs, &name, key, &checkpoint).and_then(|()| sync_dir(&fs));
+                Outcome::Stored { name, stored }
+            }
+            Task::ReadBack { key, mark } => {
+                let checkpoint = mark.as_ref().and_then(|mark| checkpoint::load(&fs, key, mark));
+                Outcome::ReadBack { key, mark, checkpoint }
+            }
+            Task::Remove { names } => Outcome::Removed(names.iter().filter_map(|name| remove(&fs, name)).collect()),
+            Task::SetAside { names } => Outcome::SetAside(names.iter().map(|name| set_aside(&fs, name)).collect()),
+            Task::Open { segment, sealed } => {
+                let footer = Footer::load(&segment.file, sealed.end);
+                Outcome::Opened(footer.filter(|footer| footer.belongs_to(&sealed)))
+            }
+            Task::Read { segment, bodies } => {
+                Outcome::Read(bodies.into_iter().map(|body| (body, segment.read(body.location))).collect())
+            }
+            Task::Scrub { segment, place } => {
+                Outcome::Scrubbed { number: place.sealed.number, found: scrub(&segment, place) }
+            }
+            Task::ScrubCheckpoint(place) => Outcome::CheckpointScrubbed(scrub_checkpoint(&fs, place)),
+        })
+    }
+}
+
+pub(crate) fn sync_dir<F: FileSystem>(fs: &F) -> Result<(), JournalError> {
+    fs.sync_dir().map_err(|error| JournalError::io("sync", "the data directory", error))
+}
+
+/// Removes a file that is no longer needed, if it exists. Reports a file that cannot be removed, for example because
+/// its inode is damaged. The next start tries again.
+pub(crate) fn remove<F: FileSystem>(fs: &F, name: &str) -> Option<Finding> {
+    let error = fs.remove(name).err().filter(|error| error.kind() != io::ErrorKind::NotFound)?;
+    let what = format!("it is no longer needed, and cannot be removed: {error}; the next start tries again");
+    Some(Finding { file: name.to_owned(), what })
+}
+
+/// Writes the footer, and cuts off the reserved space behind it. Returns the size of the footer, or 0 if the disk has
+/// no space for it.
+fn seal(file: &impl StoredFile, name: &str, end: u32, footer: &[u8]) -> Result<u32, JournalError> {
+    let end = u64::from(end);
+    let written = file.write_at(end, footer).map_err(|error| JournalError::io("write the footer", name, error));
+    let footer_bytes = match written {
+        Err(JournalError::NoSpace { .. }) => 0,
+        result => result.map(|()| footer.len() as u32)?,
+    };
+    file.set_len(end + u64::from(footer_bytes)).map_err(|error| JournalError::io("cut", name, error))?;
+    file.sync_data().map_err(|error| JournalError::io("sync", name, error))?;
+    Ok(footer_bytes)
+}

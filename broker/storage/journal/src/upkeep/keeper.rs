@@ -1,0 +1,320 @@
+//! Background work of the journal, done between writes: choosing the next chore, and taking its outcome.
+
+use crate::disk::filesystem::FileSystem;
+use crate::disk::space::SpaceWatch;
+use crate::format::segment::segment_name;
+use crate::types::{GroupKey, JournalError, Upkeep};
+use crate::upkeep::aside::Aside;
+use crate::upkeep::chore::{Chore, Done, Outcome, Sealing, Task};
+use crate::upkeep::gathering::Gathering;
+use crate::upkeep::relocation::Relocation;
+use crate::upkeep::reuse::Reuse;
+use crate::upkeep::scrub::Scrub;
+use crate::upkeep::spare::{self, Spare};
+use crate::writing::batch_buffer::SMALL_BATCH_BYTES;
+use crate::writing::idle_proof::IdleProof;
+use crate::writing::open_segment::NewFile;
+use crate::writing::writer::{Journal, Unsealed};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// A segment is mostly dead if its live part is below this many thousandths.
+pub(crate) const MOSTLY_DEAD: u64 = 500;
+
+/// On a nearly full disk, [`Upkeep::pinning`] is reported again after this many calls of [`Journal::grant`]. The calls
+/// are 0.1 s apart, or 1 s without background work.
+///
+/// After the second report, groups drop log entries even if a slow follower still lacks them. The pause gives the
+/// follower some seconds to fetch them.
+const GRANTS_BETWEEN_CALLS: u32 = 30;
+
+pub(crate) struct Keeper<F: FileSystem> {
+    /// A chore is running.
+    busy: bool,
+    /// The next segment, created ahead of time.
+    spare: Option<Spare<F>>,
+    /// See [`Journal::make_no_spares`].
+    wants_spares: bool,
+    /// There was no space for a spare segment. The journal tries again when there is space.
+    spare_refused: bool,
+    /// There was no space for a new segment that only the journal's own records needed. The journal tries again when
+    /// there is space.
+    pub(crate) own_refused: bool,
+    /// Above the numbers of all existing segments.
+    next_number: u32,
+    /// Full segments without a footer.
+    pub(crate) unsealed: VecDeque<Unsealed<F>>,
+    /// Segments for whose footer there was no space. They are neither scrubbed nor emptied.
+    refused: Vec<Sealing<F>>,
+    /// Refused footers that are tried again because there is space now.
+    retried: Vec<Sealing<F>>,
+    /// The sizes of existing footers, by segment.
+    pub(crate) footers: BTreeMap<u32, u32>,
+    pub(crate) space: SpaceWatch,
+    pub(crate) aside: Aside,
+    pub(crate) relocation: Relocation,
+    pub(crate) gathering: Gathering,
+    pub(crate) reuse: Reuse<F>,
+    pub(crate) scrub: Scrub,
+    pub(crate) idle_proof: IdleProof,
+    pub(crate) news: Upkeep,
+    /// Number of the open segment when `pinning` was last reported.
+    pins_told_in: u32,
+    /// The groups that were reported since that segment began.
+    pins_told: BTreeSet<GroupKey>,
+    /// The calls of [`Journal::grant`] to wait before `pinning` is reported again on a nearly full disk.
+    pins_rest: u32,
+}
+
+impl<F: FileSystem> Keeper<F> {
+    pub(crate) fn new(
+        space: SpaceWatch,
+        next_number: u32,
+        footers: BTreeMap<u32, u32>,
+        unsealed: Vec<Unsealed<F>>,
+    ) -> Self {
+        Self {
+            busy: false,
+            spare: None,
+            wants_spares: true,
+            spare_refused: false,
+            own_refused: false,
+            next_number,
+            unsealed: unsealed.into(),
+            refused: Vec::new(),
+            retried: Vec::new(),
+            footers,
+            space,
+            aside: Aside::default(),
+            relocation: Relocation::default(),
+            gathering: Gathering::default(),
+            reuse: Reuse::new(),
+            scrub: Scrub::default(),
+            idle_proof: IdleProof::default(),
+            news: Upkeep::default(),
+            pins_told_in: 0,
+            pins_told: BTreeSet::new(),
+            pins_rest: 0,
+        }
+    }
+
+    pub(crate) fn take_spare(&mut self) -> Option<NewFile<F>> {
+        self.spare.take().map(Spare::take).map(|(number, file)| NewFile { number, file, spare_name: None })
+    }
+
+    /// Whether a file for the next segment is ready.
+    pub(crate) fn has_spare(&self) -> bool {
+        self.spare.is_some() || !self.space.spare_files.is_empty()
+    }
+
+    pub(crate) fn new_number(&mut self) -> u32 {
+        self.next_number += 1;
+        self.next_number - 1
+    }
+
+    pub(crate) fn removed(&mut self, number: u32) {
+        self.footers.remove(&number);
+        self.unsealed.retain(|unsealed| unsealed.sealed.number != number);
+        self.refused.retain(|sealing| sealing.number != number);
+        self.retried.retain(|sealing| sealing.number != number);
+        self.relocation.removed(number);
+    }
+}
+
+impl<F: FileSystem> Journal<F> {
+    /// Returns the next piece of background work, unless a chore is running. Any thread may run it, preferably not the
+    /// one that writes. Pass the outcome to [`Journal::chore_done`].
+    pub fn next_chore(&mut self) -> Option<Chore<F>> {
+        if self.is_poisoned() || self.keeper.busy {
+            return None;
+        }
+        let task = self.next_task()?;
+        self.keeper.busy = true;
+        Some(Chore { fs: self.file_system().clone(), task })
+    }
+
+    /// For a caller that writes few and large batches. Filling the next segment with zeros would only double its writes.
+    pub fn make_no_spares(&mut self) {
+        self.keeper.wants_spares = false;
+    }
+
+    fn next_task(&mut self) -> Option<Task<F>> {
+        if let Some(task) = self.reclaim_task().or_else(|| self.spare_task()) {
+            return Some(task);
+        }
+        let keeper = &mut self.keeper;
+        if let Some(Unsealed { sealed, segment, footer }) = keeper.unsealed.pop_front() {
+            let footer = footer.finish(&sealed);
+            return Some(Task::Seal(Sealing { number: sealed.number, end: sealed.end, footer, segment }));
+        }
+        // Removals and checkpoints free space, so they come before footers that were refused for lack of space.
+        if let Some(task) = self.aside_task() {
+            return Some(task);
+        }
+        let keeper = &mut self.keeper;
+        if let Some(sealing) = keeper.retried.pop() {
+            return Some(Task::Seal(sealing));
+        }
+        if keeper.space.wants_reserve() {
+            return Some(Task::Reserve { size_bytes: keeper.space.reserve_bytes() });
+        }
+        self.relocation_task().or_else(|| self.scrub_task())
+    }
+
+    fn spare_task(&mut self) -> Option<Task<F>> {
+        let (filled, size_bytes) = (self.active_bytes(), self.segment_bytes());
+        let are_batches_small = filled <= self.active_batches() * SMALL_BATCH_BYTES;
+        let keeper = &mut self.keeper;
+        if keeper.wants_spares && !keeper.has_spare() && !keeper.spare_refused && filled >= spare::made_at(size_bytes) {
+            return Some(Task::Spare { number: keeper.new_number(), size_bytes });
+        }
+        keeper.spare.as_ref()?.next_piece(filled, size_bytes).filter(|_| are_batches_small).map(Task::Prepare)
+    }
+
+    /// Whether [`Journal::next_chore`], [`Journal::upkeep`] and [`Journal::grant`] should be called soon even if
+    /// nothing is written.
+    pub fn has_work(&self) -> bool {
+        let keeper = &self.keeper;
+        let moves = keeper.relocation.is_picking() || keeper.relocation.has_bodies() || self.is_wasteful();
+        let footers = !keeper.unsealed.is_empty() || !keeper.retried.is_empty();
+        let moves = moves || keeper.gathering.is_under_way();
+        moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work() || keeper.reuse.has_work()
+    }
+
+    /// Takes the outcome of a chore. Errors are final, like those of [`Journal::write_many`].
+    pub fn chore_done(&mut self, done: Done<F>) -> Result<(), JournalError> {
+        self.keeper.busy = false;
+        if done.0.lacked_space() {
+            self.give_up_spare_files();
+        }
+        let outcome = self.take_outcome(done.0);
+        if outcome.is_err() {
+            self.poison();
+        }
+        outcome
+    }
+
+    fn take_outcome(&mut self, outcome: Outcome<F>) -> Result<(), JournalError> {
+        match outcome {
+            Outcome::Spare { number, spare: Ok(spare) } if number > self.active_number() => {
+                self.keeper.spare = Some(spare);
+            }
+            // Remove a spare segment that was ready too late: the open segment was full, and another file is in use.
+            Outcome::Spare { number, spare: Ok(_) } => self.remove(&segment_name(number)),
+            Outcome::Spare { number, spare: Err(JournalError::NoSpace { .. }) } => {
+                self.keeper.spare_refused = true;
+                self.remove(&segment_name(number));
+            }
+            Outcome::Spare { spare: Err(error), .. } => return Err(error),
+            Outcome::Prepared { number, written: Ok(()) } => {
+                self.keeper.spare.iter_mut().filter(|spare| spare.number == number).for_each(Spare::prepared);
+            }
+            // Do not use the file. Some file systems need space even for writes to reserved blocks, and after such an
+            // error its contents are unknown.
+            Outcome::Prepared { number, written: Err(JournalError::NoSpace { .. }) } => {
+                if self.keeper.spare.take_if(|spare| spare.number == number).is_some() {
+                    self.keeper.spare_refused = true;
+                    self.remove(&segment_name(number));
+                }
+            }
+            Outcome::Prepared { written: Err(error), .. } => return Err(error),
+            Outcome::Reclaimed(reclaimed) => self.reclaimed(reclaimed?),
+            Outcome::Sealed { sealing, footer_bytes } => match footer_bytes? {
+                _ if !self.older().contains_key(&sealing.number) => {}
+                0 => self.keeper.refused.push(sealing),
+                footer_bytes => {
+                    self.keeper.footers.insert(sealing.number, footer_bytes);
+                }
+            },
+            Outcome::Stored { name, stored } => self.aside_stored(name, stored)?,
+            Outcome::ReadBack { key, mark, checkpoint } => self.was_read_back(key, mark, checkpoint),
+            Outcome::Removed(findings) => {
+                self.keeper.news.findings.extend(findings);
+                self.keeper.space.files_removed();
+            }
+            Outcome::SetAside(findings) => self.keeper.news.findings.extend(findings),
+            // Check whether the reserve still exists, because it may have been used up again in the meantime.
+            Outcome::Reserve(Ok(())) => {
+                let fs = self.file_system().clone();
+                self.keeper.space.look_for_reserve(&fs);
+            }
+            Outcome::Reserve(Err(JournalError::NoSpace { .. })) => self.keeper.space.reserve_refused(),
+            Outcome::Reserve(Err(error)) => return Err(error),
+            Outcome::Opened(footer) => self.relocation_opened(footer),
+            Outcome::Read(bodies) => self.relocation_read(bodies),
+            Outcome::Scrubbed { number, found } => self.scrub_done(number, found),
+            Outcome::CheckpointScrubbed(found) => self.checkpoint_scrubbed(found),
+        }
+        Ok(())
+    }
+
+    /// Allows background work to read and move this many more bytes. The caller calls this at most ten times a second.
+    /// It limits how fast old segments are scrubbed, and how fast they are emptied while nothing is written.
+    pub fn grant(&mut self, bytes: u64) {
+        self.keeper.relocation.grant(bytes);
+        self.keeper.scrub.grant(bytes);
+        self.keeper.pins_rest = self.keeper.pins_rest.saturating_sub(1);
+    }
+
+    /// Reports what happened since the last call. Call it after each write, and about once a second without writes.
+    /// Errors are final, like those of [`Journal::write_many`].
+    pub fn upkeep(&mut self) -> Result<Option<Upkeep>, JournalError> {
+        if self.is_poisoned() {
+            return Err(JournalError::Poisoned);
+        }
+        self.separate_gathered()?;
+        self.write_own_records()?;
+        let became_idle = self.prove_when_idle()?;
+        let fs = self.file_system().clone();
+        if let Some(space) = self.keeper.space.look(&fs) {
+            (self.keeper.spare_refused, self.keeper.own_refused) = (false, false);
+            self.keeper.news.space = Some(space);
+        }
+        if !self.keeper.space.has_plenty() || self.keeper.idle_proof.is_long_idle() {
+            self.give_up_spare_files();
+        }
+        if self.keeper.space.has_room() {
+            self.keeper.retried.append(&mut self.keeper.refused);
+        }
+        self.name_pinning(became_idle);
+        let news = std::mem::take(&mut self.keeper.news);
+        Ok((news != Upkeep::default()).then_some(news))
+    }
+
+    /// Reports the groups whose log keeps old segments, if compacting them would free much space. A group is
+    /// reported once for each new segment. An idle journal begins no segment, so it looks again whenever it becomes
+    /// idle: the other records of old segments may have died since the last report.
+    ///
+    /// On a nearly full disk, every group whose log reaches into a full segment is reported. All publishers are
+    /// blocked, so no group applies enough entries to compact its log by itself. Without the report the publishers
+    /// would stay blocked for ever.
+    fn name_pinning(&mut self, became_idle: bool) {
+        let in_new_segment = self.keeper.pins_told_in != self.active_number();
+        if in_new_segment {
+            self.keeper.pins_told.clear();
+        }
+        if self.keeper.space.is_low() && (in_new_segment || self.keeper.pins_rest == 0) {
+            self.keeper.pins_rest = GRANTS_BETWEEN_CALLS;
+            let newest = self.older().keys().next_back().copied();
+            self.keeper.news.pinning = newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest));
+        } else if (in_new_segment || became_idle) && self.is_wasteful() {
+            let untold = self.pinning().into_iter().filter(|key| !self.keeper.pins_told.contains(key));
+            self.keeper.news.pinning = untold.collect();
+        } else {
+            return;
+        }
+        self.keeper.pins_told.extend(&self.keeper.news.pinning);
+        self.keeper.pins_told_in = self.active_number();
+    }
+
+    /// The newest mostly dead segment that log entries keep.
+    pub(crate) fn newest_pinned(&self) -> Option<u32> {
+        let pinned =
+            |number: &u32| self.accounting().usage(*number).entries > 0 && self.live_part(*number) < MOSTLY_DEAD;
+        self.older().keys().rev().copied().find(pinned)
+    }
+
+    /// Groups whose log keeps a mostly dead segment.
+    fn pinning(&self) -> Vec<GroupKey> {
+        self.newest_pinned().map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest))
+    }
+}

@@ -1,0 +1,27 @@
+//! Background work, which commits do not wait for: freeing space, checkpoints, scrubbing.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `keeper` | chooses the next chore, and takes its outcome |
+//! | `chore` | one piece of work for another thread |
+//! | `aside` | stores checkpoints and removes files |
+//! | `accounting` | which segments are still needed |
+//! | `relocation` | moves live bodies out of old segments |
+//! | `gathering` | keeps long-lived bodies in segments of their own |
+//! | `spare` | prepares the next segment's file |
+//! | `reuse` | uses the files of dead segments again |
+//! | `scrub` | looks for damage in sealed segments |
+//! | `scrub_checkpoints` | looks for damage in checkpoints |
+//! | `unnamed` | checkpoint files that no record names |
+
+pub(crate) mod accounting;
+pub(crate) mod aside;
+pub(crate) mod chore;
+pub(crate) mod gathering;
+pub(crate) mod keeper;
+pub(crate) mod relocation;
+pub(crate) mod reuse;
+pub(crate) mod scrub;
+pub(crate) mod scrub_checkpoints;
+pub(crate) mod spare;
+pub(crate) mod unnamed;

@@ -1,0 +1,104 @@
+//! The segment that batches are written to, and how a new one begins.
+
+use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
+use crate::format::footer::FooterBuilder;
+use crate::format::segment::{SealedSegment, SegmentHeader, Stamp, align_up, file_epoch, segment_name};
+use crate::reading::reader::{JournalReader, ReadableSegment};
+use crate::types::{JournalConfig, JournalError};
+use crate::upkeep::chore::sync_dir;
+use crate::upkeep::keeper::Keeper;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// A segment that is created on a full disk has this many blocks more than its first batch needs.
+const SPARE_BLOCKS: u64 = 4;
+
+pub(crate) struct Active<F: FileSystem> {
+    pub number: u32,
+    pub first_sequence: u64,
+    pub segment: Arc<ReadableSegment<F::File>>,
+    /// See [`FileSystem::open_direct`].
+    pub direct: Option<F::File>,
+    pub stamp: Stamp,
+    /// The reserved size. A batch that would exceed it goes to the next segment.
+    pub size_bytes: u64,
+    /// Offset of the next batch.
+    pub position: u64,
+    pub footer: FooterBuilder,
+}
+
+/// The file for a new segment.
+pub(crate) struct NewFile<F: FileSystem> {
+    pub number: u32,
+    pub file: F::File,
+    /// Its present name, if it is the file of a dead segment. Otherwise it has its segment's name already, durably.
+    pub spare_name: Option<String>,
+}
+
+/// Creates a file with a durable name for a segment, with space for at least `needed_bytes`. On a full disk, the file
+/// gets the space of the reserve. If that is not enough for a whole segment, the file is made smaller: the journal must
+/// still be able to write the records with which it frees space.
+pub(crate) fn create_file<F: FileSystem>(
+    fs: &F,
+    config: &JournalConfig,
+    keeper: &mut Keeper<F>,
+    needed_bytes: u64,
+) -> Result<NewFile<F>, JournalError> {
+    let number = keeper.new_number();
+    let name = segment_name(number);
+    let block = u64::from(config.block_bytes);
+    let least = align_up(needed_bytes, block) + SPARE_BLOCKS * block;
+    let mut size_bytes = config.segment_bytes.max(least);
+    let file = loop {
+        let create = || fs.create(&name, size_bytes).map_err(|error| JournalError::io("create", &name, error));
+        match keeper.space.with_room(fs, create) {
+            Err(JournalError::NoSpace { .. }) if size_bytes > least => size_bytes = (size_bytes / 4).max(least),
+            made => break made?,
+        }
+    };
+    sync_dir(fs)?;
+    Ok(NewFile { number, file, spare_name: None })
+}
+
+/// Turns a file into a segment by writing and syncing its header. A reused file gets its name only then.
+///
+/// No batch is written before the header is durable. An unreadable header with a batch after it is therefore damaged. A
+/// file with neither was only created ahead of time.
+pub(crate) fn begin_segment<F: FileSystem>(
+    (fs, keeper): (&F, &mut Keeper<F>),
+    config: &JournalConfig,
+    reader: &JournalReader<F>,
+    NewFile { number, file, spare_name }: NewFile<F>,
+    first_sequence: u64,
+    older: &BTreeMap<u32, SealedSegment>,
+) -> Result<Active<F>, JournalError> {
+    let name = segment_name(number);
+    let epoch = file_epoch(config.nonce, number);
+    let size_bytes = file.len().map_err(|error| JournalError::io("read", &name, error))?;
+    let stamp = if keeper.reuse.is_allowed { Stamp::of(number) } else { Stamp::NONE };
+    let header = SegmentHeader {
+        number,
+        block_bytes: config.block_bytes,
+        epoch,
+        first_sequence,
+        file_bytes: size_bytes,
+        older: older.values().copied().collect(),
+        stamp,
+        is_reused: spare_name.is_some(),
+    };
+    let bytes = header.encode();
+    let write = || file.write_at(0, &bytes).map_err(|error| JournalError::io("write", &name, error));
+    keeper.space.with_room(fs, write)?;
+    file.sync_data().map_err(|error| JournalError::io("sync", &name, error))?;
+    if let Some(old) = &spare_name {
+        let rename = || fs.rename(old, &name).map_err(|error| JournalError::io("rename", old, error));
+        keeper.space.with_room(fs, rename)?;
+        sync_dir(fs)?;
+    }
+    let direct = if config.block_bytes as usize >= DIRECT_ALIGNMENT { fs.open_direct(&name) } else { None };
+    let segment = Arc::new(ReadableSegment { file, epoch });
+    reader.insert(number, Arc::clone(&segment));
+    let mut footer = FooterBuilder::default();
+    footer.content(&bytes);
+    Ok(Active { number, first_sequence, segment, direct, stamp, size_bytes, position: bytes.len() as u64, footer })
+}

@@ -1,0 +1,554 @@
+//! Writes batches, each with one write and one sync.
+
+use crate::disk::filesystem::{FileSystem, StoredFile};
+use crate::disk::identity::{self, StoredIdentity};
+use crate::disk::space::SpaceWatch;
+use crate::format::checkpoint::{self, checkpoint_name};
+use crate::format::footer::FooterBuilder;
+use crate::format::record::{
+    BatchHeader, HardStatePayload, Kind, LISTED_GROUP_BYTES, ListedGroup, Mark, Record, bare_record, corrupt_record,
+    indexes_record,
+};
+use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
+use crate::indexes::kept_bodies::KeptBodies;
+use crate::indexes::runs::Runs;
+use crate::reading::reader::{JournalReader, ReadableSegment};
+use crate::recovery;
+use crate::types::{
+    Batch, Checkpoint, Corruption, GroupKey, HardState, JournalConfig, JournalError, Location, Op, Recovered, Written,
+    WrittenRecord,
+};
+use crate::upkeep::accounting::Accounting;
+use crate::upkeep::chore;
+use crate::upkeep::keeper::Keeper;
+use crate::upkeep::unnamed::Unnamed;
+use crate::writing::batch_buffer::BatchBuffer;
+use crate::writing::open_segment::{Active, begin_segment, create_file};
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io::ErrorKind;
+use std::sync::Arc;
+
+/// The largest batch. The limit is needed because locations have 32-bit offsets, and a segment may exceed its size by
+/// one batch.
+const MAX_BATCH_BYTES: u64 = 1 << 30;
+
+/// The log of one member, open for writing. One thread owns it. [`JournalReader`]s can be used on any thread.
+pub struct Journal<F: FileSystem> {
+    fs: F,
+    config: JournalConfig,
+    reader: JournalReader<F>,
+    accounting: Accounting,
+    active: Active<F>,
+    older: BTreeMap<u32, SealedSegment>,
+    next_sequence: u64,
+    identity_changes: u64,
+    pub(crate) buffer: BatchBuffer,
+    /// The list in the last batch header, kept for its allocation.
+    listed: Vec<ListedGroup>,
+    poisoned: bool,
+    pub(crate) keeper: Keeper<F>,
+}
+
+/// A full segment whose footer is not written yet.
+pub(crate) struct Unsealed<F: FileSystem> {
+    pub sealed: SealedSegment,
+    pub segment: Arc<ReadableSegment<F::File>>,
+    pub footer: FooterBuilder,
+}
+
+/// The state that the recovery hands over to the writer.
+pub(crate) struct Resume<F: FileSystem> {
+    pub fs: F,
+    pub config: JournalConfig,
+    pub space: SpaceWatch,
+    pub reader: JournalReader<F>,
+    pub accounting: Accounting,
+    pub older: BTreeMap<u32, SealedSegment>,
+    /// The sizes of existing footers, by segment.
+    pub footers: BTreeMap<u32, u32>,
+    pub unsealed: Vec<Unsealed<F>>,
+    pub next_segment: u32,
+    pub next_sequence: u64,
+    pub first_bytes: u64,
+    pub identity_changes: u64,
+    /// Checkpoint files that damaged groups may need.
+    pub unnamed: Unnamed,
+    pub unread: BTreeSet<u32>,
+}
+
+/// The records of one call, and the work before and after writing them.
+#[derive(Default)]
+struct Plan {
+    records: Vec<Record>,
+    /// Checkpoints that are stored as files, with the files' names.
+    checkpoints: Vec<(String, GroupKey, Checkpoint)>,
+    identity: Option<Bytes>,
+    /// Checkpoint files that are outdated after the write.
+    superseded: Vec<String>,
+}
+
+impl<F: FileSystem> Journal<F> {
+    /// Opens the journal in `fs`, which may be empty. All recovered data are durable. The caller must hold a lock, so
+    /// that nobody else has the journal open.
+    pub fn open(fs: F, config: JournalConfig) -> Result<(Self, Recovered), JournalError> {
+        recovery::open(fs, config)
+    }
+
+    pub(crate) fn resume(resume: Resume<F>) -> Result<Self, JournalError> {
+        let Resume { fs, mut config, mut space, reader, accounting, older, next_segment, next_sequence, .. } = resume;
+        config.segment_bytes = config.segment_bytes.min(MAX_BATCH_BYTES);
+        space.begin(&fs)?;
+        let mut keeper = Keeper::new(space, next_segment, resume.footers, resume.unsealed);
+        keeper.aside.keep(resume.unnamed, resume.unread);
+        let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
+        let file = create_file(&fs, &config, &mut keeper, needed_bytes)?;
+        let active = begin_segment((&fs, &mut keeper), &config, &reader, file, next_sequence, &older)?;
+        Ok(Self {
+            fs,
+            config,
+            reader,
+            accounting,
+            active,
+            older,
+            next_sequence,
+            identity_changes: resume.identity_changes,
+            buffer: BatchBuffer::default(),
+            listed: Vec::new(),
+            poisoned: false,
+            keeper,
+        })
+    }
+
+    pub fn reader(&self) -> JournalReader<F> {
+        self.reader.clone()
+    }
+
+    /// See [`Journal::write_many`].
+    pub fn write(&mut self, batch: &Batch) -> Result<Written, JournalError> {
+        let mut written = self.write_many(std::slice::from_ref(batch))?;
+        Ok(written.pop().unwrap_or_default())
+    }
+
+    /// Makes all batches durable with one sync, in this order. A crash keeps all of the records or none.
+    ///
+    /// After an error other than [`JournalError::BatchTooLarge`], the records may or may not be durable. The journal
+    /// then refuses all further writes, because the page cache cannot be trusted after a failed sync.
+    pub fn write_many(&mut self, batches: &[Batch]) -> Result<Vec<Written>, JournalError> {
+        if self.poisoned {
+            return Err(JournalError::Poisoned);
+        }
+        let plan = self.plan(batches)?;
+        self.note_aside(batches);
+        for op in batches.iter().flat_map(|batch| &batch.ops) {
+            match op {
+                Op::MovesTaken { id } => self.moves_taken(*id),
+                Op::ReuseSegments => self.allow_reuse(),
+                _ => {}
+            }
+        }
+        self.poisoned = true;
+        let locations = self.carry_out(plan)?;
+        self.poisoned = false;
+        Ok(report(batches, self.next_sequence - 1, &locations))
+    }
+
+    /// Includes the open segment.
+    pub fn segment_count(&self) -> usize {
+        self.older.len() + 1
+    }
+
+    /// Size of an older segment, including its footer.
+    pub(crate) fn segment_bytes_of(&self, number: u32) -> u64 {
+        let end = self.older.get(&number).map_or(0, |sealed| sealed.end);
+        u64::from(end) + u64::from(self.keeper.footers.get(&number).copied().unwrap_or(0))
+    }
+
+    /// Size of all segments, without reserved space.
+    pub fn used_bytes(&self) -> u64 {
+        self.older.keys().map(|number| self.segment_bytes_of(*number)).sum::<u64>() + self.active.position
+    }
+
+    fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
+        let records = Vec::with_capacity(batches.iter().map(|batch| batch.ops.len()).sum());
+        let mut plan = Plan { records, ..Plan::default() };
+        let mut marks: BTreeMap<GroupKey, Mark> = BTreeMap::new();
+        let mut bodies = KeptBodies::new(batches, &self.accounting);
+        for op in batches.iter().flat_map(|batch| &batch.ops) {
+            if let Some(key) = op.key()
+                && matches!(op, Op::Checkpoint { .. } | Op::Destroy { .. })
+            {
+                let old = marks.remove(&key).or_else(|| self.accounting.mark(key).cloned());
+                plan.superseded.extend(old.and_then(|mark| checkpoint_name(key, &mark)));
+            }
+            if let Op::Destroy { key } = op {
+                plan.superseded.extend(self.keeper.aside.unnamed(key).iter().cloned());
+            }
+            match op {
+                Op::Checkpoint { key, index, term, conf, machine } => {
+                    // Each checkpoint of the call needs its own name.
+                    let sequence = (self.next_sequence << 16) + plan.checkpoints.len() as u64;
+                    let checkpoint =
+                        Checkpoint { index: *index, term: *term, conf: conf.clone(), machine: machine.clone() };
+                    let mark = checkpoint::mark_for(*key, &checkpoint, sequence, self.config.small_checkpoint_bytes);
+                    plan.records.push(mark.record(*key, *term));
+                    plan.checkpoints.extend(checkpoint_name(*key, &mark).map(|name| (name, *key, checkpoint)));
+                    marks.insert(*key, mark);
+                }
+                Op::Identity(bytes) => plan.identity = Some(bytes.clone()),
+                Op::Compact { key, above, up_to, live } => {
+                    let kept = bodies.compact(*key, *above, *up_to, live);
+                    plan.records.push(indexes_record(Kind::Compact, *key, *up_to, &kept));
+                }
+                _ => plan.records.extend(record_of(op)),
+            }
+            bodies.note(op);
+        }
+        let bytes = records_bytes(&plan.records);
+        if bytes > MAX_BATCH_BYTES {
+            return Err(JournalError::BatchTooLarge { bytes, limit: MAX_BATCH_BYTES });
+        }
+        Ok(plan)
+    }
+
+    fn carry_out(&mut self, mut plan: Plan) -> Result<Vec<Location>, JournalError> {
+        for (name, key, checkpoint) in &plan.checkpoints {
+            let store = || checkpoint::store(&self.fs, name, *key, checkpoint);
+            self.keeper.space.with_room(&self.fs, store)?;
+        }
+        if !plan.checkpoints.is_empty() {
+            self.sync_dir()?;
+        }
+        let locations = self.append(&mut plan.records, true)?;
+        if let Some(bytes) = plan.identity {
+            self.identity_changes += 1;
+            // If a start has found that records were lost (`Recovered::forgetful`), the caller writes the identity only
+            // after it has recorded the loss. So the next start need not report the loss again.
+            let stored = StoredIdentity { changes: self.identity_changes, forgetful: false, bytes };
+            self.keeper.space.with_room(&self.fs, || identity::store(&self.fs, &stored))?;
+        }
+        plan.superseded.into_iter().for_each(|name| self.keeper.aside.let_go(name));
+        Ok(locations)
+    }
+
+    /// Writes and syncs the records as one batch. `own` adds the journal's own records.
+    pub(crate) fn append(&mut self, records: &mut Vec<Record>, own: bool) -> Result<Vec<Location>, JournalError> {
+        if records.is_empty() {
+            return if own { self.append_own_records().map(|()| Vec::new()) } else { Ok(Vec::new()) };
+        }
+        let bytes = batch_bytes(records);
+        if self.is_full_for(bytes) {
+            self.roll(bytes)?;
+        }
+        self.write_batch(records, own)
+    }
+
+    /// Whether a batch of this size needs a new segment. A batch that is larger than an empty segment gets a larger
+    /// segment.
+    fn is_full_for(&self, bytes: u64) -> bool {
+        !self.is_fresh() && bytes > self.active_room()
+    }
+
+    fn is_fresh(&self) -> bool {
+        self.active.first_sequence == self.next_sequence
+    }
+
+    /// Writes the records to the open segment. The caller has made sure that they fit, or that the segment has no batch
+    /// yet.
+    pub(crate) fn write_batch(&mut self, records: &mut Vec<Record>, own: bool) -> Result<Vec<Location>, JournalError> {
+        let asked_bytes =
+            if records.is_empty() { 0 } else { align_up(batch_bytes(records), u64::from(self.config.block_bytes)) };
+        let active = self.active.number;
+        for record in records.iter() {
+            self.accounting.apply(record, active, record.payload.len() as u32);
+        }
+        let asked_for = records.len();
+        let going = if own { self.add_own_records(records) } else { Vec::new() };
+        let locations = self.encode(records);
+        self.write_buffer()?;
+        for (record, location) in records.iter().zip(&locations) {
+            self.active.footer.record(record, *location);
+        }
+        self.moves_written(&locations[asked_for..]);
+        self.marks_written();
+        // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
+        // never end.
+        self.keeper.relocation.earn(asked_bytes);
+        self.keeper.gathering.written_bytes += asked_bytes;
+        for number in going {
+            let segment = self.reader.remove(number);
+            self.older.remove(&number);
+            self.accounting.removed(number);
+            self.keeper.removed(number);
+            self.segment_died(number, segment);
+        }
+        Ok(locations)
+    }
+
+    /// Writes an empty batch, whose header proves that the previous batches are durable. If the open segment is full,
+    /// the header of the next segment proves it instead. Returns false if the next segment is not ready yet.
+    pub(crate) fn append_nothing(&mut self) -> Result<bool, JournalError> {
+        let bytes = align_up(BatchHeader::stored_bytes(0) as u64, u64::from(self.config.block_bytes));
+        if self.is_fresh() {
+            return Ok(true);
+        }
+        if bytes <= self.active_room() {
+            self.encode(&[]);
+            self.write_buffer()?;
+        } else if self.keeper.has_spare() {
+            self.roll(bytes)?;
+        } else {
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    /// Writes an empty batch before the journal is closed. Unlike [`Self::append_nothing`], it always uses the open
+    /// segment. A full segment becomes one block longer.
+    pub(crate) fn end_with_nothing(&mut self) -> Result<(), JournalError> {
+        if !self.is_fresh() {
+            self.encode(&[]);
+            self.write_buffer()?;
+        }
+        Ok(())
+    }
+
+    /// Writes the buffer to the end of the open segment, and syncs.
+    fn write_buffer(&mut self) -> Result<(), JournalError> {
+        let Self { fs, keeper, active: Active { number, segment, direct, position, footer, .. }, buffer, .. } = self;
+        let failed = |operation, error| JournalError::io(operation, &segment_name(*number), error);
+        // No part of this batch was synced, so the write can be repeated after space was freed.
+        let write = || buffer.write(&segment.file, direct.as_ref(), *position).map_err(|error| failed("write", error));
+        keeper.space.with_room(fs, write)?;
+        segment.file.sync_data().map_err(|error| failed("sync", error))?;
+        *position += buffer.written(footer);
+        self.next_sequence += 1;
+        Ok(())
+    }
+
+    /// Encodes a batch into the buffer.
+    fn encode(&mut self, records: &[Record]) -> Vec<Location> {
+        let mut groups = std::mem::take(&mut self.listed);
+        groups.clear();
+        for run in records.chunk_by(|one, next| one.key == next.key) {
+            let mut listed = ListedGroup::new(run[0].key);
+            run.iter().for_each(|record| listed.add(record));
+            groups.push(listed);
+        }
+        // The sort is stable, so the runs of a group stay in their order.
+        groups.sort_by_key(|listed| listed.key);
+        groups.dedup_by(|later, listed| listed.absorb(later));
+        let header = BatchHeader {
+            epoch: self.active.segment.epoch,
+            sequence: self.next_sequence,
+            durable: self.next_sequence - 1,
+            records_bytes: records_bytes(records) as u32,
+            records: records.len() as u32,
+            offset: self.active.position as u32,
+            groups,
+        };
+        let segment = (self.active.number, self.active.stamp);
+        let locations = self.buffer.encode(&header, records, segment, self.config.block_bytes);
+        self.listed = header.groups;
+        locations
+    }
+
+    /// Begins a new segment for a batch of this size. The old segment is completely synced, and a chore writes its
+    /// footer. An old segment without a batch is removed.
+    pub(crate) fn roll(&mut self, batch_bytes: u64) -> Result<(), JournalError> {
+        let is_fresh = self.is_fresh();
+        let last_sequence = self.next_sequence - 1;
+        let sealed = SealedSegment {
+            number: self.active.number,
+            end: self.active.position as u32,
+            epoch: self.active.segment.epoch,
+            first_sequence: self.active.first_sequence,
+            last_sequence,
+            proven: last_sequence,
+        };
+        let file = match self.keeper.take_spare().or_else(|| self.take_spare_file()) {
+            Some(spare) => spare,
+            None => {
+                self.give_up_spare_files();
+                self.remove_gone();
+                let header_bytes = SegmentHeader::bytes_for(self.older.len() + 1, self.config.block_bytes);
+                create_file(&self.fs, &self.config, &mut self.keeper, header_bytes + batch_bytes)?
+            }
+        };
+        // Done only after the new file exists. Without space for it, the open segment stays in use.
+        if !is_fresh {
+            self.older.insert(sealed.number, sealed);
+        }
+        let (number, spare_name, room) = (file.number, file.spare_name.clone(), (&self.fs, &mut self.keeper));
+        let begun = begin_segment(room, &self.config, &self.reader, file, self.next_sequence, &self.older);
+        if begun.is_err() {
+            self.older.remove(&sealed.number);
+            // Remove the new file, because its header may have reached the disk despite the error. A start would then
+            // take it for the newest segment, and ignore later writes to the present one. If the removal fails, there
+            // must be no later writes: return `Io`, since the journal can continue after `NoSpace`.
+            for file in spare_name.into_iter().chain([segment_name(number)]) {
+                if let Some(source) = self.fs.remove(&file).err().filter(|error| error.kind() != ErrorKind::NotFound) {
+                    return Err(JournalError::Io { operation: "remove", file, source });
+                }
+            }
+            self.sync_dir()?;
+        }
+        let next = begun?;
+        let Active { segment, footer, .. } = std::mem::replace(&mut self.active, next);
+        if is_fresh {
+            self.reader.remove(sealed.number);
+            self.keeper.aside.let_go(segment_name(sealed.number));
+        } else {
+            self.keeper.unsealed.push_back(Unsealed { sealed, segment, footer });
+        }
+        Ok(())
+    }
+
+    pub(crate) fn older(&self) -> &BTreeMap<u32, SealedSegment> {
+        &self.older
+    }
+
+    pub(crate) fn accounting(&self) -> &Accounting {
+        &self.accounting
+    }
+
+    pub(crate) fn accounting_mut(&mut self) -> &mut Accounting {
+        &mut self.accounting
+    }
+
+    pub(crate) fn open_segment(&self, number: u32) -> Option<Arc<ReadableSegment<F::File>>> {
+        self.reader.segment(number)
+    }
+
+    pub fn file_system(&self) -> &F {
+        &self.fs
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.config.segment_bytes
+    }
+
+    pub(crate) fn small_checkpoint_bytes(&self) -> usize {
+        self.config.small_checkpoint_bytes
+    }
+
+    pub(crate) fn next_sequence(&self) -> u64 {
+        self.next_sequence
+    }
+
+    pub(crate) fn active_number(&self) -> u32 {
+        self.active.number
+    }
+
+    pub(crate) fn active_bytes(&self) -> u64 {
+        self.active.position
+    }
+
+    /// The number of batches in the open segment.
+    pub(crate) fn active_batches(&self) -> u64 {
+        self.next_sequence - self.active.first_sequence
+    }
+
+    /// Reserved bytes that are left in the open segment.
+    pub(crate) fn active_room(&self) -> u64 {
+        self.active.size_bytes.saturating_sub(self.active.position)
+    }
+
+    pub(crate) fn is_poisoned(&self) -> bool {
+        self.poisoned
+    }
+
+    /// Refuses all operations from now on.
+    pub(crate) fn poison(&mut self) {
+        self.poisoned = true;
+    }
+
+    /// Accepts operations again, after the operation that began with [`Journal::poison`] has succeeded.
+    pub(crate) fn unpoison(&mut self) {
+        self.poisoned = false;
+    }
+
+    fn sync_dir(&self) -> Result<(), JournalError> {
+        self.fs.sync_dir().map_err(|error| JournalError::io("sync", "the data directory", error))
+    }
+
+    pub(crate) fn remove(&mut self, name: &str) {
+        self.keeper.news.findings.extend(chore::remove(&self.fs, name));
+    }
+}
+
+/// The largest possible size of a batch with these records, without padding.
+pub(crate) fn batch_bytes(records: &[Record]) -> u64 {
+    BatchHeader::stored_bytes(0) as u64 + added_bytes(records)
+}
+
+/// The most bytes that these records can add to a batch.
+pub(crate) fn added_bytes(records: &[Record]) -> u64 {
+    (records.len() * LISTED_GROUP_BYTES) as u64 + records_bytes(records)
+}
+
+pub(crate) fn records_bytes(records: &[Record]) -> u64 {
+    records.iter().map(|record| record.stored_bytes() as u64).sum()
+}
+
+/// The record of an operation, if nothing else is needed to build it.
+fn record_of(op: &Op) -> Option<Record> {
+    Some(match op {
+        Op::Entry { key, index, term, payload } => {
+            Record { kind: Kind::Entry, key: *key, index: *index, term: *term, payload: payload.clone() }
+        }
+        Op::Body { key, index, payload } => {
+            Record { kind: Kind::Body, key: *key, index: *index, term: 0, payload: payload.clone() }
+        }
+        Op::HardState { key, term, vote, commit } => {
+            HardStatePayload::record(*key, HardState { term: *term, vote: *vote, commit: *commit })
+        }
+        Op::Dead { key, indexes } => indexes_record(Kind::Dead, *key, 0, &Runs::of(indexes)),
+        Op::Reset { key, index, term } => bare_record(Kind::Reset, *key, *index, *term),
+        Op::Repaired { key } => corrupt_record(*key, &Corruption::default()),
+        Op::Destroy { key } => bare_record(Kind::Destroy, *key, 0, 0),
+        Op::Checkpoint { .. }
+        | Op::CheckpointAside { .. }
+        | Op::Compact { .. }
+        | Op::Identity(_)
+        | Op::ReadBack { .. }
+        | Op::ReuseSegments
+        | Op::MovesTaken { .. } => return None,
+    })
+}
+
+/// Whether the operation has a record of its own in the batch.
+fn has_record(op: &Op) -> bool {
+    !matches!(
+        op,
+        Op::CheckpointAside { .. } | Op::Identity(_) | Op::MovesTaken { .. } | Op::ReadBack { .. } | Op::ReuseSegments
+    )
+}
+
+/// Matches locations to the operations that they came from. The batch has one record for each operation with
+/// [`has_record`], in the same order.
+fn report(batches: &[Batch], sequence: u64, locations: &[Location]) -> Vec<Written> {
+    let mut locations = locations.iter();
+    let mut all = Vec::with_capacity(batches.len());
+    for batch in batches {
+        let mut written = Written { batch: batch.id, sequence, ..Written::default() };
+        for op in batch.ops.iter().filter(|op| has_record(op)) {
+            let Some(location) = locations.next().copied() else { break };
+            if written.records.is_empty() && matches!(op, Op::Entry { .. } | Op::Body { .. }) {
+                written.records.reserve(batch.ops.len());
+            }
+            match op {
+                Op::Entry { key, index, term, .. } => {
+                    written.records.push(WrittenRecord { key: *key, index: *index, term: *term, body: false, location })
+                }
+                Op::Body { key, index, .. } => {
+                    written.records.push(WrittenRecord { key: *key, index: *index, term: 0, body: true, location })
+                }
+                Op::Checkpoint { key, index, .. } => written.checkpoints.push((*key, *index)),
+                _ => {}
+            }
+        }
+        all.push(written);
+    }
+    all
+}
