@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt as _, BufReader};
 use tokio::process::{Child, Command};
 
 use crate::cluster::Site;
-use crate::network::{Place, host, namespace_file};
+use crate::network::{Host, host, namespace_file};
 use crate::seclusion::find;
 use crate::volume::Volume;
 
@@ -57,7 +57,7 @@ impl Member {
             number,
             place,
             volume,
-            ip: Place::Member(place).address(),
+            ip: Host::Member(place).address(),
             tls: files.tls,
             config: dir.join(format!("{name}.yaml")),
             log: dir.join(format!("{name}.log")),

@@ -21,14 +21,14 @@ const NET: [u8; 3] = [198, 18, 77];
 
 /// A sender or receiver.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Place {
+pub enum Host {
     /// The clients and the drill itself.
     Clients,
     /// A member, by number.
     Member(usize),
 }
 
-impl Place {
+impl Host {
     /// The address on the bridge, unless [`Network::readdress`] changed it.
     pub fn address(self) -> Ipv4Addr {
         let last = match self {
@@ -43,9 +43,9 @@ impl Place {
 #[derive(Default)]
 struct Trouble {
     /// All packets from the first place to the second are dropped.
-    cuts: BTreeSet<(Place, Place)>,
+    cuts: BTreeSet<(Host, Host)>,
     /// The percentage of packets from the first place to the second that are lost.
-    loss: BTreeMap<(Place, Place), u8>,
+    loss: BTreeMap<(Host, Host), u8>,
 }
 
 struct Addresses {
@@ -55,8 +55,8 @@ struct Addresses {
 
 impl Default for Addresses {
     fn default() -> Self {
-        let members = std::array::from_fn(|member| Place::Member(member).address());
-        Self { members, spare: Place::Member(MEMBERS).address() }
+        let members = std::array::from_fn(|member| Host::Member(member).address());
+        Self { members, spare: Host::Member(MEMBERS).address() }
     }
 }
 
@@ -112,7 +112,7 @@ impl Network {
         run("mount", &["-t", "tmpfs", "tmpfs", "/run/netns"], None).await?;
         ip("link set lo up").await?;
         ip("link add members type bridge").await?;
-        ip(&format!("addr add {}/24 dev members", Place::Clients.address())).await?;
+        ip(&format!("addr add {}/24 dev members", Host::Clients.address())).await?;
         ip("link set members up").await?;
         for member in 0..MEMBERS {
             let (name, port) = (namespace(member), bridge_port(member));
@@ -120,7 +120,7 @@ impl Network {
             ip(&format!("link add {port} type veth peer name eth0 netns {name}")).await?;
             ip(&format!("link set {port} master members up")).await?;
             inside(member, "ip link set lo up").await?;
-            inside(member, &format!("ip addr add {}/24 dev eth0", Place::Member(member).address())).await?;
+            inside(member, &format!("ip addr add {}/24 dev eth0", Host::Member(member).address())).await?;
             inside(member, "ip link set eth0 up").await?;
         }
         let network = Self { trouble: Mutex::default(), addresses: Mutex::default() };
@@ -159,7 +159,7 @@ impl Network {
     pub async fn restore_addresses(&self) -> Result<()> {
         let before = std::mem::take(&mut *self.addresses.lock().unwrap_or_else(PoisonError::into_inner));
         for (member, old) in before.members.into_iter().enumerate() {
-            let first = Place::Member(member).address();
+            let first = Host::Member(member).address();
             if old != first {
                 self.exchange(member, old, first).await?;
             }
@@ -187,7 +187,7 @@ impl Network {
     ///
     /// # Errors
     /// If `nft` fails.
-    pub async fn cut_one_way(&self, from: Place, to: Place) -> Result<()> {
+    pub async fn cut_one_way(&self, from: Host, to: Host) -> Result<()> {
         self.change(|trouble| _ = trouble.cuts.insert((from, to)));
         self.apply(to).await
     }
@@ -196,7 +196,7 @@ impl Network {
     ///
     /// # Errors
     /// If `nft` fails.
-    pub async fn cut(&self, one: Place, other: Place) -> Result<()> {
+    pub async fn cut(&self, one: Host, other: Host) -> Result<()> {
         self.cut_one_way(one, other).await?;
         self.cut_one_way(other, one).await
     }
@@ -205,7 +205,7 @@ impl Network {
     ///
     /// # Errors
     /// If `nft` fails.
-    pub async fn lose(&self, from: Place, to: Place, percent: u8) -> Result<()> {
+    pub async fn lose(&self, from: Host, to: Host, percent: u8) -> Result<()> {
         self.change(|trouble| _ = trouble.loss.insert((from, to), percent));
         self.apply(to).await
     }
@@ -234,7 +234,7 @@ impl Network {
     /// # Errors
     /// If `nft` fails.
     pub async fn heal(&self) -> Result<()> {
-        let places: BTreeSet<Place> = {
+        let places: BTreeSet<Host> = {
             let mut trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
             let trouble = std::mem::take(&mut *trouble);
             trouble.cuts.iter().map(|(_, to)| *to).chain(trouble.loss.keys().map(|(_, to)| *to)).collect()
@@ -263,14 +263,14 @@ impl Network {
     }
 
     /// Renders the rules of one receiver, and loads them atomically.
-    async fn apply(&self, at: Place) -> Result<()> {
+    async fn apply(&self, at: Host) -> Result<()> {
         let rules = {
             let trouble = self.trouble.lock().unwrap_or_else(PoisonError::into_inner);
             render(&trouble, at)
         };
         match at {
-            Place::Clients => run("nft", &["-f", "-"], Some(&rules)).await.map(|_| ()),
-            Place::Member(member) => {
+            Host::Clients => run("nft", &["-f", "-"], Some(&rules)).await.map(|_| ()),
+            Host::Member(member) => {
                 let net = format!("--net={}", namespace_file(member));
                 run("nsenter", &[&net, "nft", "-f", "-"], Some(&rules)).await.map(|_| ())
             }
@@ -278,7 +278,7 @@ impl Network {
     }
 }
 
-fn render(trouble: &Trouble, at: Place) -> String {
+fn render(trouble: &Trouble, at: Host) -> String {
     let mut rules = String::from("table inet drill {}\ndelete table inet drill\ntable inet drill {\n");
     rules.push_str("  chain arriving {\n    type filter hook input priority 0; policy accept;\n");
     for (from, _) in trouble.cuts.iter().filter(|(_, to)| *to == at) {
@@ -298,11 +298,11 @@ mod tests {
     #[test]
     fn a_one_way_cut_adds_a_rule_only_at_the_receiver() {
         let mut trouble = Trouble::default();
-        trouble.cuts.insert((Place::Member(0), Place::Member(2)));
-        trouble.loss.insert((Place::Clients, Place::Member(2)), 20);
-        let rules = render(&trouble, Place::Member(2));
+        trouble.cuts.insert((Host::Member(0), Host::Member(2)));
+        trouble.loss.insert((Host::Clients, Host::Member(2)), 20);
+        let rules = render(&trouble, Host::Member(2));
         assert!(rules.contains("ip saddr 198.18.77.11 drop\n"), "{rules}");
         assert!(rules.contains("ip saddr 198.18.77.1 numgen random mod 100 < 20 drop\n"), "{rules}");
-        assert!(!render(&trouble, Place::Member(0)).contains("drop"));
+        assert!(!render(&trouble, Host::Member(0)).contains("drop"));
     }
 }

@@ -1,6 +1,6 @@
 //! The request for the cut of a backup, and its result.
 
-use crate::protocol::barrier::Place;
+use crate::protocol::barrier::GroupCut;
 pub use holdfast_admin_types::BarrierRequest;
 use holdfast_manifests::manifest::Manifest;
 
@@ -8,7 +8,7 @@ use holdfast_manifests::manifest::Manifest;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BarrierReport {
     /// Sorted by group.
-    pub places: Vec<Place>,
+    pub places: Vec<GroupCut>,
     /// SHA-256 of the manifest's file, which is in the hold of every member that it lists.
     pub manifest_sha256: String,
     pub manifest: Manifest,

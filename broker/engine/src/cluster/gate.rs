@@ -15,7 +15,7 @@ use holdfast_queue::time::{Duration, Instant};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::barrier::{Led, Place};
+use crate::protocol::barrier::{GroupCut, Led};
 
 /// The gate opens by itself after this time, in case the coordinator has failed. The coordinator gives up a little
 /// earlier.
@@ -28,7 +28,7 @@ const OVER: usize = 16;
 struct Closed {
     until: Instant,
     /// The place in each group's log, recorded once the leadership is proven.
-    places: BTreeMap<GroupId, Place>,
+    places: BTreeMap<GroupId, GroupCut>,
     /// The groups in the metadata at the recorded place in group 0's log.
     groups: Vec<GroupId>,
 }
@@ -200,7 +200,7 @@ impl Cluster {
             let key = host.key(*group)?;
             let (counter, nonce) = (key.incarnation.counter, key.incarnation.nonce);
             let incarnation = Incarnation { counter, nonce };
-            let place = Place { group: *group, incarnation, term: *term, index: host.commit(*group) };
+            let place = GroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
             // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
             // applied group 0 up to the commit index.
             let is_whole = *group != GroupId::META || host.applied(*group) == place.index;

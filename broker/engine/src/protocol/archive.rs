@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_archive::Place;
+use holdfast_archive::LogPosition;
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{BootId, GroupId};
 use serde::Serialize;
@@ -39,7 +39,7 @@ pub(crate) struct CutChange {
     pub(crate) number: u64,
     pub(crate) time_ms: u64,
     /// `None` for a group that has no place any more.
-    pub(crate) moved: BTreeMap<GroupId, Option<Place>>,
+    pub(crate) moved: BTreeMap<GroupId, Option<LogPosition>>,
     pub(crate) behind: BTreeSet<GroupId>,
 }
 

@@ -1,14 +1,14 @@
 //! The messages between members about a barrier.
 
 use bytes::Bytes;
-pub use holdfast_manifests::manifest::Place;
+pub use holdfast_manifests::manifest::GroupCut;
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::GroupId;
 
 /// A group that the answering member leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Led {
-    pub place: Place,
+    pub place: GroupCut,
     /// Whether a majority confirmed the leadership in that term when the leader answered.
     pub proven: bool,
 }
@@ -24,7 +24,7 @@ pub(crate) enum BarrierMessage {
     Answer { barrier: u64, round: u32, busy: bool, led: Vec<Led>, groups: Vec<GroupId> },
     /// Ends the attempt, and lets the held effects go out. If the cut has places, the receiver holds its files under
     /// this name for `hold_ms`.
-    End { barrier: u64, hold: String, hold_ms: u64, cut: Vec<Place> },
+    End { barrier: u64, hold: String, hold_ms: u64, cut: Vec<GroupCut> },
     /// The sender holds its files and describes them, or tells why it holds none.
     Sealed { barrier: u64, part: Result<Bytes, String> },
     /// The receiver stores the manifest in its hold.
@@ -140,7 +140,7 @@ fn outcome<T>(
 #[cfg(test)]
 pub(crate) fn samples() -> Vec<BarrierMessage> {
     let incarnation = holdfast_queue::ids::Incarnation { counter: 2, nonce: 77 };
-    let place = Place { group: GroupId(300), incarnation, term: 4, index: 1 << 40 };
+    let place = GroupCut { group: GroupId(300), incarnation, term: 4, index: 1 << 40 };
     vec![
         BarrierMessage::Ask { barrier: u64::MAX, round: 3, gate: true },
         BarrierMessage::Answer {

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::protocol::barrier::Place;
+use crate::protocol::barrier::GroupCut;
 
 /// An order to the member's driver ([`crate::seam`]) about a hold. Orders, and batches for the journal, must be carried
 /// out in sequence.
@@ -19,7 +19,7 @@ pub enum HoldOrder {
         member: String,
         /// In milliseconds since 1970.
         expires_at_ms: u64,
-        places: Vec<Place>,
+        places: Vec<GroupCut>,
     },
     /// Store the manifest in a hold, durably.
     Store { barrier: u64, hold: String, manifest: Bytes },

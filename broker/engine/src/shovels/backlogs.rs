@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use holdfast_access::Identity;
 use holdfast_queue::ids::{GroupId, SessionId};
 use holdfast_queue::meta::{Author, Binding, MetaCommand, MetaMachine, Permission};
-use holdfast_shovel::plan::{End, LinkKind, LinkName, Place, Plan};
+use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::status::State;
 
 use crate::cluster::Cluster;
@@ -33,7 +33,9 @@ struct LocalExchange<'a> {
 impl<'a> LocalExchange<'a> {
     fn of(definition: &'a Definition, cx: &Cx) -> Option<Self> {
         let Ok(Plan::Shovel(shovel)) = &definition.plan else { return None };
-        let End { uris, place: Place::Exchange { name: Some(name), key }, .. } = &shovel.source else { return None };
+        let End { uris, object: BrokerObject::Exchange { name: Some(name), key }, .. } = &shovel.source else {
+            return None;
+        };
         let vhost = uris.first()?.vhost();
         let author = match &definition.author {
             Author::User(user) if uris.iter().all(acts_as_author) => Some(user.as_str()),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::meta::{Author, Component, Creation, LinkParameter, MetaMachine, Pause};
 use holdfast_shovel::parameters;
-use holdfast_shovel::plan::{LinkKind, LinkName, Place, Plan, Shovel};
+use holdfast_shovel::plan::{BrokerObject, LinkKind, LinkName, Plan, Shovel};
 use holdfast_shovel::route::Unroutable;
 use holdfast_shovel::status::Trouble;
 use holdfast_shovel::uri::Uri;
@@ -68,13 +68,13 @@ fn plan_of_shovel(json: &str) -> Result<Plan, Trouble> {
 
 /// Sets the defaults that depend on a shovel's creation.
 fn fill_in(shovel: &mut Shovel, name: &str, Creation { id, version }: Creation) {
-    match (&shovel.source.place, &shovel.destination.place) {
+    match (&shovel.source.object, &shovel.destination.object) {
         // The queue may be a stream, which stores the offset under this name. A consumer tag has at most 255 bytes.
-        (Place::Queue { .. }, _) => {
+        (BrokerObject::Queue { .. }, _) => {
             let derived = || format!("shovel-{}-{id:016x}", name.chars().take(50).collect::<String>());
             shovel.consumer_name.get_or_insert_with(derived);
         }
-        (_, Place::Exchange { .. }) if version >= MachineVersion::SHOVEL_IDS => {
+        (_, BrokerObject::Exchange { .. }) if version >= MachineVersion::SHOVEL_IDS => {
             shovel.unroutable.get_or_insert(Unroutable::IsDropped);
         }
         _ => {}

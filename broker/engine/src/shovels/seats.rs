@@ -2,7 +2,7 @@
 
 use holdfast_queue::ids::{GroupId, QueueId};
 use holdfast_queue::meta::MetaMachine;
-use holdfast_shovel::plan::{End, LinkKind, LinkName, Place, Plan};
+use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
 
 use crate::cluster::Cluster;
 use crate::protocol::groups::group_of;
@@ -30,7 +30,7 @@ fn queue_named(meta: &MetaMachine, vhost: &str, name: &str) -> Option<QueueId> {
 /// Members on one machine have different ports, so `localhost` may be local on one and not on another. Its queue
 /// therefore counts with any port if it exists here. That costs nothing if the queue only has the same name.
 fn local_queue_of(end: &End, meta: &MetaMachine) -> Option<LocalQueue> {
-    let Place::Queue { name, .. } = &end.place else { return None };
+    let BrokerObject::Queue { name, .. } = &end.object else { return None };
     let uri = end.uris.first().filter(|uri| uri.is_local(uri.port()) && !name.is_empty())?;
     match queue_named(meta, uri.vhost(), name) {
         Some(queue) => Some(LocalQueue::Is(queue)),

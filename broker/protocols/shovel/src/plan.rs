@@ -105,13 +105,13 @@ pub struct Shovel {
 pub struct End {
     /// At least one. They are tried in turn.
     pub uris: Vec<Uri>,
-    pub place: Place,
+    pub object: BrokerObject,
     /// Whether the shovel waits for a missing queue instead of declaring it.
     pub is_predeclared: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Place {
+pub enum BrokerObject {
     Queue {
         name: String,
         arguments: FieldTable,

@@ -2,7 +2,7 @@
 
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Method, Properties, ShortStr};
 
-use crate::plan::{End, LinkName, Place, Shovel};
+use crate::plan::{BrokerObject, End, LinkName, Shovel};
 use crate::route::{Consumer, Delivery, Peer, Publish, Refusal, Route, Unroutable, look_at_queue};
 use crate::status::{Side, Trouble};
 
@@ -39,9 +39,9 @@ pub(crate) struct ShovelRoute {
 
 impl ShovelRoute {
     pub(crate) fn new(plan: Shovel, name: &LinkName, cluster_name: &str) -> Self {
-        let (exchange, routing_key) = match &plan.destination.place {
-            Place::Queue { name, .. } => (Some(""), Some(name.as_str())),
-            Place::Exchange { name, key } => (name.as_deref(), key.as_deref()),
+        let (exchange, routing_key) = match &plan.destination.object {
+            BrokerObject::Queue { name, .. } => (Some(""), Some(name.as_str())),
+            BrokerObject::Exchange { name, key } => (name.as_deref(), key.as_deref()),
         };
         Self {
             exchange: exchange.map(ShortStr::truncated),
@@ -69,15 +69,15 @@ impl ShovelRoute {
             ("src-uri", Some(&self.uris[Side::Source as usize])),
             ("dest-uri", Some(&self.uris[Side::Destination as usize])),
         ];
-        match &self.plan.source.place {
-            Place::Queue { name, .. } => fields.push(("src-queue", Some(name))),
-            Place::Exchange { name, key } => {
+        match &self.plan.source.object {
+            BrokerObject::Queue { name, .. } => fields.push(("src-queue", Some(name))),
+            BrokerObject::Exchange { name, key } => {
                 fields.extend([("src-exchange", name.as_deref()), ("src-exchange-key", key.as_deref().or(Some("")))]);
             }
         }
-        match &self.plan.destination.place {
-            Place::Queue { name, .. } => fields.push(("dest-queue", Some(name))),
-            Place::Exchange { name, key } => {
+        match &self.plan.destination.object {
+            BrokerObject::Queue { name, .. } => fields.push(("dest-queue", Some(name))),
+            BrokerObject::Exchange { name, key } => {
                 fields.extend([("dest-exchange", name.as_deref()), ("dest-exchange-key", key.as_deref())]);
             }
         }
@@ -107,18 +107,18 @@ impl ShovelRoute {
 
     fn trouble(&self, side: Side, refusal: &Refusal) -> Trouble {
         let (end, prefix) = (self.end(side), if side == Side::Source { "src" } else { "dest" });
-        let what = match &end.place {
-            Place::Queue { name, .. } => format!("queue '{name}'"),
-            Place::Exchange { name, .. } => format!("exchange '{}'", name.as_deref().unwrap_or_default()),
+        let what = match &end.object {
+            BrokerObject::Queue { name, .. } => format!("queue '{name}'"),
+            BrokerObject::Exchange { name, .. } => format!("exchange '{}'", name.as_deref().unwrap_or_default()),
         };
-        let advice = match (refusal.code, &end.place) {
-            (404, Place::Queue { .. }) if end.is_predeclared => {
+        let advice = match (refusal.code, &end.object) {
+            (404, BrokerObject::Queue { .. }) if end.is_predeclared => {
                 format!("declare the {what}, or remove `{prefix}-predeclared`; the shovel waits for it")
             }
             (404, _) => format!("make sure that the {what} exists there; the shovel waits for it"),
             (403, _) => format!("give the user of `{prefix}-uri` the permission that is named"),
             (405, _) => "a shovel cannot use the exclusive queue of another connection; name another queue".to_owned(),
-            (_, Place::Queue { .. }) => format!("correct `{prefix}-queue-args`, or declare the queue yourself"),
+            (_, BrokerObject::Queue { .. }) => format!("correct `{prefix}-queue-args`, or declare the queue yourself"),
             _ => "look into the log of that broker".to_owned(),
         };
         let uri = &self.uris[side as usize];
@@ -130,9 +130,9 @@ impl Route for ShovelRoute {
     fn connected(&mut self, side: Side, peer: &Peer<'_>) {
         self.uris[side as usize] = peer.uri.to_string();
         self.item = self.item();
-        self.steps[side as usize] = match (side, &self.end(side).place) {
-            (Side::Source, Place::Exchange { .. }) => Step::Declares,
-            (_, Place::Exchange { name, .. }) if name.as_ref().is_none_or(String::is_empty) => {
+        self.steps[side as usize] = match (side, &self.end(side).object) {
+            (Side::Source, BrokerObject::Exchange { .. }) => Step::Declares,
+            (_, BrokerObject::Exchange { name, .. }) if name.as_ref().is_none_or(String::is_empty) => {
                 Step::Done(ShortStr::EMPTY)
             }
             _ => Step::Looks,
@@ -150,11 +150,11 @@ impl Route for ShovelRoute {
             no_wait: false,
             arguments,
         };
-        vec![match (&self.steps[side as usize], &self.end(side).place) {
-            (Step::Looks, Place::Queue { name, .. }) => look_at_queue(ShortStr::truncated(name)),
-            (Step::Declares, Place::Queue { name, arguments }) => declare(name, false, arguments.clone()),
+        vec![match (&self.steps[side as usize], &self.end(side).object) {
+            (Step::Looks, BrokerObject::Queue { name, .. }) => look_at_queue(ShortStr::truncated(name)),
+            (Step::Declares, BrokerObject::Queue { name, arguments }) => declare(name, false, arguments.clone()),
             // Without confirms, messages for a missing exchange would be lost.
-            (Step::Looks, Place::Exchange { name, .. }) => Method::ExchangeDeclare {
+            (Step::Looks, BrokerObject::Exchange { name, .. }) => Method::ExchangeDeclare {
                 exchange: short(name),
                 kind: ShortStr::from_static("direct"),
                 passive: true,
@@ -164,11 +164,11 @@ impl Route for ShovelRoute {
                 no_wait: false,
                 arguments: FieldTable::default(),
             },
-            (Step::Declares, Place::Exchange { .. }) => match &self.plan.backlog_queue {
+            (Step::Declares, BrokerObject::Exchange { .. }) => match &self.plan.backlog_queue {
                 Some(name) => declare(name, false, FieldTable::default()),
                 None => declare("", true, FieldTable::default()),
             },
-            (Step::Binds(queue), Place::Exchange { name, key }) => Method::QueueBind {
+            (Step::Binds(queue), BrokerObject::Exchange { name, key }) => Method::QueueBind {
                 queue: queue.clone(),
                 exchange: short(name),
                 routing_key: short(key),
@@ -194,12 +194,14 @@ impl Route for ShovelRoute {
             return Ok(());
         }
         let end = self.end(side);
-        let next = match (&self.steps[side as usize], &end.place, answer.as_deref()) {
-            (Step::Looks, Place::Queue { .. }, Err(Refusal { code: 404, .. })) if !end.is_predeclared => Step::Declares,
+        let next = match (&self.steps[side as usize], &end.object, answer.as_deref()) {
+            (Step::Looks, BrokerObject::Queue { .. }, Err(Refusal { code: 404, .. })) if !end.is_predeclared => {
+                Step::Declares
+            }
             // A user who may not look at an exchange or a queue may still be allowed to use it.
-            (Step::Looks, Place::Exchange { .. }, Err(Refusal { code: 403, .. })) => Step::Done(ShortStr::EMPTY),
-            (Step::Looks, Place::Queue { name, .. }, Err(Refusal { code: 403, .. }))
-            | (_, Place::Queue { name, .. }, Ok(_)) => Step::Done(ShortStr::truncated(name)),
+            (Step::Looks, BrokerObject::Exchange { .. }, Err(Refusal { code: 403, .. })) => Step::Done(ShortStr::EMPTY),
+            (Step::Looks, BrokerObject::Queue { name, .. }, Err(Refusal { code: 403, .. }))
+            | (_, BrokerObject::Queue { name, .. }, Ok(_)) => Step::Done(ShortStr::truncated(name)),
             (_, _, Err(refusal)) => return Err(self.trouble(side, refusal)),
             (Step::Binds(queue), ..) => Step::Done(queue.clone()),
             (Step::Declares, _, Ok([Method::QueueDeclareOk { queue, .. }])) => Step::Binds(queue.detached()),
@@ -220,7 +222,7 @@ impl Route for ShovelRoute {
     }
 
     fn redelivers(&self) -> bool {
-        matches!(self.plan.source.place, Place::Queue { .. }) || self.plan.backlog_queue.is_some()
+        matches!(self.plan.source.object, BrokerObject::Queue { .. }) || self.plan.backlog_queue.is_some()
     }
 
     fn warning(&mut self) -> Option<Trouble> {

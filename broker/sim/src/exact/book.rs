@@ -17,7 +17,7 @@ const LOOKS_EVERY_US: u64 = 50_000;
 
 /// Where a message is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum MessageState {
     /// The message is on its way to the queue. It may never arrive if the connection is lost.
     Sent,
     /// It waits in the queue.
@@ -54,7 +54,7 @@ pub(super) struct Book {
     producer: u32,
     /// By message number. Messages that are not listed have priority 0.
     priorities: BTreeMap<u64, u8>,
-    places: BTreeMap<u64, Place>,
+    places: BTreeMap<u64, MessageState>,
     /// Messages that were sent before an error ended their channel. Until the next confirm proves that they are
     /// durable, they may be lost with the connection.
     accepted: BTreeSet<u64>,
@@ -87,7 +87,7 @@ impl Book {
     }
 
     pub(super) fn sent(&mut self, id: MessageId) {
-        self.places.insert(id.number, Place::Sent);
+        self.places.insert(id.number, MessageState::Sent);
     }
 
     /// As [`Self::sent`], but with a priority.
@@ -101,7 +101,7 @@ impl Book {
     }
 
     fn sent_so_far(&self) -> BTreeSet<u64> {
-        self.places.iter().filter(|(_, place)| **place == Place::Sent).map(|(number, _)| *number).collect()
+        self.places.iter().filter(|(_, place)| **place == MessageState::Sent).map(|(number, _)| *number).collect()
     }
 
     /// Records that all sent messages are stored unless the connection is lost before the next confirm: the error that
@@ -118,7 +118,7 @@ impl Book {
         let sent = self.sent_so_far();
         let mut refused = BTreeSet::new();
         for number in sent {
-            self.places.insert(number, Place::Ready);
+            self.places.insert(number, MessageState::Ready);
             let Some(limit) = self.limit else { continue };
             while self.ready() > limit.messages {
                 let gone = if limit.refuses { Some(number) } else { self.least() };
@@ -140,13 +140,13 @@ impl Book {
 
     /// Records that the commit to which the sent messages belong has reached the queue.
     pub(super) fn committed(&mut self) {
-        let sent = self.places.values_mut().filter(|place| **place == Place::Sent);
-        sent.for_each(|place| *place = Place::Ready);
+        let sent = self.places.values_mut().filter(|place| **place == MessageState::Sent);
+        sent.for_each(|place| *place = MessageState::Ready);
     }
 
     /// Returns an error if a message of the last commit has not reached the queue.
     pub(super) fn has_all_committed(&self) -> Result<(), String> {
-        match self.places.iter().find(|(_, place)| **place == Place::Sent) {
+        match self.places.iter().find(|(_, place)| **place == MessageState::Sent) {
             None => Ok(()),
             Some((number, _)) => Err(format!(
                 "queue {}: a commit has acknowledged messages, and has not stored {number}: {:?}",
@@ -158,7 +158,7 @@ impl Book {
     /// True if the client has acknowledged a message on this channel, no answer has proved that the broker got the
     /// acknowledgement, and the message has not come again.
     pub(super) fn is_leaving(&self, on: u16) -> bool {
-        self.places.values().any(|place| matches!(place, Place::Leaving { channel } if *channel == on))
+        self.places.values().any(|place| matches!(place, MessageState::Leaving { channel } if *channel == on))
     }
 
     /// Returns the message that a full queue drops first.
@@ -167,12 +167,12 @@ impl Book {
     }
 
     fn waiting(&self) -> impl Iterator<Item = u64> {
-        self.places.iter().filter(|(_, place)| **place == Place::Ready).map(|(number, _)| *number)
+        self.places.iter().filter(|(_, place)| **place == MessageState::Ready).map(|(number, _)| *number)
     }
 
     /// Returns the number of messages that wait.
     pub(super) fn ready(&self) -> u32 {
-        self.places.values().filter(|place| **place == Place::Ready).count() as u32
+        self.places.values().filter(|place| **place == MessageState::Ready).count() as u32
     }
 
     /// Returns the message that must be delivered next: the oldest one of the highest priority.
@@ -185,8 +185,8 @@ impl Book {
 
     /// Returns the delivery tags of the messages that the client holds on a channel.
     pub(super) fn held_on(&self, on: u16) -> Vec<u64> {
-        let tag = |place: &Place| match place {
-            Place::Held { channel, tag } if *channel == on => Some(*tag),
+        let tag = |place: &MessageState| match place {
+            MessageState::Held { channel, tag } if *channel == on => Some(*tag),
             _ => None,
         };
         let mut tags: Vec<u64> = self.places.values().filter_map(tag).collect();
@@ -203,7 +203,7 @@ impl Book {
     /// `in_order`.
     pub(super) fn got(&mut self, got: &Got, channel: u16, no_ack: bool, in_order: bool) -> Result<(), Stop> {
         let number = got.id.number;
-        let is_ready = got.id.producer == self.producer && self.places.get(&number) == Some(&Place::Ready);
+        let is_ready = got.id.producer == self.producer && self.places.get(&number) == Some(&MessageState::Ready);
         if got.key.as_str() != self.queue {
             return Err(self.broken(format!("{got:?} came, and was published with the queue's name as its key")));
         }
@@ -211,7 +211,8 @@ impl Book {
             return Err(self.broken(format!("{got:?} came, and the next that waits is {:?}", self.next())));
         }
         self.is_flagged(got)?;
-        let place = if no_ack { Place::Leaving { channel } } else { Place::Held { channel, tag: got.tag } };
+        let place =
+            if no_ack { MessageState::Leaving { channel } } else { MessageState::Held { channel, tag: got.tag } };
         self.places.insert(number, place);
         Ok(())
     }
@@ -241,20 +242,20 @@ impl Book {
     }
 
     /// Changes the state of the messages that are held on a channel under these tags.
-    fn move_held(&mut self, on: u16, tags: &[u64], to: Place) {
+    fn move_held(&mut self, on: u16, tags: &[u64], to: MessageState) {
         for place in self.places.values_mut() {
-            if matches!(place, Place::Held { channel, tag } if *channel == on && tags.contains(tag)) {
+            if matches!(place, MessageState::Held { channel, tag } if *channel == on && tags.contains(tag)) {
                 *place = to;
             }
         }
     }
 
     pub(super) fn settled(&mut self, channel: u16, tags: &[u64]) {
-        self.move_held(channel, tags, Place::Leaving { channel });
+        self.move_held(channel, tags, MessageState::Leaving { channel });
     }
 
     pub(super) fn given_back(&mut self, channel: u16, tags: &[u64]) {
-        self.move_held(channel, tags, Place::Ready);
+        self.move_held(channel, tags, MessageState::Ready);
     }
 
     /// Handles the end of a channel: the messages that it held return to the queue.
@@ -264,13 +265,13 @@ impl Book {
 
     /// Handles a synchronous answer on a channel: messages that were settled there before are never delivered again.
     pub(super) fn synced(&mut self, on: u16) {
-        self.places.retain(|_, place| !matches!(place, Place::Leaving { channel } if *channel == on));
+        self.places.retain(|_, place| !matches!(place, MessageState::Leaving { channel } if *channel == on));
     }
 
     /// Records that all waiting messages are about to be dropped.
     pub(super) fn purging(&mut self, channel: u16) {
-        let ready = self.places.values_mut().filter(|place| **place == Place::Ready);
-        ready.for_each(|place| *place = Place::Leaving { channel });
+        let ready = self.places.values_mut().filter(|place| **place == MessageState::Ready);
+        ready.for_each(|place| *place = MessageState::Leaving { channel });
     }
 
     /// Handles the loss of the connection.
@@ -279,19 +280,19 @@ impl Book {
             return self.places.clear();
         }
         for number in std::mem::take(&mut self.accepted) {
-            self.places.entry(number).and_modify(|place| *place = Place::Sent);
+            self.places.entry(number).and_modify(|place| *place = MessageState::Sent);
         }
         if self.is_poured_out {
             self.purging(0);
         }
         let drops = self.limit.is_some_and(|limit| !limit.refuses);
-        if drops && self.places.values().any(|place| *place == Place::Sent) {
+        if drops && self.places.values().any(|place| *place == MessageState::Sent) {
             // It is unknown which of the messages that were on their way have reached the queue. For each of them, the
             // full queue may have dropped any other message.
-            self.places.values_mut().for_each(|place| *place = Place::Leaving { channel: 0 });
+            self.places.values_mut().for_each(|place| *place = MessageState::Leaving { channel: 0 });
         }
-        let held = self.places.values_mut().filter(|place| matches!(place, Place::Held { .. }));
-        held.for_each(|place| *place = Place::Ready);
+        let held = self.places.values_mut().filter(|place| matches!(place, MessageState::Held { .. }));
+        held.for_each(|place| *place = MessageState::Ready);
     }
 
     fn arguments(&self) -> FieldTable {
@@ -327,8 +328,8 @@ impl Book {
         amqp.connected().await;
         // An earlier attempt to empty the queue may have lost its connection, and its last acknowledgements with it.
         // Answers on the new channel prove nothing about them, so they are moved to a channel that does not exist.
-        let earlier = self.places.values_mut().filter(|place| **place == Place::Leaving { channel: EMPTIES_ON });
-        earlier.for_each(|place| *place = Place::Leaving { channel: 0 });
+        let earlier = self.places.values_mut().filter(|place| **place == MessageState::Leaving { channel: EMPTIES_ON });
+        earlier.for_each(|place| *place = MessageState::Leaving { channel: 0 });
         let channel = amqp.open(EMPTIES_ON).await?;
         channel.call(&self.declaration()).await?;
         loop {
@@ -338,11 +339,11 @@ impl Book {
                     return Err(self.broken(format!("{got:?} came, which is gone for good")));
                 }
                 self.is_flagged(&got)?;
-                if self.is_committed && self.places.get(&got.id.number) == Some(&Place::Sent) {
+                if self.is_committed && self.places.get(&got.id.number) == Some(&MessageState::Sent) {
                     self.committed();
                 }
                 channel.ack(got.tag);
-                self.places.insert(got.id.number, Place::Leaving { channel: EMPTIES_ON });
+                self.places.insert(got.id.number, MessageState::Leaving { channel: EMPTIES_ON });
             }
             self.synced(EMPTIES_ON);
             match self.next() {

@@ -10,14 +10,14 @@ use crate::process::Process;
 const EVERY: u64 = 8;
 
 /// Group, incarnation and index.
-type Place = (u64, (u32, u64), u64);
+type EntryId = (u64, (u32, u64), u64);
 /// A digest, and the member that computed it first.
 type Seen = (u64, usize);
 
 /// The digest of each group's machine after each checked index.
 #[derive(Default)]
 pub struct Committed {
-    digests: BTreeMap<Place, Seen>,
+    digests: BTreeMap<EntryId, Seen>,
     /// By member and group, the last index that was checked.
     latest: BTreeMap<(usize, u64), u64>,
 }

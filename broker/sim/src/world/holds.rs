@@ -1,7 +1,7 @@
 //! Holds for backups on simulated disks: carries out the members' orders, as the node does with real files.
 
 use holdfast_engine::Input;
-use holdfast_engine::backup::{HoldNews, HoldOrder, Place};
+use holdfast_engine::backup::{GroupCut, HoldNews, HoldOrder};
 use holdfast_journal::conformance::forgetting_holds;
 use holdfast_journal::{FileSystem, HeldFile, HoldingFileSystem};
 use holdfast_recovery::holds::{self, HoldNote};
@@ -17,7 +17,7 @@ pub struct Described {
     name: String,
     hold: SimDisk,
     files: Vec<HeldFile>,
-    places: Vec<Place>,
+    places: Vec<GroupCut>,
 }
 
 /// The longest time that reading the files of a hold takes.

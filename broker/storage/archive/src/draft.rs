@@ -3,7 +3,7 @@
 use holdfast_queue::ids::{GroupId, Incarnation};
 
 use crate::track::Debt;
-use crate::{Author, Backup, Cut, Error, Head, Mark, Page, Place, Point, Range, Shipment, Turn, differences};
+use crate::{Author, Backup, Cut, Error, Head, LogPosition, Mark, Page, Point, Range, Shipment, Turn, differences};
 
 /// At most this many pages are read to load a head.
 const FULL_EVERY: u64 = 60;
@@ -55,7 +55,7 @@ impl Head {
     /// does not have them. Where `after` is 0, a state comes first: the birth if the log still begins there.
     pub fn lacks<'a>(&'a self, cut: &'a Cut) -> impl Iterator<Item = Lack> + 'a {
         differences(&self.places, &cut.places).filter_map(|(group, place)| {
-            let Place { incarnation, index } = place?;
+            let LogPosition { incarnation, index } = place?;
             let after = self.archived(group, incarnation).unwrap_or(0);
             (after < index).then_some(Lack { group, incarnation, after, to: index })
         })
@@ -162,7 +162,7 @@ impl Head {
             let floor = before.filter(|it| it.incarnation == wanted.incarnation).map_or(0, |it| it.index);
             let index = self.tracks.get(&(group, wanted.incarnation)).map_or(0, |it| it.reachable(wanted.index));
             if index > floor {
-                point.moved.push((group, Place { index, ..wanted }));
+                point.moved.push((group, LogPosition { index, ..wanted }));
             }
             if index <= floor || index < wanted.index {
                 point.behind.insert(group);

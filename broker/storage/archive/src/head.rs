@@ -8,7 +8,8 @@ use crate::encoding::codec_struct;
 use crate::shared::Sharing;
 use crate::track::{Debt, Track};
 use crate::{
-    Author, Backup, Base, Digest, Error, Gap, Mark, Page, Place, Point, Range, Shipment, Standing, TOLERANCE_MS, names,
+    Author, Backup, Base, Digest, Error, Gap, LogPosition, Mark, Page, Point, Range, Shipment, Standing, TOLERANCE_MS,
+    names,
 };
 
 /// Beyond this number, the oldest gaps are joined.
@@ -28,7 +29,7 @@ pub struct Head {
     /// The newest exact point.
     pub exact: Option<Mark>,
     /// The places in the newest point.
-    pub places: BTreeMap<GroupId, Place>,
+    pub places: BTreeMap<GroupId, LogPosition>,
     /// The groups that are behind in the newest point.
     pub behind: BTreeSet<GroupId>,
     pub(crate) tracks: BTreeMap<(GroupId, Incarnation), Track>,

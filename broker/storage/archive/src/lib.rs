@@ -51,7 +51,7 @@ pub use memory::{Fault, MemoryStore};
 pub use packer::{PART_BYTES, Packer};
 pub use page::{Author, Backup, Base, Page};
 pub use plan::{Plan, Target};
-pub use point::{Cut, Gap, Mark, Place, Point, TOLERANCE_MS, differences, time_text};
+pub use point::{Cut, Gap, LogPosition, Mark, Point, TOLERANCE_MS, differences, time_text};
 pub use reader::{Bookmark, Item, Piece, Reader};
 pub use retention::Pruning;
 pub use salvage::Salvaged;

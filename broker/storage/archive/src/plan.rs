@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, Incarnation};
 
-use crate::{Archive, Author, Base, Digest, Error, Head, Mark, Place, TOLERANCE_MS, time_text};
+use crate::{Archive, Author, Base, Digest, Error, Head, LogPosition, Mark, TOLERANCE_MS, time_text};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
@@ -26,7 +26,7 @@ pub struct Plan {
     /// The source cluster at the point.
     pub author: Author,
     /// All groups that the archive has at the point, group 0 included.
-    pub places: BTreeMap<GroupId, Place>,
+    pub places: BTreeMap<GroupId, LogPosition>,
     /// Groups that are at an earlier state than the others. Those without a place are not in the archive at all.
     pub behind: BTreeSet<GroupId>,
     /// By how much the point is earlier than the time asked for.

@@ -11,7 +11,7 @@ pub const TOLERANCE_MS: u64 = 5_000;
 
 /// Where a point cuts a group: after the entry `index`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Place {
+pub struct LogPosition {
     pub incarnation: Incarnation,
     pub index: u64,
 }
@@ -23,7 +23,7 @@ pub struct Place {
 pub struct Cut {
     /// In milliseconds since 1970. A time before that of the previous point is raised to it.
     pub time_ms: u64,
-    pub places: BTreeMap<GroupId, Place>,
+    pub places: BTreeMap<GroupId, LogPosition>,
     /// The groups that may have committed more than their place, or have no known place.
     pub behind: BTreeSet<GroupId>,
 }
@@ -32,7 +32,7 @@ pub struct Cut {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Point {
     pub time_ms: u64,
-    pub moved: Vec<(GroupId, Place)>,
+    pub moved: Vec<(GroupId, LogPosition)>,
     pub deleted: Vec<GroupId>,
     /// All groups whose place is earlier than the cut, or that have none. The point is *exact* if there are none.
     pub behind: BTreeSet<GroupId>,
@@ -56,7 +56,7 @@ pub struct Gap {
 }
 
 codec_struct! {
-    Place { incarnation, index }
+    LogPosition { incarnation, index }
     Point { time_ms, moved, deleted, behind }
     Mark { point, time_ms, page }
     Gap { from_ms, to_ms }
@@ -65,9 +65,9 @@ codec_struct! {
 /// The groups whose places differ, ascending, each with its place in `to`. Most groups are idle, so this walks through
 /// both maps once instead of looking each group up.
 pub fn differences<'a>(
-    from: &'a BTreeMap<GroupId, Place>,
-    to: &'a BTreeMap<GroupId, Place>,
-) -> impl Iterator<Item = (GroupId, Option<Place>)> + 'a {
+    from: &'a BTreeMap<GroupId, LogPosition>,
+    to: &'a BTreeMap<GroupId, LogPosition>,
+) -> impl Iterator<Item = (GroupId, Option<LogPosition>)> + 'a {
     let (mut from, mut to) = (from.iter().peekable(), to.iter().peekable());
     std::iter::from_fn(move || {
         loop {

@@ -8,7 +8,7 @@ use holdfast_queue::ids::{GroupId, Incarnation};
 use crate::encoding::codec_struct;
 use crate::fetcher::Fetcher;
 use crate::unpacker::Unpacker;
-use crate::{Archive, Base, Digest, Error, Kind, Page, Place, Plan, Range, names};
+use crate::{Archive, Base, Digest, Error, Kind, LogPosition, Page, Plan, Range, names};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
@@ -72,7 +72,7 @@ codec_struct! { Bookmark { cluster_id, epoch, base, next_page, previous, unfinis
 pub struct Reader {
     only: Option<BTreeSet<GroupId>>,
     bookmark: Option<Bookmark>,
-    places: BTreeMap<GroupId, Place>,
+    places: BTreeMap<GroupId, LogPosition>,
 }
 
 impl Reader {
@@ -88,7 +88,7 @@ impl Reader {
 
     /// Goes on with all groups after a restart. `places` says what the caller has. They may be further than they were
     /// when `bookmark` was taken, but not less far.
-    pub fn resume(bookmark: Bookmark, places: BTreeMap<GroupId, Place>) -> Reader {
+    pub fn resume(bookmark: Bookmark, places: BTreeMap<GroupId, LogPosition>) -> Reader {
         Reader { only: None, bookmark: Some(bookmark), places }
     }
 
@@ -97,7 +97,7 @@ impl Reader {
         self.bookmark.as_ref()
     }
 
-    pub fn places(&self) -> &BTreeMap<GroupId, Place> {
+    pub fn places(&self) -> &BTreeMap<GroupId, LogPosition> {
         &self.places
     }
 
@@ -127,7 +127,7 @@ struct Pass<'a, E> {
     archive: &'a Archive,
     plan: &'a Plan,
     only: Option<&'a BTreeSet<GroupId>>,
-    places: &'a mut BTreeMap<GroupId, Place>,
+    places: &'a mut BTreeMap<GroupId, LogPosition>,
     take: &'a mut dyn FnMut(Item) -> Result<(), E>,
 }
 
@@ -184,7 +184,8 @@ impl<'a, E: From<Error>> Pass<'a, E> {
         if author.epoch != bookmark.epoch {
             return Err(Error::NewEpoch { epoch: author.epoch });
         }
-        let wanted = |group: &GroupId, have: &Place| places.get(group).filter(|it| it.incarnation == have.incarnation);
+        let wanted =
+            |group: &GroupId, have: &LogPosition| places.get(group).filter(|it| it.incarnation == have.incarnation);
         if self.places.iter().any(|(group, have)| wanted(group, have).is_some_and(|it| it.index < have.index)) {
             return Err(Error::NotAllowed(format!("the point {} is before what was read already", point.point)));
         }
@@ -258,7 +259,7 @@ impl<'a, E: From<Error>> Pass<'a, E> {
                     Piece::Payload { .. } => None,
                 };
                 (self.take)(Item { group, incarnation, piece })?;
-                self.places.extend(reached.map(|index| (group, Place { incarnation, index })));
+                self.places.extend(reached.map(|index| (group, LogPosition { incarnation, index })));
                 Ok::<(), E>(())
             })?;
         }
@@ -267,6 +268,6 @@ impl<'a, E: From<Error>> Pass<'a, E> {
 }
 
 /// The index of the range's group and incarnation in `places`; 0 if it is not there.
-fn index_in(places: &BTreeMap<GroupId, Place>, range: &Range) -> u64 {
+fn index_in(places: &BTreeMap<GroupId, LogPosition>, range: &Range) -> u64 {
     places.get(&range.group).filter(|place| place.incarnation == range.incarnation).map_or(0, |place| place.index)
 }

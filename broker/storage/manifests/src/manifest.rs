@@ -9,7 +9,7 @@ use holdfast_queue::ids::{GroupId, Incarnation};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-pub use crate::place::Place;
+pub use crate::group_cut::GroupCut;
 
 /// Readers refuse any other format.
 pub const FORMAT: &str = "holdfast-backup/1";
@@ -165,14 +165,14 @@ pub struct Cut<'a> {
     pub cluster_epoch: u64,
     pub taken_at_ms: u64,
     pub pause_ms: u64,
-    pub places: &'a [Place],
+    pub places: &'a [GroupCut],
     pub missing: Vec<MissingGroup>,
     /// For each group, the number of members that must hold it completely.
     pub copies: &'a BTreeMap<GroupId, usize>,
 }
 
-impl From<&Place> for PlaceEntry {
-    fn from(place: &Place) -> Self {
+impl From<&GroupCut> for PlaceEntry {
+    fn from(place: &GroupCut) -> Self {
         let Incarnation { counter, nonce } = place.incarnation;
         Self { group: place.group.0, incarnation: counter, nonce: format!("{nonce:016x}"), index: place.index }
     }
@@ -187,11 +187,11 @@ impl FileEntry {
 }
 
 impl PlaceEntry {
-    pub fn place(&self) -> Result<Place, String> {
+    pub fn place(&self) -> Result<GroupCut, String> {
         let nonce = u64::from_str_radix(&self.nonce, 16).map_err(|_| format!("'{}' is no nonce", self.nonce))?;
         let incarnation = Incarnation { counter: self.incarnation, nonce };
         let group = GroupId(self.group);
-        Ok(Place { group, incarnation, term: 0, index: self.index })
+        Ok(GroupCut { group, incarnation, term: 0, index: self.index })
     }
 }
 

@@ -1,7 +1,7 @@
 use super::*;
 
-fn place(group: u64) -> Place {
-    Place {
+fn place(group: u64) -> GroupCut {
+    GroupCut {
         group: GroupId(group),
         incarnation: Incarnation { counter: 1, nonce: u64::MAX },
         term: 3,

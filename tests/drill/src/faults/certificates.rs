@@ -12,7 +12,7 @@ use holdfast_server::security::tls::Certificates;
 use http::Method;
 
 use crate::client::Client;
-use crate::network::{DOMAIN, Place, host};
+use crate::network::{DOMAIN, Host, host};
 use crate::run::Run;
 use crate::workload::{LIVE, Producers};
 
@@ -88,7 +88,7 @@ pub async fn rotate_under_load(run: &mut Run) -> Result<()> {
     run.note(format!("a new authority in three steps within {:.1} s", took.as_secs_f64()));
     let members = run.cluster.members.len();
     for (one, other) in (0..members).flat_map(|one| (0..one).map(move |other| (one, other))) {
-        run.network.cut(Place::Member(one), Place::Member(other)).await?;
+        run.network.cut(Host::Member(one), Host::Member(other)).await?;
     }
     tokio::time::sleep(CUT).await;
     run.network.heal().await?;

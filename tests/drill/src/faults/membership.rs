@@ -12,7 +12,7 @@ use tokio::net::TcpStream;
 
 use crate::client::Client;
 use crate::member::Member;
-use crate::network::Place;
+use crate::network::Host;
 use crate::run::Run;
 use crate::workload::{BACKLOG, KEPT, LIVE, Producers};
 
@@ -141,7 +141,7 @@ pub async fn cut_snapshot(run: &mut Run) -> Result<()> {
     for _ in 0..3 {
         tokio::time::sleep(Duration::from_secs(3)).await;
         for other in &others {
-            run.network.cut(Place::Member(blank), Place::Member(*other)).await?;
+            run.network.cut(Host::Member(blank), Host::Member(*other)).await?;
         }
         tokio::time::sleep(Duration::from_secs(2)).await;
         run.network.heal().await?;

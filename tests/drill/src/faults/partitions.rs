@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 
 use crate::distance::{Distance, round_trips};
-use crate::network::Place;
+use crate::network::Host;
 use crate::run::Run;
 use crate::workload::{LIVE, Producers};
 
@@ -24,7 +24,7 @@ pub async fn cut_leader_off(run: &mut Run) -> Result<()> {
         let leader = run.cluster.leader_of(LIVE).await?;
         let watch = run.workload.watch(&run.cluster, &[leader]);
         for other in others(run, leader) {
-            run.network.cut(Place::Member(leader), Place::Member(other)).await?;
+            run.network.cut(Host::Member(leader), Host::Member(other)).await?;
         }
         run.record_gap(&watch, CUT).await;
         heal(run, Producers::All).await?;
@@ -38,7 +38,7 @@ pub async fn cut_one_way(run: &mut Run) -> Result<()> {
         let watch = run.workload.watch(&run.cluster, &[leader]);
         for other in others(run, leader) {
             let (from, to) = if outward { (leader, other) } else { (other, leader) };
-            run.network.cut_one_way(Place::Member(from), Place::Member(to)).await?;
+            run.network.cut_one_way(Host::Member(from), Host::Member(to)).await?;
         }
         run.record_gap(&watch, CUT).await;
         heal(run, Producers::All).await?;
@@ -60,7 +60,7 @@ pub async fn cut_pairs(run: &mut Run) -> Result<()> {
         for pair in [(0, 1), (1, 2), (0, 2)] {
             // Clients of the two members may have to wait. Only the gap for clients of the third one is measured.
             let watch = run.workload.watch(&run.cluster, &[pair.0, pair.1]);
-            run.network.cut(Place::Member(pair.0), Place::Member(pair.1)).await?;
+            run.network.cut(Host::Member(pair.0), Host::Member(pair.1)).await?;
             run.record_gap(&watch, CUT).await;
             heal(run, Producers::All).await?;
         }
@@ -77,7 +77,7 @@ pub async fn flap(run: &mut Run) -> Result<()> {
     let before = term(run.cluster.group_of(LIVE).await?)?;
     let watch = run.workload.watch(&run.cluster, &[leader, follower]);
     for _ in 0..FLAPS {
-        run.network.cut(Place::Member(leader), Place::Member(follower)).await?;
+        run.network.cut(Host::Member(leader), Host::Member(follower)).await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
         run.network.heal().await?;
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -96,7 +96,7 @@ pub async fn cut_publishers_off(run: &mut Run) -> Result<()> {
     for strike in 0..run.strikes(4) as usize {
         let struck = strike % run.cluster.members.len();
         let watch = run.workload.watch(&run.cluster, &[struck]);
-        run.network.cut_one_way(Place::Member(struck), Place::Clients).await?;
+        run.network.cut_one_way(Host::Member(struck), Host::Clients).await?;
         if strike % 2 == 0 {
             run.record_gap(&watch, CUT).await;
         } else {
@@ -114,7 +114,7 @@ pub async fn lossy_links(run: &mut Run) -> Result<()> {
     let members = run.cluster.members.len();
     let pairs = (0..members).flat_map(|one| (0..members).map(move |other| (one, other)));
     for (one, other) in pairs.filter(|(one, other)| one != other) {
-        run.network.lose(Place::Member(one), Place::Member(other), 20).await?;
+        run.network.lose(Host::Member(one), Host::Member(other), 20).await?;
     }
     let began = Instant::now();
     tokio::time::sleep(Duration::from_secs(25)).await;

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Site};
 use crate::distance::{Distance, round_trips};
 use crate::member::Member;
-use crate::network::Place;
+use crate::network::Host;
 use crate::run::Run;
 use crate::workload::{Pace, Stream};
 
@@ -92,7 +92,7 @@ async fn strike(run: &mut Run, streams: &[Stream]) -> Result<()> {
 
 /// Each cluster must go on alone, and catch up afterwards. Clients reach both.
 async fn cut_apart(run: &mut Run, streams: &[Stream]) -> Result<()> {
-    let mut places = |site| Vec::from_iter(run.at(site).members.iter().map(|member| Place::Member(member.place)));
+    let mut places = |site| Vec::from_iter(run.at(site).members.iter().map(|member| Host::Member(member.place)));
     let (east, west) = (places(Site::East), places(Site::West));
     for one in &east {
         for other in &west {

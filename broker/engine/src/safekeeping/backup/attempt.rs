@@ -16,7 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::protocol::barrier::{Led, Place};
+use crate::protocol::barrier::{GroupCut, Led};
 
 /// Every group must have a proven leader within this time. An election takes less.
 const PREPARE_WITHIN: Duration = Duration::from_secs(5);
@@ -38,7 +38,7 @@ pub(crate) enum Step {
     /// Ask all members. With `gate`, they close the gate.
     Ask { round: u32, gate: bool },
     /// The cut succeeded. `places` is ascending, and `pause` is how long the gate was closed.
-    Cut { places: Vec<Place>, pause: Duration },
+    Cut { places: Vec<GroupCut>, pause: Duration },
     /// The attempt failed because of these groups. Another attempt may succeed.
     GiveUp { why: String, groups: Vec<GroupId> },
 }
@@ -72,7 +72,7 @@ pub(crate) struct Attempt {
     /// The groups in the metadata at the place of group 0.
     listed: Option<BTreeSet<GroupId>>,
     /// The places of an earlier round, which another round must confirm.
-    candidate: Option<BTreeMap<GroupId, (MemberId, Place)>>,
+    candidate: Option<BTreeMap<GroupId, (MemberId, GroupCut)>>,
 }
 
 impl Attempt {
@@ -143,7 +143,7 @@ impl Attempt {
         let open = self.without_place(view);
         if open.is_empty() {
             let wanted = self.wanted(view);
-            let places: BTreeMap<GroupId, (MemberId, Place)> = wanted
+            let places: BTreeMap<GroupId, (MemberId, GroupCut)> = wanted
                 .into_iter()
                 .filter_map(|group| self.led.get(&group).map(|(at, led)| (group, (*at, led.place))))
                 .collect();

@@ -35,7 +35,7 @@ impl Shown {
     fn answer_of(&self, attempt: &mut Attempt, member: MemberId, round: u32) {
         let led =
             self.led.iter().filter(|(_, (leader, ..))| *leader == member).map(|(group, (_, term, index, proven))| {
-                let place = Place { group: *group, incarnation: Incarnation::default(), term: *term, index: *index };
+                let place = GroupCut { group: *group, incarnation: Incarnation::default(), term: *term, index: *index };
                 Led { place, proven: *proven }
             });
         attempt.answered(member, round, led.collect(), self.groups.iter().copied().collect());

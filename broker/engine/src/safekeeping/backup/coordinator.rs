@@ -15,7 +15,7 @@ use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::barrier::{BarrierMessage, Led, Place};
+use crate::protocol::barrier::{BarrierMessage, GroupCut, Led};
 use crate::seam::{AdminRequestId, Output, Severity};
 
 /// After this many attempts, the caller gets an error. An attempt fails if a group has no leader with a majority in
@@ -53,7 +53,7 @@ enum Phase {
 /// The phase from the cut until all members have stored the manifest.
 struct Seals {
     barrier: u64,
-    places: Vec<Place>,
+    places: Vec<GroupCut>,
     missing: BTreeSet<GroupId>,
     pause: Duration,
     taken_at_ms: u64,
@@ -74,7 +74,7 @@ impl Coordination {
         }
     }
 
-    fn end(&self, places: Vec<Place>) -> BarrierMessage {
+    fn end(&self, places: Vec<GroupCut>) -> BarrierMessage {
         let (hold, hold_ms) = (self.id.clone(), self.hold.as_millis() as u64);
         BarrierMessage::End { barrier: self.barrier(), hold, hold_ms, cut: places }
     }
@@ -403,7 +403,7 @@ impl Backup {
         let now = cx.now;
         let Some(mut own) = self.coordination.take() else { return };
         let Phase::Sealing(mut seals) = own.phase else { return };
-        let copies_of = |place: &Place| {
+        let copies_of = |place: &GroupCut| {
             let voters =
                 cluster.metadata().and_then(|meta| meta.group(place.group)).map_or(1, |info| info.voters.len());
             (place.group, voters.min(COPIES))

@@ -19,7 +19,7 @@ mod coordinator;
 mod sealing;
 
 pub use crate::api::barrier::{BarrierReport, BarrierRequest};
-pub use crate::protocol::barrier::Place;
+pub use crate::protocol::barrier::GroupCut;
 pub use crate::seam::holds::{HoldNews, HoldOrder};
 pub(crate) use coordinator::Coordination;
 pub use coordinator::is_hold_name;

@@ -17,7 +17,7 @@ use crate::cluster::Cluster;
 use crate::cluster::gate::Engagement;
 use crate::cluster::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::barrier::{BarrierMessage, Place};
+use crate::protocol::barrier::{BarrierMessage, GroupCut};
 use crate::seam::{Output, Severity};
 
 /// The member waits at most this long until its replicas have applied their entries up to the cut. Then it makes the
@@ -43,7 +43,7 @@ pub(crate) struct Sealing {
     run: Option<BootId>,
     hold: String,
     hold_for: Duration,
-    places: Vec<Place>,
+    places: Vec<GroupCut>,
     until: Instant,
     ordered: bool,
     /// Whether the files are held, or cannot be held.
@@ -71,7 +71,7 @@ impl Cluster {
         !sealing.done && sealing.coordinator != self.me() && self.peers.get(sealing.coordinator).is_none_or(is_gone)
     }
 
-    fn is_behind(&self, place: &Place) -> bool {
+    fn is_behind(&self, place: &GroupCut) -> bool {
         self.host.as_ref().is_some_and(|host| {
             host.key(place.group) == Some(group_key(place.group, place.incarnation))
                 && host.machine(place.group).is_some()
@@ -142,7 +142,7 @@ impl Backup {
         from: MemberId,
         barrier: u64,
         hold: (String, u64),
-        places: Vec<Place>,
+        places: Vec<GroupCut>,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {

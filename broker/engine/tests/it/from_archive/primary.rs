@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_archive::{Archive, Author, Commit, Cut, Draft, Head, Kind, Lack, Packer, Place, Salt, Shipment};
+use holdfast_archive::{Archive, Author, Commit, Cut, Draft, Head, Kind, Lack, LogPosition, Packer, Salt, Shipment};
 use holdfast_journal::EntryReader;
 use holdfast_queue::ids::{GroupId, Incarnation};
 use holdfast_queue::{Machine, MachineVersion};
@@ -78,11 +78,11 @@ impl Primary {
         let host = self.cluster.member(0).host().unwrap();
         let place = |group| {
             let holdfast_journal::Incarnation { counter, nonce } = host.key(group).unwrap().incarnation;
-            (group, Place { incarnation: Incarnation { counter, nonce }, index: host.applied(group) })
+            (group, LogPosition { incarnation: Incarnation { counter, nonce }, index: host.applied(group) })
         };
         let cut =
             Cut { time_ms: 1000 * self.head.next_page(), places: host.groups().map(place).collect(), ..Cut::default() };
-        let anew = |(group, place): (&GroupId, &Place)| Lack {
+        let anew = |(group, place): (&GroupId, &LogPosition)| Lack {
             group: *group,
             incarnation: place.incarnation,
             after: 0,

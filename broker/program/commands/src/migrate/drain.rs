@@ -13,7 +13,7 @@ use super::guards::{Hold, hold, needs_slow_figures};
 use super::names::{counted, grouped};
 use super::progress::{Progress, Totals};
 use super::queues::{COUNTED, Queue, by_name};
-use super::shovels::{EXCHANGES, LEFT_RUNNING, SHOVELS, Shovels, place_of};
+use super::shovels::{EXCHANGES, LEFT_RUNNING, SHOVELS, Shovels, scoped_name_of};
 use super::survey::add_statistics;
 use super::turn::{Link, Pace, Turn, Verdict};
 
@@ -168,7 +168,7 @@ impl<'a> Drain<'a> {
     async fn take_over(&mut self) -> Result<(), Failure> {
         let mut left = self.shovels.links().await?;
         for it in self.moves.iter_mut().filter(|it| it.source.obstacle.is_none()) {
-            let place = place_of(&it.source.name);
+            let place = scoped_name_of(&it.source.name);
             // The address or the password may have changed.
             if left.contains_key(&place) && self.shovels.start(&it.source).await?.is_none() {
                 it.turn = left.remove(&place).map(|link| Turn::new(it.source.queue.messages(), link, Instant::now()));
@@ -286,7 +286,7 @@ impl<'a> Drain<'a> {
                 it.source.queue = Queue(queue);
             }
             let Some(turn) = &mut it.turn else { continue };
-            it.moved += turn.observe(links.remove(&place_of(&it.source.name)).unwrap_or_default(), now);
+            it.moved += turn.observe(links.remove(&scoped_name_of(&it.source.name)).unwrap_or_default(), now);
             let verdict = turn.verdict(it.source.queue.count("messages_ready"), pace.patience, now);
             let (cause, holds_messages) = (turn.link.cause(), turn.link.pending > 0);
             it.set_cause(cause, &mut self.progress);
@@ -307,7 +307,7 @@ impl<'a> Drain<'a> {
 
     async fn end_turn(&mut self, at: usize, verdict: Verdict) -> Result<(), Failure> {
         let (pace, it) = (self.pace, &mut self.moves[at]);
-        self.shovels.remove(SHOVELS, &place_of(&it.source.name)).await?;
+        self.shovels.remove(SHOVELS, &scoped_name_of(&it.source.name)).await?;
         let Some(turn) = it.turn.take() else { return Ok(()) };
         it.has_moved_more |= verdict == Verdict::Overtaken;
         let Verdict::Stuck(cause) = verdict else {

@@ -129,13 +129,13 @@ pub fn name_of(queue: &QueueName) -> String {
 }
 
 /// A virtual host, and the name of a shovel or an exchange in it.
-pub type Place = (String, String);
+pub type ScopedName = (String, String);
 
-pub fn place_of(queue: &QueueName) -> Place {
+pub fn scoped_name_of(queue: &QueueName) -> ScopedName {
     (queue.vhost.clone(), name_of(queue))
 }
 
-fn path(list: &str, (vhost, name): &Place) -> String {
+fn path(list: &str, (vhost, name): &ScopedName) -> String {
     format!("{list}/{}/{}", percent_encoded(vhost), percent_encoded(name))
 }
 
@@ -153,7 +153,7 @@ pub struct Shovels<'a> {
 impl Shovels<'_> {
     /// Defines the shovel of a queue. Returns the reason if the cluster refuses that.
     pub async fn start(&self, source: &Source) -> Result<Option<String>, Failure> {
-        let (queue, place) = (&source.name, place_of(&source.name));
+        let (queue, place) = (&source.name, scoped_name_of(&source.name));
         let exchange = source.has_own_keys.then_some(place.1.as_str());
         let mut requests = Vec::new();
         if let Some(exchange) = exchange {
@@ -173,25 +173,25 @@ impl Shovels<'_> {
     }
 
     /// Removes one of the [`SHOVELS`] or [`EXCHANGES`].
-    pub async fn remove(&self, list: &str, place: &Place) -> Result<(), Failure> {
+    pub async fn remove(&self, list: &str, place: &ScopedName) -> Result<(), Failure> {
         let path = path(list, place);
         let answer = self.cluster.send(Method::DELETE, &path, None).await?;
         if answer.is_success() || answer.status == 404 { Ok(()) } else { Err(self.cluster.refusal(&path, &answer)) }
     }
 
     /// The [`SHOVELS`] or [`EXCHANGES`] that this run or an earlier one has made.
-    pub async fn present(&self, list: &str) -> Result<BTreeSet<Place>, Failure> {
+    pub async fn present(&self, list: &str) -> Result<BTreeSet<ScopedName>, Failure> {
         let all = self.cluster.get(&format!("{list}?columns=vhost,name")).await?;
         Ok(items(&all).iter().filter_map(|object| self.own(object)).collect())
     }
 
-    pub async fn links(&self) -> Result<BTreeMap<Place, Link>, Failure> {
+    pub async fn links(&self) -> Result<BTreeMap<ScopedName, Link>, Failure> {
         let all = self.cluster.get("links").await?;
         let shovels = items(&all).iter().filter(|link| link["kind"] == "shovel");
         Ok(shovels.filter_map(|link| Some((self.own(link)?, Link::of(link)))).collect())
     }
 
-    fn own(&self, object: &Json) -> Option<Place> {
+    fn own(&self, object: &Json) -> Option<ScopedName> {
         let (vhost, name) = (text(object, "vhost"), text(object, "name"));
         (name.starts_with(PREFIX) && self.vhosts.contains(vhost)).then(|| (vhost.to_owned(), name.to_owned()))
     }

@@ -14,19 +14,19 @@ const NAMED = 5;
 /**
  * Where the messages are.
  *
- * @typedef {object} Place
+ * @typedef {object} ShownQueue
  * @property {string} vhost
  * @property {string} queue
  * @property {() => Promise<void>} again shows the queue and its messages again
  */
 
-/** @param {Place} place */
+/** @param {ShownQueue} place */
 const pathOf = ({ vhost, queue }) => `holdfast/queues/${path(vhost, queue)}`;
 
 /**
  * Moves messages. A request ends after some seconds, even if messages are left. It is then repeated for the rest.
  *
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {{ count?: number, [field: string]: unknown }} wanted
  */
 async function moveAll(place, wanted) {
@@ -56,7 +56,7 @@ function absent({ missing, done }) {
 /**
  * Moves or deletes chosen messages, and says what has become of them.
  *
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {"move" | "delete-messages"} what
  * @param {any[]} messages
  * @param {Record<string, unknown>} [wanted]
@@ -79,7 +79,7 @@ function number(text) {
 }
 
 /**
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {any[]} [chosen] without it, all messages or as many as the user says
  */
 export function move(place, chosen) {
@@ -110,7 +110,7 @@ export function move(place, chosen) {
   });
 }
 
-/** @param {Place} place */
+/** @param {ShownQueue} place */
 export function retryAll(place) {
   ask({
     title: "Retry dead letters",
@@ -140,7 +140,7 @@ export function retryAll(place) {
 }
 
 /**
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {any[]} chosen
  */
 function retry(place, chosen) {
@@ -171,7 +171,7 @@ function retry(place, chosen) {
 }
 
 /**
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {any[]} chosen
  */
 function destroy(place, chosen) {
@@ -199,7 +199,7 @@ function destroy(place, chosen) {
 /**
  * Returns the buttons for chosen messages.
  *
- * @param {Place} place
+ * @param {ShownQueue} place
  * @param {any[]} chosen
  * @param {string} what the messages in words, for the buttons
  */

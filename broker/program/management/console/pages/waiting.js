@@ -24,7 +24,7 @@ const SEARCHED_AT_ONCE = 10_000;
  */
 
 export class MessageList {
-  /** @param {import("./moving.js").Place} place */
+  /** @param {import("./moving.js").ShownQueue} place */
   constructor(place) {
     this.place = place;
     this.where = `holdfast/queues/${path(place.vhost, place.queue)}/messages`;

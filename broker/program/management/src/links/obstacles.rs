@@ -5,7 +5,7 @@ use holdfast_engine::admin::ask::manage;
 use holdfast_engine::admin::{AdminAction, Declared, DryRun, ManagementAction};
 use holdfast_queue::meta::{Component, ParameterName, interval_ms};
 use holdfast_shovel::parameters;
-use holdfast_shovel::plan::{AckMode, End, Place, Plan, Shovel};
+use holdfast_shovel::plan::{AckMode, BrokerObject, End, Plan, Shovel};
 use serde_json::{Value as Json, json};
 
 use crate::Management;
@@ -14,13 +14,13 @@ use crate::answers::tables;
 
 /// The virtual host and name of an end's queue, if that is in this cluster.
 fn local_queue(end: &End) -> Option<(&str, &str)> {
-    let (Place::Queue { name, .. }, [uri]) = (&end.place, &end.uris[..]) else { return None };
+    let (BrokerObject::Queue { name, .. }, [uri]) = (&end.object, &end.uris[..]) else { return None };
     uri.host.is_none().then_some((uri.vhost(), name))
 }
 
 /// Whether the shovel declares a missing local queue in a way that may be rejected.
 fn may_be_rejected(end: &End) -> bool {
-    let Place::Queue { name, arguments } = &end.place else { return false };
+    let BrokerObject::Queue { name, arguments } = &end.object else { return false };
     local_queue(end).is_some() && !end.is_predeclared && (!arguments.is_empty() || name.starts_with("amq."))
 }
 

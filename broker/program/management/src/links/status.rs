@@ -10,7 +10,7 @@ use holdfast_engine::admin::{LinkReport, Vhosts};
 use holdfast_queue::meta::{Component, ParameterName, Pause};
 use holdfast_server::clock::utc;
 use holdfast_shovel::parameters::masked;
-use holdfast_shovel::plan::{End, LinkKind, LinkName, Place, Plan};
+use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::status::{Side, State as LinkState, Trouble};
 use serde_json::{Value as Json, json};
 use sha2::{Digest, Sha256};
@@ -111,9 +111,9 @@ fn place_of(link: &LinkReport, side: Side) -> Option<String> {
     if let Some(name) = if side == Side::Source { upstream } else { local } {
         return Some(format!("{kind} '{name}'"));
     }
-    Some(match &end_of(link, side)?.place {
-        Place::Queue { name, .. } => format!("queue '{name}'"),
-        Place::Exchange { name, key } => {
+    Some(match &end_of(link, side)?.object {
+        BrokerObject::Queue { name, .. } => format!("queue '{name}'"),
+        BrokerObject::Exchange { name, key } => {
             let exchange = name.as_ref().map_or("each message's exchange".into(), |name| format!("exchange '{name}'"));
             key.iter().fold(exchange, |exchange, key| format!("{exchange} with key '{key}'"))
         }
@@ -187,9 +187,9 @@ fn shovel_json(link: &LinkReport) -> Option<Json> {
         LinkState::Paused => "paused",
     };
     let end = |side, prefix: &str| {
-        let (queue, exchange, key) = match end_of(link, side).map(|end| &end.place) {
-            Some(Place::Queue { name, .. }) => (Some(name), None, None),
-            Some(Place::Exchange { name, key }) => (None, name.as_ref(), key.as_ref()),
+        let (queue, exchange, key) = match end_of(link, side).map(|end| &end.object) {
+            Some(BrokerObject::Queue { name, .. }) => (Some(name), None, None),
+            Some(BrokerObject::Exchange { name, key }) => (None, name.as_ref(), key.as_ref()),
             None => (None, None, None),
         };
         let of = |name: &str| format!("{prefix}_{name}");

@@ -5,7 +5,7 @@ use std::io;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use bytes::Bytes;
-use holdfast_engine::backup::Place;
+use holdfast_engine::backup::GroupCut;
 use holdfast_journal::{DiskSpace, FileSystem, HeldFile, StoredFile};
 use holdfast_recovery::holds::{KnownSums, describe};
 
@@ -42,7 +42,7 @@ impl LetGo {
 pub fn read<F: FileSystem>(
     member: String,
     hold: F,
-    (files, places): (Vec<HeldFile>, Vec<Place>),
+    (files, places): (Vec<HeldFile>, Vec<GroupCut>),
     let_go: LetGo,
     known: Arc<Mutex<KnownSums>>,
     done: impl FnOnce(Result<Bytes, String>) + Send + 'static,

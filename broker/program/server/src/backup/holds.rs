@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use holdfast_engine::Input;
-use holdfast_engine::backup::{HoldNews, HoldOrder, Place};
+use holdfast_engine::backup::{GroupCut, HoldNews, HoldOrder};
 use holdfast_journal::{HeldFile, HoldingFileSystem};
 use holdfast_recovery::holds::{
     HoldNote, KnownSums, MANIFEST, note_of, read_file, remove_expired, set_note, write_file,
@@ -34,7 +34,7 @@ struct Unread<F> {
     note: HoldNote,
     hold: F,
     files: Vec<HeldFile>,
-    places: Vec<Place>,
+    places: Vec<GroupCut>,
 }
 
 /// The result of reading held files.
@@ -100,7 +100,7 @@ impl<F: HoldingFileSystem> HoldKeeper<F> {
     }
 
     /// Starts to read held files. Their description is reported to the member.
-    pub fn describe(&self, barrier: u64, note: HoldNote, hold: F, files: Vec<HeldFile>, places: Vec<Place>) {
+    pub fn describe(&self, barrier: u64, note: HoldNote, hold: F, files: Vec<HeldFile>, places: Vec<GroupCut>) {
         let _ = self.jobs.send(Job::Describe(Unread { barrier, note, hold, files, places }, self.jobs.clone()));
     }
 

@@ -4,7 +4,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue};
 
 use super::fields::{DEFAULT_PREFETCH, DEFAULT_RECONNECT_DELAY, Fields};
 use super::{Invalid, parse};
-use crate::plan::{AckMode, DeleteAfter, End, Place, Shovel, Transfer};
+use crate::plan::{AckMode, BrokerObject, DeleteAfter, End, Shovel, Transfer};
 use crate::route::Unroutable;
 use crate::uri::Uri;
 
@@ -47,7 +47,8 @@ pub fn shovel(json: &str) -> Result<Shovel, Invalid> {
         publish_properties: fields.or_older("dest-publish-properties", properties)?.unwrap_or_default(),
     };
     fields.finish("a shovel")?;
-    if matches!(&shovel.source.place, Place::Exchange { name, .. } if name.as_ref().is_none_or(String::is_empty)) {
+    if matches!(&shovel.source.object, BrokerObject::Exchange { name, .. } if name.as_ref().is_none_or(String::is_empty))
+    {
         return Err(Invalid::new("a shovel needs `src-queue` or `src-exchange`"));
     }
     if shovel.transfer.ack_mode == AckMode::NoAck && matches!(shovel.delete_after, DeleteAfter::Messages(_)) {
@@ -75,14 +76,14 @@ fn end(fields: &mut Fields, side: &str) -> Result<End, Invalid> {
     }
     let (exchange, routing_key) = (fields.text(&key("exchange"))?, fields.text(&key("exchange-key"))?);
     let arguments = fields.table(&key("queue-args"))?;
-    let place = match fields.name(&key("queue"))? {
+    let object = match fields.name(&key("queue"))? {
         Some(_) if exchange.as_ref().is_some_and(|name| !name.is_empty()) => {
             return Err(Invalid::new(format!("a shovel cannot have both `{side}-queue` and `{side}-exchange`")));
         }
-        Some(name) => Place::Queue { name, arguments },
-        None => Place::Exchange { name: exchange, key: routing_key },
+        Some(name) => BrokerObject::Queue { name, arguments },
+        None => BrokerObject::Exchange { name: exchange, key: routing_key },
     };
-    Ok(End { uris, place, is_predeclared: fields.flag(&key("predeclared"))?.unwrap_or_default() })
+    Ok(End { uris, object, is_predeclared: fields.flag(&key("predeclared"))?.unwrap_or_default() })
 }
 
 fn delete_after(fields: &mut Fields, key: &str) -> Result<Option<DeleteAfter>, Invalid> {

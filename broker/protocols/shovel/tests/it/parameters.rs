@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use holdfast_amqp_codec::FieldValue;
 use holdfast_shovel::parameters::{added_in_version_10, check_set, masked, shovel, upstream, upstreams_of_set};
-use holdfast_shovel::plan::{AckMode, DeleteAfter, Place, Plan, Transfer};
+use holdfast_shovel::plan::{AckMode, BrokerObject, DeleteAfter, Plan, Transfer};
 use holdfast_shovel::uri::{Password, Tls, Uri};
 use proptest::prelude::*;
 use serde_json::{Value as Json, json};
@@ -100,7 +100,7 @@ fn a_shovel_has_rabbitmqs_defaults() {
     let read = shovel(&a_shovel(&json!({"src-queue-args": [], "dest-queue": null}))).unwrap();
     let reconnect_delay = Some(Duration::from_secs(5));
     assert_eq!(read.transfer, Transfer { ack_mode: AckMode::OnConfirm, prefetch: 1000, reconnect_delay });
-    assert_eq!(read.destination.place, Place::Exchange { name: None, key: None });
+    assert_eq!(read.destination.object, BrokerObject::Exchange { name: None, key: None });
     assert_eq!((read.delete_after, read.adds_forward_headers), (DeleteAfter::Never, false));
     assert!(!format!("{read:?}").contains("SECRET"));
 }
@@ -117,11 +117,11 @@ fn every_key_of_a_shovel_is_read() {
     })))
     .unwrap();
     assert_eq!(read.source.uris, [Uri::parse("amqp:///shop").unwrap()]);
-    let Place::Queue { name, arguments } = &read.source.place else { panic!("{read:?}") };
+    let BrokerObject::Queue { name, arguments } = &read.source.object else { panic!("{read:?}") };
     assert_eq!((name.as_str(), arguments.get("x-max-length")), ("in", Some(FieldValue::I64(5))));
     assert_eq!((read.source.is_predeclared, read.destination.is_predeclared), (true, false));
     assert_eq!(read.destination.uris.len(), 2);
-    assert_eq!(read.destination.place, Place::Exchange { name: Some(String::new()), key: Some("k".into()) });
+    assert_eq!(read.destination.object, BrokerObject::Exchange { name: Some(String::new()), key: Some("k".into()) });
     assert_eq!(read.transfer, Transfer { ack_mode: AckMode::OnPublish, prefetch: 0, reconnect_delay: None });
     assert_eq!(read.consumer_arguments.get("x-priority"), Some(FieldValue::I64(-1)));
     assert_eq!((read.consumer_name.as_deref(), read.delete_after), (Some("c"), DeleteAfter::QueueLength));

@@ -57,7 +57,7 @@ fn run(steps: &[(u8, u8)]) {
         source.author.machine_version = if new > u64::from(steps[0].1 % 32) { 10 } else { 9 };
         match step {
             0..=3 => source.second(u64::from(choice % 4)),
-            4 => drop(source.groups.insert(GroupId(new), Place { index: 1, ..Place::default() })),
+            4 => drop(source.groups.insert(GroupId(new), LogPosition { index: 1, ..LogPosition::default() })),
             5 if is_queue => drop(source.groups.remove(&group)),
             6 => {
                 let place = source.groups.get_mut(&group).unwrap();
@@ -74,7 +74,7 @@ fn run(steps: &[(u8, u8)]) {
                 let mut orders = if step == 8 { source.states() } else { source.entries() };
                 if step == 9 {
                     // The log is compacted.
-                    let Place { incarnation, index: to } = source.groups[&group];
+                    let LogPosition { incarnation, index: to } = source.groups[&group];
                     let after = source.head.archived(group, incarnation).filter(|_| choice < 200).unwrap_or(0);
                     orders = vec![(Kind::State, Lack { group, incarnation, after, to })];
                 }

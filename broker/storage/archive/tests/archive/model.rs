@@ -34,7 +34,7 @@ pub struct Source {
     pub archive: Archive,
     pub head: Head,
     pub author: Author,
-    pub groups: BTreeMap<GroupId, Place>,
+    pub groups: BTreeMap<GroupId, LogPosition>,
     pub now_ms: u64,
     pub cuts: Vec<Cut>,
     pub shipments: Vec<Shipment>,
@@ -52,7 +52,7 @@ impl Source {
             store,
             head: Head::default(),
             author: Author { cluster_id: "orders".into(), epoch: 1, token: 7, machine_version: 9 },
-            groups: [0, 1].map(|group| (GroupId(group), Place { index: 1, ..Place::default() })).into(),
+            groups: [0, 1].map(|group| (GroupId(group), LogPosition { index: 1, ..LogPosition::default() })).into(),
             now_ms: 0,
             cuts: Vec::new(),
             shipments: Vec::new(),
@@ -200,7 +200,7 @@ impl Sink {
         Ok(())
     }
 
-    pub fn check(&self, places: &BTreeMap<GroupId, Place>) {
+    pub fn check(&self, places: &BTreeMap<GroupId, LogPosition>) {
         for (group, place) in places {
             assert_eq!(self.groups[&(*group, place.incarnation)].0, place.index, "group {group}");
         }

@@ -23,7 +23,7 @@ fn history() -> Source {
     source.run(1);
     source.archive = Archive::new(Arc::new(source.store.clone()), keys("k1"));
     let incarnation = Incarnation { counter: 3, nonce: 0x0102_0304_0506_0708 };
-    source.groups.insert(GroupId(300), Place { incarnation, index: 1 });
+    source.groups.insert(GroupId(300), LogPosition { incarnation, index: 1 });
     source.now_ms += 9_000;
     source.second(1);
     source.second(1);

@@ -13,7 +13,7 @@ use holdfast_journal::{
 };
 use holdfast_manifests::identity::Identity;
 use holdfast_manifests::manifest::{
-    FileEntry, IncompleteGroup, Manifest, MemberEntry, MemberPart, Place, PlaceEntry, QueueEntry, StateEntry, hex,
+    FileEntry, GroupCut, IncompleteGroup, Manifest, MemberEntry, MemberPart, PlaceEntry, QueueEntry, StateEntry, hex,
 };
 use holdfast_queue::codec::{Codec, Message, message_at};
 use holdfast_queue::ids::QueueId;
@@ -129,7 +129,7 @@ pub fn release<F: HoldingFileSystem>(fs: &F, hold: &str, barrier: u64) -> io::Re
 }
 
 /// Reads a member's hold: the checksums of its files, and the state that each group has where the barrier cuts it
-/// ([`Place`]). The messages of streams are not read, and a member with streams reads few of the files that are `known`.
+/// ([`GroupCut`]). The messages of streams are not read, and a member with streams reads few of the files that are `known`.
 ///
 /// # Errors
 /// Names a file that cannot be read.
@@ -137,7 +137,7 @@ pub fn describe<F: FileSystem>(
     name: &str,
     hold: &F,
     files: &[HeldFile],
-    places: &[Place],
+    places: &[GroupCut],
     known: &mut KnownSums,
 ) -> Result<MemberPart, String> {
     let part = read_hold(name, hold, (files, known), places, Streams::Listed)?;
@@ -160,7 +160,7 @@ fn read_hold<F: FileSystem>(
     name: &str,
     hold: &F,
     (files, known): (&[HeldFile], &KnownSums),
-    places: &[Place],
+    places: &[GroupCut],
     streams: Streams,
 ) -> Result<MemberPart, String> {
     let mut part = MemberPart { entry: MemberEntry { name: name.into(), ..MemberEntry::default() }, whole: Vec::new() };
@@ -345,10 +345,10 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
     let mut problem = |of: &str, what: String| problems.push(Problem { of: of.to_owned(), what });
     let held = |group: &&holdfast_manifests::manifest::GroupEntry| group.holders.contains(&member.name);
     let groups: Vec<_> = manifest.groups.iter().filter(held).collect();
-    let places: Result<Vec<Place>, String> = groups.iter().map(|group| group.place.place()).collect();
+    let places: Result<Vec<GroupCut>, String> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();
     let read =
-        |places: Vec<Place>| read_hold(&member.name, hold, (&files, &KnownSums::default()), &places, Streams::Read);
+        |places: Vec<GroupCut>| read_hold(&member.name, hold, (&files, &KnownSums::default()), &places, Streams::Read);
     let part = match places.and_then(read) {
         Ok(part) => part,
         Err(why) => {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use holdfast_archive::{Cut, Head, Place};
+use holdfast_archive::{Cut, Head, LogPosition};
 use holdfast_queue::ids::{GroupId, Incarnation};
 use holdfast_queue::time::Instant;
 
@@ -45,7 +45,7 @@ impl CutChange {
         cut.behind.clone_from(&self.behind);
     }
 
-    fn between(number: u64, from: &BTreeMap<GroupId, Place>, to: &Cut) -> Self {
+    fn between(number: u64, from: &BTreeMap<GroupId, LogPosition>, to: &Cut) -> Self {
         let moved = holdfast_archive::differences(from, &to.places).collect();
         Self { number, time_ms: to.time_ms, moved, behind: to.behind.clone() }
     }
@@ -119,8 +119,9 @@ impl Cuts {
         let mut stale = self.done;
         for (change, _) in &self.waiting {
             metadata = change.moved.get(&GroupId::META).copied().unwrap_or(metadata);
-            let is_earlier =
-                |(own, listed): (Place, &Place)| own.incarnation == listed.incarnation && own.index < listed.index;
+            let is_earlier = |(own, listed): (LogPosition, &LogPosition)| {
+                own.incarnation == listed.incarnation && own.index < listed.index
+            };
             if change.time_ms <= listed_ms || metadata.zip(listed).is_some_and(is_earlier) {
                 stale = change.number;
             }
@@ -203,7 +204,7 @@ mod tests {
 
     /// Ten of a thousand groups move in each second, one is created, and one is deleted.
     fn cut(second: u64) -> Cut {
-        let place = |group: u64| Place { index: 1 + (second + group) / 100, ..Place::default() };
+        let place = |group: u64| LogPosition { index: 1 + (second + group) / 100, ..LogPosition::default() };
         let places = (second..second + 1000).map(|group| (GroupId(group), place(group))).collect();
         Cut { time_ms: second * 1000, places, behind: [GroupId(second)].into() }
     }
@@ -211,7 +212,7 @@ mod tests {
     #[test]
     fn cuts_of_a_day_take_bounded_memory_and_stay_true_and_evenly_spread() {
         let small = |second: u64| {
-            let places = [(GroupId(second % 3), Place { index: second, ..Place::default() })].into();
+            let places = [(GroupId(second % 3), LogPosition { index: second, ..LogPosition::default() })].into();
             Cut { time_ms: second * 1000, places, ..Cut::default() }
         };
         let mut cuts = Cuts::default();

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_archive::{Cut, Place};
+use holdfast_archive::{Cut, LogPosition};
 use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::meta::GroupInfo;
 #[cfg(feature = "mutants")]
@@ -153,7 +153,7 @@ impl Table {
         };
         let moves = index > before.map_or(0, |place| place.index);
         if moves {
-            self.cut.places.insert(group, Place { incarnation, index });
+            self.cut.places.insert(group, LogPosition { incarnation, index });
         }
         moves
     }

@@ -62,7 +62,7 @@ mod tests {
     use std::sync::Arc;
 
     use holdfast_admin::{ArchivePoint, Promotion, SourceProgress};
-    use holdfast_archive::{Archive, Author, Cut, Draft, Keys, Kind, Packer, Place, Salt};
+    use holdfast_archive::{Archive, Author, Cut, Draft, Keys, Kind, LogPosition, Packer, Salt};
     use holdfast_queue::ids::GroupId;
     use holdfast_store::Settings;
 
@@ -71,7 +71,7 @@ mod tests {
 
     /// Writes an archive of the cluster `old` with two points.
     fn write(archive: &Archive) {
-        let place = Place { index: 1, ..Place::default() };
+        let place = LogPosition { index: 1, ..LogPosition::default() };
         let mut packer = Packer::new(archive.keys(), 1, Salt([0; 32]));
         packer.begin(GroupId::META, place.incarnation, Kind::State, 0);
         packer.machine(1, 1, b"metadata").unwrap();

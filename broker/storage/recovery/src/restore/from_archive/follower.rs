@@ -1,7 +1,7 @@
 //! One group in the reader's journal.
 
 use bytes::Bytes;
-use holdfast_archive::{Piece, Place};
+use holdfast_archive::{LogPosition, Piece};
 use holdfast_journal::{EntryReader, GroupKey, Location, Op, RecoveredEntry, RecoveredGroup};
 use holdfast_queue::codec::{Codec, DecodeError};
 use holdfast_queue::ids::Incarnation;
@@ -100,8 +100,11 @@ impl Follower {
         self.applied.as_ref().map(|applied| &applied.machine)
     }
 
-    pub fn place(&self) -> Place {
-        Place { incarnation: self.incarnation, index: self.applied.as_ref().map_or(0, |applied| applied.at.index) }
+    pub fn place(&self) -> LogPosition {
+        LogPosition {
+            incarnation: self.incarnation,
+            index: self.applied.as_ref().map_or(0, |applied| applied.at.index),
+        }
     }
 
     /// Returns the size of a piece, and its record. For an entry also its term: call [`Follower::written`] then.

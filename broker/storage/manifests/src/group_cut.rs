@@ -5,7 +5,7 @@ use holdfast_queue::ids::{GroupId, Incarnation};
 
 /// The place where the barrier cuts a group. The backup has all entries up to `index`, and none above.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct GroupCut {
     pub group: GroupId,
     pub incarnation: Incarnation,
     /// The term of the leader that gave this place. The entry itself may be of an earlier term.
@@ -13,7 +13,7 @@ pub struct Place {
     pub index: u64,
 }
 
-impl Codec for Place {
+impl Codec for GroupCut {
     fn encode(&self, out: &mut Writer) {
         self.group.encode(out);
         self.incarnation.encode(out);
