@@ -100,7 +100,7 @@ fn write_crds(output: Option<PathBuf>, chart: Option<PathBuf>, topology: bool) -
         written.map_err(|error| format!("cannot write {}: {error}", path.display()))
     };
     for set in CrdSet::ALL.into_iter().filter(|set| topology || *set == CrdSet::Required) {
-        let documents = set.documents()?;
+        let documents = set.documents().map_err(|error| error.to_string())?;
         if let Some(folder) = &chart {
             let (path, text) = set.chart_template(&documents);
             write(folder.join(path), &text)?;

@@ -108,16 +108,18 @@ pub fn entry<'a>(secret: &'a Secret, key: &str) -> Result<&'a [u8]> {
     Ok(&found.with_context(|| format!("the Secret '{}' has no '{key}'", secret.name_any()))?.0)
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a name has only lower-case letters, digits, and '-' or '.' between them")]
+pub struct InvalidName;
+
 /// Checks the name of an object, which becomes a part of a URL. It is a `value_parser` for arguments.
-pub fn object_name(text: &str) -> Result<String, String> {
+pub fn object_name(text: &str) -> Result<String, InvalidName> {
     let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let is_valid = text.len() <= 253
         && text.starts_with(is_plain)
         && text.ends_with(is_plain)
         && text.chars().all(|c| is_plain(c) || c == '-' || c == '.');
-    is_valid
-        .then(|| text.to_owned())
-        .ok_or("a name has only lower-case letters, digits, and '-' or '.' between them".into())
+    is_valid.then(|| text.to_owned()).ok_or(InvalidName)
 }
 
 /// Keeps of an error of the client what a person needs. An answer of the API server stays a [`Refusal`].

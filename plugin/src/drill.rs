@@ -243,7 +243,7 @@ impl<'a> Drill<'a> {
     }
 }
 
-fn limit(text: &str) -> Result<Duration, String> {
+fn limit(text: &str) -> Result<Duration, flags::InvalidDuration> {
     flags::duration(text).map(|time| if time.is_zero() { Duration::MAX } else { time })
 }
 

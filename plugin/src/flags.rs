@@ -71,13 +71,17 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Stands for "without limit", and can still be added to an instant.
 const TEN_YEARS: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("write a time such as 30s, 5m or 1h30m")]
+pub struct InvalidDuration;
+
 /// Reads a time as kubectl does: `90s`, `1h30m`, or a number of seconds. 0 is without limit.
-pub fn duration(text: &str) -> Result<Duration, String> {
+pub fn duration(text: &str) -> Result<Duration, InvalidDuration> {
     let with_unit = || text.parse::<SignedDuration>().ok()?.try_into().ok();
     match text.parse().ok().map(Duration::from_secs).or_else(with_unit) {
         Some(Duration::ZERO) => Ok(TEN_YEARS),
         Some(time) => Ok(time.min(TEN_YEARS)),
-        None => Err("write a time such as 30s, 5m or 1h30m".into()),
+        None => Err(InvalidDuration),
     }
 }
 

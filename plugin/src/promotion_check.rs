@@ -189,7 +189,7 @@ async fn users(connection: &Connection, standby: &MessageQueueCluster) -> Result
 fn password_problem(import: Option<&str>, secret: Option<&Secret>) -> Option<String> {
     match (import, secret.map(Imported::from_secret)) {
         (Some(name), None) => Some(format!("its Secret {name} is missing")),
-        (_, Some(Err(why))) => Some(why),
+        (_, Some(Err(why))) => Some(why.to_string()),
         (_, Some(Ok(Imported { password: Some(_), .. }))) => None,
         _ => Some("its password is generated, and replaces the primary's: import it in both".into()),
     }

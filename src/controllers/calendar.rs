@@ -14,25 +14,28 @@ pub struct Calendar {
     zone: TimeZone,
 }
 
+/// The field of a schedule's spec that is wrong.
+#[derive(Debug, thiserror::Error)]
+pub enum CalendarError {
+    #[error(
+        "schedule: '{schedule}' is not understood: {error}; five fields are needed, such as '0 3 * * *' (minute, hour, \
+         day of month, month, day of week)"
+    )]
+    Schedule { schedule: String, error: croner::errors::CronError },
+    #[error("timeZone: '{0}' is not in the time zone database: use an IANA name such as 'Europe/Berlin' or 'Etc/UTC'")]
+    TimeZone(String),
+}
+
 impl Calendar {
     /// # Errors
     ///
     /// Says which field is wrong, and gives a valid example.
-    pub fn of(spec: &MessageQueueBackupScheduleSpec) -> Result<Self, String> {
+    pub fn of(spec: &MessageQueueBackupScheduleSpec) -> Result<Self, CalendarError> {
         let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        let cron = parser.parse(&spec.schedule).map_err(|error| {
-            format!(
-                "schedule: '{}' is not understood: {error}; five fields are needed, such as '0 3 * * *' (minute, hour, day \
-                 of month, month, day of week)",
-                spec.schedule
-            )
-        })?;
-        let zone = TimeZone::get(&spec.time_zone).map_err(|_| {
-            format!(
-                "timeZone: '{}' is not in the time zone database: use an IANA name such as 'Europe/Berlin' or 'Etc/UTC'",
-                spec.time_zone
-            )
-        })?;
+        let cron = parser
+            .parse(&spec.schedule)
+            .map_err(|error| CalendarError::Schedule { schedule: spec.schedule.clone(), error })?;
+        let zone = TimeZone::get(&spec.time_zone).map_err(|_| CalendarError::TimeZone(spec.time_zone.clone()))?;
         Ok(Self { cron, zone })
     }
 
@@ -84,7 +87,7 @@ mod tests {
 
     use crate::controllers::calendar::*;
 
-    fn calendar(schedule: &str, zone: &str) -> Result<Calendar, String> {
+    fn calendar(schedule: &str, zone: &str) -> Result<Calendar, CalendarError> {
         let spec = json!({ "cluster": { "name": "demo" }, "schedule": schedule, "timeZone": zone });
         Calendar::of(&serde_json::from_value(spec).expect("a spec"))
     }
@@ -118,7 +121,7 @@ mod tests {
 
     #[test]
     fn invalid_schedules_are_refused_with_a_valid_example() {
-        let told = |schedule, zone| calendar(schedule, zone).expect_err("not understood");
+        let told = |schedule, zone| calendar(schedule, zone).expect_err("not understood").to_string();
         assert!(told("61 3 * * *", "Etc/UTC").contains("such as '0 3 * * *'"));
         assert!(told("0 0 3 * * *", "Etc/UTC").contains("five fields"), "seconds are no field here");
         assert!(told("0 3 * * *", "Mars/Olympus").contains("Europe/Berlin"));

@@ -30,17 +30,39 @@ pub struct Ready {
     part: RecoveryPart,
 }
 
+/// Why a recovery has stopped before it changed anything.
+#[derive(Debug, thiserror::Error)]
+pub enum NotPrepared {
+    #[error("no plan for a forced recovery: {0}")]
+    NoPlan(AdminError),
+    #[error("no disk is left")]
+    NoDisk,
+    #[error(
+        "no recovery is needed: a majority of every queue's replicas is here, but the members do not reach each other"
+    )]
+    NotNeeded,
+    /// A policy may not carry out this plan. `why` is from the plan.
+    #[error("a person has to decide on a forced recovery (make a MessageQueueRecovery, and read its status): {why}")]
+    NeedsApproval { why: String },
+    #[error("the disk of {member} is missing, but not known to be lost: a person has to decide")]
+    UnaccountedDisk { member: String },
+    #[error(transparent)]
+    Encoding(#[from] serde_json::Error),
+    #[error("a forced recovery cannot be prepared: {0}")]
+    PartRefused(AdminError),
+}
+
 /// Runs `work`, which may read and write whole disks, while the members are frozen. If `work` succeeds, they stay
 /// frozen.
 pub async fn while_frozen<T>(
     ctx: &Context,
     endpoints: &[&Endpoint],
     loss: QuorumLoss,
-    work: impl Future<Output = Result<T, String>>,
-) -> Result<T, String> {
+    work: impl Future<Output = Result<T, NotPrepared>>,
+) -> Result<T, NotPrepared> {
     let freeze = endpoints.iter().map(|endpoint| ctx.brokers.recovery_freeze(endpoint, FREEZE, loss));
     let done = match try_join_all(freeze).await {
-        Err(error) => Err(refused(error)),
+        Err(error) => Err(NotPrepared::NoPlan(error)),
         Ok(_) => tokio::select! {
             done = work => done,
             never = keep_frozen(ctx, endpoints, loss) => match never {},
@@ -74,34 +96,30 @@ async fn keep_frozen(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -
     }
 }
 
-fn refused(error: AdminError) -> String {
-    format!("no plan for a forced recovery: {error}")
-}
-
 /// Reads what the members' disks hold, and has one member make a plan. Changes nothing.
-pub async fn plan(ctx: &Context, endpoints: &[&Endpoint]) -> Result<Planned, String> {
+pub async fn plan(ctx: &Context, endpoints: &[&Endpoint]) -> Result<Planned, NotPrepared> {
     let surveys = endpoints.iter().map(|endpoint| ctx.brokers.recovery_survey(endpoint));
-    let found = try_join_all(surveys).await.map_err(refused)?;
-    let first = endpoints.first().ok_or("no disk is left")?;
-    let plan = ctx.brokers.recovery_plan(first, &found).await.map_err(refused)?;
+    let found = try_join_all(surveys).await.map_err(NotPrepared::NoPlan)?;
+    let first = endpoints.first().ok_or(NotPrepared::NoDisk)?;
+    let plan = ctx.brokers.recovery_plan(first, &found).await.map_err(NotPrepared::NoPlan)?;
     match plan.needed {
         true => Ok(Planned { plan, found }),
-        false => Err("no recovery is needed: a majority of every queue's replicas is here, but the members do not reach each other".into()),
+        false => Err(NotPrepared::NotNeeded),
     }
 }
 
-pub async fn prepare(ctx: &Context, endpoints: &[&Endpoint], planned: Planned) -> Result<Ready, String> {
+pub async fn prepare(ctx: &Context, endpoints: &[&Endpoint], planned: Planned) -> Result<Ready, NotPrepared> {
     let Planned { plan, found } = planned;
     // The nonce of an interrupted recovery, if a member has applied its part.
     let begun = found.iter().find_map(|survey| begun_under(&plan.plan_hash, survey));
     let nonce = begun.unwrap_or_else(|| uuid::Uuid::new_v4().as_u64_pair().0);
-    let part = RecoveryPart::new(&plan.plan_hash, nonce, &found).map_err(|error| error.to_string())?;
+    let part = RecoveryPart::new(&plan.plan_hash, nonce, &found)?;
     drop(found);
     let parts = endpoints.iter().map(|endpoint| async {
         match ctx.brokers.recovery_part(endpoint, RecoveryStep::Prepare, &part).await {
             // Older brokers do not know this step, and prepare their part when they apply the plan.
             Ok(()) | Err(AdminError::Refused { status: 404, .. }) => Ok(()),
-            Err(error) => Err(format!("a forced recovery cannot be prepared: {error}")),
+            Err(error) => Err(NotPrepared::PartRefused(error)),
         }
     });
     try_join_all(parts).await?;

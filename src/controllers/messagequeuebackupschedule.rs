@@ -26,7 +26,7 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
         return Ok(Action::await_change());
     };
     let calendar = calendar::Calendar::of(&schedule.spec);
-    let mut plan = plan::plan(&schedule, calendar.as_ref().map_err(Clone::clone), &observed, now);
+    let mut plan = plan::plan(&schedule, calendar.as_ref(), &observed, now);
     // Only deletions depend on the other clusters and the restores of the namespace, which may be many.
     if !plan.remove.is_empty() || plan.unreleased.is_some() {
         let needed = observe::sources_in_use(&ctx, &schedule).await?;
@@ -35,7 +35,7 @@ pub async fn reconcile(schedule: Arc<MessageQueueBackupSchedule>, ctx: Arc<Conte
                 return Ok(Action::await_change());
             };
             observed = again;
-            plan = plan::plan(&schedule, calendar.as_ref().map_err(Clone::clone), &observed, now);
+            plan = plan::plan(&schedule, calendar.as_ref(), &observed, now);
         }
     }
     let outcome = apply::apply(&ctx, &schedule, &observed, &plan).await;

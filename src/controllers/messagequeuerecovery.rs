@@ -12,7 +12,7 @@ use kube::{
 use super::{
     Context, Doing, Error,
     cluster_view::observe::{ObservedCluster, brokers_of},
-    forced_recovery::{self, carry_out, thaw, while_frozen},
+    forced_recovery::{self, NotPrepared, carry_out, thaw, while_frozen},
     outcome,
     runner::Kind,
     status::{announce, write_status},
@@ -123,7 +123,7 @@ async fn take(
                 after.phase = RecoveryPhase::WaitingForApproval;
                 status::Said::approve(&after)
             }
-            Err(why) => status::Said::new(Reason::RecoveryHeld, why),
+            Err(why) => status::Said::new(Reason::RecoveryHeld, why.to_string()),
         },
         Step::AwaitApproval => status::Said::approve(&after),
         Step::Begin => {
@@ -153,7 +153,7 @@ async fn take(
     (after, said)
 }
 
-async fn planned(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -> Result<RecoveryPlan, String> {
+async fn planned(ctx: &Context, endpoints: &[&Endpoint], loss: QuorumLoss) -> Result<RecoveryPlan, NotPrepared> {
     let planned = while_frozen(ctx, endpoints, loss, forced_recovery::plan(ctx, endpoints)).await?;
     thaw(ctx, endpoints).await;
     Ok(planned.plan)
@@ -196,6 +196,6 @@ async fn carried_out(
             thaw(ctx, endpoints).await;
             Err(Held::OtherPlan)
         }
-        Err(why) => Err(Held::Why(why)),
+        Err(why) => Err(Held::Why(why.to_string())),
     }
 }

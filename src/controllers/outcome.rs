@@ -27,11 +27,15 @@ pub struct Outcome<T> {
     pub result: T,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("its annotation {OUTCOME_ANNOTATION} cannot be read: {0}")]
+pub struct UnreadableOutcome(serde_json::Error);
+
 impl<T: Serialize + DeserializeOwned> Outcome<T> {
     /// None without the annotation. The error says why it cannot be read.
-    pub fn of(object: &impl Resource) -> Option<Result<Self, String>> {
+    pub fn of(object: &impl Resource) -> Option<Result<Self, UnreadableOutcome>> {
         let read = serde_json::from_str(object.annotations().get(OUTCOME_ANNOTATION)?);
-        Some(read.map_err(|error| format!("its annotation {OUTCOME_ANNOTATION} cannot be read: {error}")))
+        Some(read.map_err(UnreadableOutcome))
     }
 
     pub fn annotation(&self) -> (String, String) {

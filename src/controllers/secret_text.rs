@@ -11,14 +11,34 @@ pub fn text(bytes: &[u8]) -> Option<&str> {
     Some(std::str::from_utf8(bytes).ok()?.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']))
 }
 
-/// A name or a password. The error continues "the value …", and does not quote it.
-pub fn one_line(bytes: &[u8], longest: usize) -> Result<String, String> {
+/// Its text continues "the value …", and does not quote the value.
+#[derive(Clone, Debug, thiserror::Error)]
+#[error("{problem}: write one line of UTF-8, of at most {longest} bytes")]
+pub struct NotOneLine {
+    problem: LineProblem,
+    longest: usize,
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+enum LineProblem {
+    #[error("is not UTF-8")]
+    NotUtf8,
+    #[error("is empty")]
+    Empty,
+    #[error("has several lines or a NUL byte")]
+    LineEndOrNul,
+    #[error("is too long")]
+    TooLong,
+}
+
+/// A name or a password.
+pub fn one_line(bytes: &[u8], longest: usize) -> Result<String, NotOneLine> {
     let problem = match text(bytes) {
-        None => "is not UTF-8",
-        Some("") => "is empty",
-        Some(text) if text.contains(['\0', '\r', '\n']) => "has several lines or a NUL byte",
-        Some(text) if text.len() > longest => "is too long",
+        None => LineProblem::NotUtf8,
+        Some("") => LineProblem::Empty,
+        Some(text) if text.contains(['\0', '\r', '\n']) => LineProblem::LineEndOrNul,
+        Some(text) if text.len() > longest => LineProblem::TooLong,
         Some(text) => return Ok(text.to_owned()),
     };
-    Err(format!("{problem}: write one line of UTF-8, of at most {longest} bytes"))
+    Err(NotOneLine { problem, longest })
 }

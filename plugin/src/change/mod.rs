@@ -25,7 +25,7 @@ use clap::{ArgAction, Args, ValueEnum};
 use holdfast::api::v1alpha1::ConditionType;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::flags::duration;
+use crate::flags::{InvalidDuration, duration};
 
 /// The options that all of these commands have.
 #[derive(Args, Clone, Copy)]
@@ -56,8 +56,16 @@ fn said(conditions: &[Condition], type_: ConditionType) -> String {
     found.map(|condition| format!("{}: {}", condition.reason, condition.message)).unwrap_or_default()
 }
 
+#[derive(Debug, thiserror::Error)]
+enum InvalidDeadline {
+    #[error(transparent)]
+    Malformed(#[from] InvalidDuration),
+    #[error("a deadline is from 10s to 24h")]
+    OutOfRange,
+}
+
 /// Reads `--deadline`, for a field `deadlineSeconds`.
-fn deadline_seconds(text: &str) -> Result<u64, String> {
+fn deadline_seconds(text: &str) -> Result<u64, InvalidDeadline> {
     let seconds = duration(text)?.as_secs();
-    (10..=86_400).contains(&seconds).then_some(seconds).ok_or("a deadline is from 10s to 24h".into())
+    (10..=86_400).contains(&seconds).then_some(seconds).ok_or(InvalidDeadline::OutOfRange)
 }

@@ -108,11 +108,11 @@ impl CrdSet {
     }
 
     /// The path below `crds/`, and the YAML, of each.
-    pub fn documents(self) -> Result<Vec<(String, String)>, String> {
+    pub fn documents(self) -> Result<Vec<(String, String)>, serde_saphyr::SerializeError> {
         let folder = if self == Self::Topology { "topology/" } else { "" };
         let document = |crd: &CustomResourceDefinition| {
             let name = format!("{folder}{}.{}.yaml", crd.spec.group, crd.spec.names.plural);
-            serde_saphyr::to_string(crd).map(|text| (name, text)).map_err(|error| error.to_string())
+            serde_saphyr::to_string(crd).map(|text| (name, text))
         };
         self.definitions().iter().map(document).collect()
     }

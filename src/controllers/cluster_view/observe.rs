@@ -61,7 +61,8 @@ pub mod restore;
 mod zones;
 
 pub use brokers::{Memory, ask_again, brokers_of};
-pub use definitions::DefinitionsFile;
+pub use credentials::UnusableCredentials;
+pub use definitions::{DefinitionsFile, MissingDefinitions};
 pub use leaving::{LeavingFacts, Standing};
 pub use names::Taken;
 pub use rebalancing::{RebalanceFacts, ZoneMove};
@@ -111,7 +112,7 @@ pub struct ObservedCluster {
     /// Members whose volume cannot return, and why. Empty unless `health.replaceMembers` is set.
     pub lost: BTreeMap<u32, String>,
     /// The file of `spec.definitions`, or why there is none.
-    pub definitions: Option<Result<DefinitionsFile, String>>,
+    pub definitions: Option<Result<DefinitionsFile, MissingDefinitions>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -280,7 +281,7 @@ pub struct SecretFacts {
     pub user: Option<Secret>,
     pub identity: Option<Secret>,
     /// The contents of the Secret of `spec.defaultUser`, or why they cannot be used.
-    pub given_user: Option<Result<Credentials, String>>,
+    pub given_user: Option<Result<Credentials, UnusableCredentials>>,
 }
 
 impl MemberFacts {

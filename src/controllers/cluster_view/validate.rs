@@ -254,7 +254,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     if let Some(Err(problem)) = observed.secrets.given_user.as_ref().filter(|_| !mqc.spec.hibernate) {
         // A pod's template may name the default user.
         frozen |= observed.secrets.default_user().is_none();
-        blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.clone() });
+        blockers.push(Blocker { reason: Reason::CredentialsUnusable, message: problem.to_string() });
     }
     let mut of_template = broker_settings::check(&mqc.spec);
     of_template.extend(shovels::check(mqc));

@@ -75,7 +75,7 @@ pub async fn settle(ctx: &Context, backup: &MessageQueueBackup, now: Timestamp) 
     let mut status = original.as_ref().map(|original| inherited(backup, original, now)).unwrap_or_default();
     let failed = |why: &str| ended(Verdict::new(Truth::False, Reason::BackupFailed, of_copy(why)));
     let (phase, verdicts) = match (&original, status.failures.first()) {
-        (Err(why), _) => (BackupPhase::Failed, failed(why)),
+        (Err(why), _) => (BackupPhase::Failed, failed(&why.to_string())),
         _ if status.completed_at.is_some() => find_data(ctx, backup, &status, now).await?,
         (_, Some(why)) => (BackupPhase::Failed, failed(&format!("the original had failed: {why}"))),
         (_, None) => (BackupPhase::Failed, failed("the original was not complete when it was copied")),

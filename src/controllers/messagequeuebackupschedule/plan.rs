@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use kube::ResourceExt;
 
 use super::{
-    super::calendar::Calendar,
+    super::calendar::{Calendar, CalendarError},
     observe::{BackupFacts, ObservedSchedule},
     retention::{self, Candidate},
 };
@@ -64,15 +64,15 @@ pub enum DeletionCause {
 
 pub fn plan(
     schedule: &MessageQueueBackupSchedule,
-    calendar: Result<&Calendar, String>,
+    calendar: Result<&Calendar, &CalendarError>,
     observed: &ObservedSchedule,
     now: Timestamp,
 ) -> SchedulePlan {
     let spec = &schedule.spec;
     let calendar = match calendar {
         Ok(calendar) => calendar,
-        Err(message) => {
-            let problem = Some(Blocker { reason: Reason::InvalidSpec, message });
+        Err(error) => {
+            let problem = Some(Blocker { reason: Reason::InvalidSpec, message: error.to_string() });
             return SchedulePlan { problem, next: LONGEST, ..SchedulePlan::default() };
         }
     };
@@ -286,7 +286,7 @@ mod tests {
     fn planned(schedule: &MessageQueueBackupSchedule, backups: Vec<BackupFacts>, now: &str) -> SchedulePlan {
         let calendar = Calendar::of(&schedule.spec);
         let observed = ObservedSchedule { has_cluster: true, backups, ..ObservedSchedule::default() };
-        plan(schedule, calendar.as_ref().map_err(Clone::clone), &observed, at(now))
+        plan(schedule, calendar.as_ref(), &observed, at(now))
     }
 
     fn backup(name: &str, phase: BackupPhase, day: &str) -> BackupFacts {
@@ -468,8 +468,7 @@ mod tests {
     fn a_schedule_without_its_cluster_makes_no_backup() {
         let schedule = schedule(json!({}), None);
         let calendar = Calendar::of(&schedule.spec);
-        let plan =
-            plan(&schedule, calendar.as_ref().map_err(Clone::clone), &ObservedSchedule::default(), at("21T04:00:00"));
+        let plan = plan(&schedule, calendar.as_ref(), &ObservedSchedule::default(), at("21T04:00:00"));
         assert_eq!((plan.create, plan.acted_on), (None, None));
         assert_eq!(plan.problem.map(|problem| problem.reason), Some(Reason::ClusterMissing));
     }

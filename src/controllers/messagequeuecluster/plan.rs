@@ -303,7 +303,7 @@ fn definitions(
     let refused = |message: String| Blocker { reason: Reason::DefinitionsRefused, message };
     match observed.definitions.as_ref()? {
         Err(missing) => {
-            held.push(refused(missing.clone()));
+            held.push(refused(missing.to_string()));
             None
         }
         Ok(file) if !former_users.defined.is_empty() => Some(file.clone()),

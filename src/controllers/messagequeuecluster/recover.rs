@@ -8,7 +8,7 @@ use super::{
         Context, Error,
         blocker::Blocker,
         counted::counted,
-        forced_recovery::{self, Ready, carry_out, while_frozen},
+        forced_recovery::{self, NotPrepared, Ready, carry_out, while_frozen},
     },
     apply::ApplyOutcome,
     observe::{self, ObservedCluster},
@@ -48,7 +48,7 @@ pub async fn recover(
             }
             Err(error) => format!("the forced recovery is not finished: {error}"),
         },
-        Err(why) => why,
+        Err(why) => why.to_string(),
     };
     let held = Blocker { reason: Reason::RecoveryHeld, message: held };
     let at = (ctx.clock)();
@@ -58,16 +58,14 @@ pub async fn recover(
 }
 
 /// Has each member prepare its part. The error says why nothing is done.
-async fn prepared(ctx: &Context, endpoints: &[&Endpoint], recovery: &Recovery) -> Result<Ready, String> {
+async fn prepared(ctx: &Context, endpoints: &[&Endpoint], recovery: &Recovery) -> Result<Ready, NotPrepared> {
     let planned = forced_recovery::plan(ctx, endpoints).await?;
     if let Some(why) = &planned.plan.person_needed.on_failure {
-        return Err(format!(
-            "a person has to decide on a forced recovery (make a MessageQueueRecovery, and read its status): {why}"
-        ));
+        return Err(NotPrepared::NeedsApproval { why: why.clone() });
     }
     let unaccounted = planned.plan.plan.absent.iter().find(|name| !recovery.lost.contains(name));
     if let Some(name) = unaccounted {
-        return Err(format!("the disk of {name} is missing, but not known to be lost: a person has to decide"));
+        return Err(NotPrepared::UnaccountedDisk { member: name.clone() });
     }
     forced_recovery::prepare(ctx, endpoints, planned).await
 }

@@ -43,7 +43,7 @@ pub async fn settle(ctx: &Context, recovery: &MessageQueueRecovery, now: Timesta
         }
         other => {
             let (phase, ended_at) = (RecoveryPhase::Failed, Some(now.to_string()));
-            let finding = other.err().unwrap_or_else(|| "the original had failed".into());
+            let finding = other.err().map_or_else(|| "the original had failed".into(), |why| why.to_string());
             (
                 MessageQueueRecoveryStatus { phase, ended_at, ..Default::default() },
                 Said::new(Reason::NothingToRecover, of_copy(&finding)),

@@ -52,7 +52,7 @@ pub async fn settle(ctx: &Context, restore: &MessageQueueRestore, now: Timestamp
     let mut status = match outcome.map(|outcome| outcome.result) {
         Ok(Original { spec, status }) if spec == restore.spec && status.phase.is_over() => status,
         Ok(_) => failed("the original had another spec".into()),
-        Err(why) => failed(why),
+        Err(why) => failed(why.to_string()),
     };
     let at = status.ended_at.as_deref().unwrap_or_default();
     let ready = match &status.failure {

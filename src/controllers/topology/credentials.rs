@@ -47,7 +47,7 @@ pub(super) async fn first_name(pass: &Pass<'_>, object: &Declared, import: Optio
 
 pub(super) async fn imported(pass: &Pass<'_>, object: &Declared, name: &str) -> Result<Imported, Hold> {
     let secret = pass.named_secret(object, name).await?;
-    Imported::from_secret(&secret).map_err(|why| Hold::stalled(Reason::SecretUnusable, why))
+    Imported::from_secret(&secret).map_err(|why| Hold::stalled(Reason::SecretUnusable, why.to_string()))
 }
 
 /// Returns the user's password, after it has brought the connection Secret up to date.

@@ -308,7 +308,10 @@ impl Wanted<'_> {
     }
 
     fn compare(&self, listed: &Listed) -> Result<Comparison, Hold> {
-        self.object.thing.compare(&self.inputs(), listed).map_err(|why| Hold::stalled(Reason::InvalidSpec, why))
+        self.object
+            .thing
+            .compare(&self.inputs(), listed)
+            .map_err(|why| Hold::stalled(Reason::InvalidSpec, why.to_string()))
     }
 
     /// The status, with all that a deletion needs to know.

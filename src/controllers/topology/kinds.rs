@@ -19,6 +19,7 @@ use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, TopologyStatus};
 mod bindings;
 mod comparison;
 mod exchanges;
+mod invalid_spec;
 mod links;
 mod listing;
 mod passwords;
@@ -34,6 +35,7 @@ mod users;
 mod vhosts;
 
 pub use comparison::Comparison;
+pub use invalid_spec::{InvalidSpec, UriProblem};
 pub use listing::{Key, Listed, Listing};
 pub use passwords::{Imported, Password};
 pub use request::{Request, path};
@@ -138,7 +140,7 @@ pub trait Thing: ToJson + Send + Sync {
 
     /// # Errors
     /// The spec or its Secret cannot be used. The text says why, and shows nothing of the Secret.
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String>;
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec>;
 
     /// The path to get just before a deletion. If the answer is 404, there is nothing to delete.
     fn before_deletion(&self) -> Option<String> {

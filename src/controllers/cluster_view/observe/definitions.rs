@@ -58,11 +58,20 @@ impl DefinitionsFile {
     }
 }
 
+/// Why `spec.definitions` leads to no file. `object` is a kind and a name.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum MissingDefinitions {
+    #[error("definitions: {object} does not exist: create it, or correct its name")]
+    NoObject { object: String },
+    #[error("definitions: {object} has no key {key}: correct definitions.key")]
+    NoKey { object: String, key: String },
+}
+
 /// None if the spec names no file. The inner error says what is missing.
 pub(super) async fn read(
     ctx: &Context,
     mqc: &MessageQueueCluster,
-) -> Result<Option<Result<DefinitionsFile, String>>, Error> {
+) -> Result<Option<Result<DefinitionsFile, MissingDefinitions>>, Error> {
     let Some(DefinitionsSpec { secret_name, config_map_name, key }) = &mqc.spec.definitions else { return Ok(None) };
     let namespace = mqc.namespace_or_default();
     let (what, found) = match (secret_name, config_map_name) {
@@ -86,8 +95,8 @@ pub(super) async fn read(
         (None, None) => return Ok(None),
     };
     Ok(Some(match found {
-        None => Err(format!("definitions: {what} does not exist: create it, or correct its name")),
-        Some(None) => Err(format!("definitions: {what} has no key {key}: correct definitions.key")),
+        None => Err(MissingDefinitions::NoObject { object: what }),
+        Some(None) => Err(MissingDefinitions::NoKey { object: what, key: key.clone() }),
         Some(Some(bytes)) => Ok(DefinitionsFile { digest: hex_digest(&String::from_utf8_lossy(&bytes)), bytes }),
     }))
 }

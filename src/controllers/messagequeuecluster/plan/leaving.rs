@@ -324,7 +324,7 @@ pub fn others_first(
     let members: Vec<u32> = cluster.members.iter().copied().filter(has_joined).collect();
     let lost = match replacement::lost(&members, observed) {
         Ok(lost) => lost,
-        Err(why) => return Some(why),
+        Err(why) => return Some(why.to_string()),
     };
     // A roll waits until lost members are replaced, so the replacement must not wait for the roll.
     if let Some(outdated) = roll.outdated.first().filter(|_| lost.is_empty()) {

@@ -60,14 +60,21 @@ pub fn successor_fails(
     ))
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("quorum is lost, only {left} of {}", counted(*.members, "member"))]
+pub struct QuorumLost {
+    left: usize,
+    members: usize,
+}
+
 /// The lost members among `members`. Removals of other members do not wait for them. Fails if the members that are left
 /// are no majority, because removals then have to wait.
-pub fn lost(members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>, String> {
+pub fn lost(members: &[u32], observed: &ObservedCluster) -> Result<BTreeSet<u32>, QuorumLost> {
     let lost: BTreeSet<u32> = members.iter().copied().filter(|number| observed.lost.contains_key(number)).collect();
     let left = members.len() - lost.len();
     match 2 * left > members.len() {
         true => Ok(lost),
-        false => Err(format!("quorum is lost, only {left} of {}", counted(members.len(), "member"))),
+        false => Err(QuorumLost { left, members: members.len() }),
     }
 }
 

@@ -12,7 +12,7 @@ pub fn not_in_effect(
 ) -> Option<(Reason, String)> {
     let file = match observed.definitions.as_ref().filter(|_| !cluster.hibernate)? {
         Ok(file) => file,
-        Err(missing) => return Some((Reason::DefinitionsRefused, missing.clone())),
+        Err(missing) => return Some((Reason::DefinitionsRefused, missing.to_string())),
     };
     if let Some(imported) = status.definitions.as_ref().filter(|imported| imported.digest == file.digest) {
         return Some((Reason::DefinitionsRefused, imported.refused.clone()?));

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Inputs, Key, Listed, Listing, Request, Thing, request::path};
+use super::{Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
 use crate::api::v1alpha1::topology::{BindingSpec, DestinationType, Ownership};
 
 impl BindingSpec {
@@ -50,7 +50,7 @@ impl Thing for BindingSpec {
         &[Listing::Bindings]
     }
 
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         Ok(self.declaration(listed).map_or(Comparison::Same, |request| Comparison::Missing(vec![request])))
     }
 

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, Key, Listed, Listing, Request, Routes, Thing,
+    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
     queues::{counts_path, unless_messages},
     request::path,
 };
@@ -33,7 +33,7 @@ impl Thing for ExchangeSpec {
         &[Listing::Exchanges]
     }
 
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let Self { name, vhost, exchange_type, durable, auto_delete, arguments, .. } = self;
         let key = self.key("");
         let Some(row) = listed.row(&key) else {

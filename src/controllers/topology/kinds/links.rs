@@ -4,8 +4,8 @@ use percent_encoding::percent_decode_str;
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, Key, Listed, Listing, Request, Source, Thing, comparison::differing,
-    request::path,
+    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Source, Thing, UriProblem,
+    comparison::differing, request::path,
 };
 use crate::{
     api::v1alpha1::topology::{DeclaredQueue, FederationSpec, NameReference, Ownership, ShovelSpec},
@@ -13,19 +13,16 @@ use crate::{
 };
 
 /// The URIs in a key of the link's Secret: one as a text, several as a list.
-fn uris(inputs: &Inputs, secret: &NameReference, key: &str) -> Result<Value, String> {
-    let problem = |problem: &str| format!("the key {key} of Secret {} (uriSecret) {problem}", secret.name);
-    let bytes = inputs.uris.and_then(|secret| secret.data.as_ref()?.get(key)).ok_or_else(|| problem("is missing"))?;
-    let text = secret_text::text(&bytes.0).ok_or_else(|| problem("is not UTF-8"))?;
+fn uris(inputs: &Inputs, secret: &NameReference, key: &'static str) -> Result<Value, InvalidSpec> {
+    let problem = |problem| InvalidSpec::Uris { secret: secret.name.clone(), key, problem };
+    let bytes =
+        inputs.uris.and_then(|secret| secret.data.as_ref()?.get(key)).ok_or_else(|| problem(UriProblem::Missing))?;
+    let text = secret_text::text(&bytes.0).ok_or_else(|| problem(UriProblem::NotUtf8))?;
     let uris: Vec<&str> = text.split([',', '\n']).map(str::trim).filter(|uri| !uri.is_empty()).collect();
     match uris.as_slice() {
-        [] => Err(problem("is empty")),
-        all if all.iter().any(|uri| !uri.contains("://")) => {
-            Err(problem("must hold URIs with commas between them: write a comma within a URI as %2C"))
-        }
-        all if inputs.mark.is_some() && all.iter().any(|uri| is_localhost(uri)) => {
-            Err(problem("names localhost, which a team may not: write amqp:///VHOST for this cluster"))
-        }
+        [] => Err(problem(UriProblem::Empty)),
+        all if all.iter().any(|uri| !uri.contains("://")) => Err(problem(UriProblem::NotUris)),
+        all if inputs.mark.is_some() && all.iter().any(|uri| is_localhost(uri)) => Err(problem(UriProblem::Localhost)),
         [one] => Ok(json!(one)),
         several => Ok(json!(several)),
     }
@@ -83,7 +80,7 @@ impl Thing for ShovelSpec {
     }
 
     fn declared_queues(&self, inputs: &Inputs, is_own: &dyn Fn(&str) -> bool) -> Vec<DeclaredQueue> {
-        let declared = |key: &str, queue: &Option<String>, is_predeclared: Option<bool>| {
+        let declared = |key: &'static str, queue: &Option<String>, is_predeclared: Option<bool>| {
             let name = queue.clone().filter(|name| !name.is_empty() && is_predeclared != Some(true))?;
             let uris = uris(inputs, &self.uri_secret, key).ok()?;
             let rest = uris.as_str().or(uris[0].as_str())?.split_once("://")?.1.split('?').next()?;
@@ -97,7 +94,7 @@ impl Thing for ShovelSpec {
     }
 
     /// The fields that are left out here are refused by the CRD, or can only have their default.
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let value = json!({
             "src-uri": uris(inputs, &self.uri_secret, "srcUri")?,
             "dest-uri": uris(inputs, &self.uri_secret, "destUri")?,
@@ -158,7 +155,7 @@ impl Thing for FederationSpec {
         &[Listing::Upstreams]
     }
 
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let value = json!({
             "uri": uris(inputs, &self.uri_secret, "uri")?,
             "ack-mode": self.ack_mode,

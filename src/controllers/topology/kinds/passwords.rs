@@ -9,7 +9,7 @@ use kube::ResourceExt;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256, Sha512};
 
-use crate::controllers::secret_text::{LONGEST_NAME, LONGEST_PASSWORD, one_line, text};
+use crate::controllers::secret_text::{LONGEST_NAME, LONGEST_PASSWORD, NotOneLine, one_line, text};
 
 const SALT_BYTES: usize = 4;
 
@@ -27,28 +27,44 @@ pub struct Imported {
     pub password: Option<Password>,
 }
 
+/// Why a Secret gives no credentials to import.
+#[derive(Debug, thiserror::Error)]
+#[error("the key {key} of Secret {secret} (importCredentialsSecret) {problem}")]
+pub struct UnusableImport {
+    secret: String,
+    key: &'static str,
+    problem: KeyProblem,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum KeyProblem {
+    #[error("is missing: add it")]
+    Missing,
+    #[error(transparent)]
+    NotOneLine(#[from] NotOneLine),
+    #[error("is neither RabbitMQ's salted SHA-512 or SHA-256 in base64, nor an argon2id hash")]
+    UnknownHash,
+}
+
 impl Imported {
     /// As in RabbitMQ's operator, `passwordHash` counts before `password`, and an empty `password` is none.
     ///
     /// # Errors
     /// Names the key that cannot be used, and not its value.
-    pub fn from_secret(secret: &Secret) -> Result<Self, String> {
+    pub fn from_secret(secret: &Secret) -> Result<Self, UnusableImport> {
         let value = |key: &str| secret.data.as_ref()?.get(key).map(|bytes| bytes.0.as_slice());
-        let wrong = |key: &str, why: &str| {
-            format!("the key {key} of Secret {} (importCredentialsSecret) {why}", secret.name_any())
-        };
-        let username = value("username").ok_or_else(|| wrong("username", "is missing: add it"))?;
-        let username = one_line(username, LONGEST_NAME).map_err(|why| wrong("username", &why))?;
+        let wrong = |key, problem| UnusableImport { secret: secret.name_any(), key, problem };
+        let username = value("username").ok_or_else(|| wrong("username", KeyProblem::Missing))?;
+        let username = one_line(username, LONGEST_NAME).map_err(|why| wrong("username", why.into()))?;
         let password = match (value("passwordHash"), value("password").filter(|bytes| text(bytes) != Some(""))) {
             (Some(bytes), _) => {
                 // Programs that print base64 wrap long lines.
                 let hash = text(bytes).map(|hash| hash.split_ascii_whitespace().collect::<String>());
                 let hash = hash.filter(|hash| hash.is_empty() || algorithm_of(hash).is_some());
-                let why = "is neither RabbitMQ's salted SHA-512 or SHA-256 in base64, nor an argon2id hash";
-                Some(Password::Hash(hash.ok_or_else(|| wrong("passwordHash", why))?))
+                Some(Password::Hash(hash.ok_or_else(|| wrong("passwordHash", KeyProblem::UnknownHash))?))
             }
             (None, Some(bytes)) => {
-                Some(Password::Plain(one_line(bytes, LONGEST_PASSWORD).map_err(|why| wrong("password", &why))?))
+                Some(Password::Plain(one_line(bytes, LONGEST_PASSWORD).map_err(|why| wrong("password", why.into()))?))
             }
             (None, None) => None,
         };

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Inputs, Key, Listed, Listing, Request, Source, Thing, request::path};
+use super::{Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Source, Thing, request::path};
 use crate::api::v1alpha1::topology::{Grantee, Ownership, PermissionSpec, TopicPermissionSpec};
 
 fn source_of(grantee: &Grantee) -> Source<'_> {
@@ -33,7 +33,7 @@ impl Thing for PermissionSpec {
         &[Listing::Permissions]
     }
 
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let wanted = json!(self.permissions);
         let request = Request::put(path(&["permissions", &self.grantee.vhost, inputs.user]), wanted.clone());
         Ok(Comparison::of_changeable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))
@@ -69,7 +69,7 @@ impl Thing for TopicPermissionSpec {
         true
     }
 
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let wanted = json!(self.permissions);
         let request = Request::put(path(&["topic-permissions", &self.grantee.vhost, inputs.user]), wanted.clone());
         Ok(Comparison::of_changeable(listed.row(&self.key(inputs.user)).as_ref(), &wanted, request))

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Feature, Inputs, Key, Listed, Listing, Request, Thing, request::path};
+use super::{Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
 use crate::api::v1alpha1::topology::{OperatorPolicySpec, Ownership, PolicyRule, PolicySpec};
 
 fn compare(rule: &PolicyRule, apply_to: Value, route: &str, row: Option<Value>) -> Comparison {
@@ -28,7 +28,7 @@ impl Thing for PolicySpec {
         &[Listing::Policies]
     }
 
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         Ok(compare(&self.rule, json!(self.apply_to), "policies", listed.row(&self.key(""))))
     }
 
@@ -50,7 +50,7 @@ impl Thing for OperatorPolicySpec {
         &[Listing::OperatorPolicies]
     }
 
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         Ok(compare(&self.rule, json!(self.apply_to), "operator-policies", listed.row(&self.key(""))))
     }
 

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Feature, Inputs, Key, Listed, Listing, Request, Thing, request::path};
+use super::{Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing, request::path};
 use crate::api::v1alpha1::topology::{Ownership, QueueSpec};
 
 pub(super) const TYPE: &str = "x-queue-type";
@@ -35,12 +35,12 @@ impl Thing for QueueSpec {
         &[Listing::Queues]
     }
 
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let (key, named) = (self.key(""), self.named_type());
         let mut arguments = json!(self.arguments);
         if let Some(named) = &named {
             if self.arguments.get(TYPE).is_some_and(|argument| argument != named) {
-                return Err(format!("type and the argument {TYPE} differ: remove one of them"));
+                return Err(InvalidSpec::TwoQueueTypes);
             }
             arguments[TYPE] = named.clone();
         }

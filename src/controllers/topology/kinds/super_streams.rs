@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, Key, Listed, Listing, Request, Routes, Thing,
+    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
     queues::{TYPE, counts_path, kafka_topic_of, type_of, unless_messages},
     request::path,
 };
@@ -184,9 +184,9 @@ impl Thing for SuperStreamSpec {
     }
 
     /// Of parts that exist, only the type is compared: the spec has no arguments, and RabbitMQ's operator sets none.
-    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         if self.routing_keys.iter().collect::<BTreeSet<_>>().len() < self.routing_keys.len() {
-            return Err("routingKeys has a key twice: make another object, with keys that differ".to_owned());
+            return Err(InvalidSpec::RepeatedRoutingKey);
         }
         if let Some(why) = self.undescribed_parts(listed).or_else(|| self.hidden_stream(listed)) {
             return Ok(Comparison::CannotChange(why));

@@ -169,7 +169,11 @@ fn what_a_queue_cannot_change_is_named() {
         assert_eq!(body, json!({ "durable": true, "auto_delete": false, "arguments": arguments }));
     }
     let two_types = spec::<QueueSpec>(json!({ "type": "stream", "arguments": arguments }));
-    assert!(two_types.compare(&Inputs::default(), &Listed::default()).is_err_and(|why| why.contains("x-queue-type")));
+    assert!(
+        two_types
+            .compare(&Inputs::default(), &Listed::default())
+            .is_err_and(|why| why.to_string().contains("x-queue-type"))
+    );
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, Key, Listed, Listing, Request, Source, Thing,
+    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Source, Thing,
     comparison::{differing, has_same_items, limits},
     request::path,
 };
@@ -36,8 +36,8 @@ impl Thing for UserSpec {
         &[Listing::Users]
     }
 
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
-        let password = inputs.password.ok_or("the user has no password yet")?;
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
+        let password = inputs.password.ok_or(InvalidSpec::NoPassword)?;
         let row = listed.row(&self.key(inputs.user)).unwrap_or_default();
         let tags = self.tags.iter().map(|tag| json!(tag)).chain(inputs.mark.map(|tag| json!(tag)));
         let wanted = self.limits.unwrap_or_default();

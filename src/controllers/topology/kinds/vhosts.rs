@@ -4,7 +4,7 @@ use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, Key, Listed, Listing, Request, Thing,
+    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing,
     comparison::{differing, has_same_items, limits},
     queues::{counts_path, unless_messages},
     request::path,
@@ -36,7 +36,7 @@ impl Thing for VhostSpec {
         &[Listing::Vhosts, Listing::VhostLimits]
     }
 
-    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, String> {
+    fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
         let row = listed.row(&self.key("")).unwrap_or_default();
         let queue_type = self.default_queue_type.map_or(json!("undefined"), |it| json!(it));
         // A request with tags would empty the description, which no spec has.

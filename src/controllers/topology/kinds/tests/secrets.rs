@@ -20,10 +20,10 @@ fn a_hash_counts_before_a_password_and_an_empty_password_is_none() {
     let both = secret(&[("username", b"u"), ("password", b"s3cret"), ("passwordHash", b"")]);
     assert!(Imported::from_secret(&both).is_ok_and(|it| it.password == hash("")));
     for (key, value) in [("password", "s3cret\nmore"), ("passwordHash", "s3cret"), ("username", "")] {
-        let why = imported(key, value.as_bytes()).err().expect("a refusal");
+        let why = imported(key, value.as_bytes()).err().expect("a refusal").to_string();
         assert!(why.contains(&format!("key {key} ")) && !why.contains("s3cret"), "{why}");
     }
-    assert!(Imported::from_secret(&Secret::default()).is_err_and(|why| why.contains("username")));
+    assert!(Imported::from_secret(&Secret::default()).is_err_and(|why| why.to_string().contains("username")));
 }
 
 #[test]
@@ -31,7 +31,8 @@ fn uris_are_split_and_trimmed_and_never_shown() {
     let declared = |key: &str, value: &[u8]| {
         let uris = secret(&[(key, value)]);
         let inputs = Inputs { uris: Some(&uris), ..Inputs::default() };
-        let comparison = spec::<FederationSpec>(json!({})).compare(&inputs, &Listed::default())?;
+        let comparison = spec::<FederationSpec>(json!({})).compare(&inputs, &Listed::default());
+        let comparison = comparison.map_err(|error| error.to_string())?;
         assert!(!format!("{comparison:?}").contains("amqp:"));
         Ok::<_, String>(requests(comparison).remove(0).body.expect("a body")["value"]["uri"].take())
     };
