@@ -19,6 +19,7 @@ use holdfast_journal::{FileSystem, HoldingFileSystem, StoredFile};
 use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
+use crate::Violation;
 use crate::client::Role;
 use crate::disk::SimDisk;
 use crate::drawn::{Draws, Fault};
@@ -93,7 +94,7 @@ pub fn run_seed(
     in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, String> {
+fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, Violation> {
     found(world)?;
     for _ in 0..2 {
         world.add_client("orders", Role::Producer { total: rng.range(3_000, 8_000), eagerness: 20, confirms: 90 });
@@ -103,7 +104,7 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, 
     let end = world.now_us + 30 * SECOND_US;
     while world.ledgers.get("outbox").is_none_or(|ledger| ledger.confirmed_count() < 3) {
         if !world.step(end)? {
-            return Err("the queue to move to was not declared".to_owned());
+            return Err(Violation("the queue to move to was not declared".to_owned()));
         }
     }
     for _ in 0..2 {
@@ -118,7 +119,7 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws) -> Result<Summary, 
 }
 
 impl Play<'_> {
-    fn under_faults(&mut self) -> Result<(), String> {
+    fn under_faults(&mut self) -> Result<(), Violation> {
         let end = self.world.now_us + self.draws.faults_us(FAULTS_US);
         let mut next_fault = self.world.now_us + self.rng.range(4 * SECOND_US, 8 * SECOND_US);
         while self.world.now_us < end {
@@ -134,23 +135,23 @@ impl Play<'_> {
         Ok(())
     }
 
-    fn afterwards(&mut self) -> Result<(), String> {
+    fn afterwards(&mut self) -> Result<(), Violation> {
         let wanted = self.succeeded + 1;
         let end = self.world.now_us + ANSWERED_WITHIN_US + SUCCEEDS_WITHIN_US;
         while self.succeeded < wanted {
             if self.world.now_us >= end {
-                return Err("no barrier succeeded although nothing was wrong any more".to_owned());
+                return Err(Violation("no barrier succeeded although nothing was wrong any more".to_owned()));
             }
             self.step(end)?;
         }
         Ok(())
     }
 
-    fn judge(&self) -> Result<Summary, String> {
+    fn judge(&self) -> Result<Summary, Violation> {
         let violations: Vec<&String> =
             self.world.ledgers.values().flat_map(|ledger| ledger.violations()).take(5).collect();
         if !violations.is_empty() {
-            return Err(format!("{violations:?}"));
+            return Err(Violation(format!("{violations:?}")));
         }
         Ok(Summary {
             confirmed: self.world.ledgers.values().map(Ledger::confirmed_count).sum(),
@@ -188,7 +189,7 @@ impl Play<'_> {
     }
 
     /// Runs one step of the world, and continues the backup under way.
-    fn step(&mut self, until_us: u64) -> Result<(), String> {
+    fn step(&mut self, until_us: u64) -> Result<(), Violation> {
         let wakes = match &self.stage {
             Stage::Idle { next_us } | Stage::Copying { next_us, .. } => *next_us,
             Stage::Asked { since_us, .. } => since_us + ANSWERED_WITHIN_US,
@@ -199,7 +200,7 @@ impl Play<'_> {
         Ok(())
     }
 
-    fn go_on(&mut self, stage: Stage) -> Result<Stage, String> {
+    fn go_on(&mut self, stage: Stage) -> Result<Stage, Violation> {
         let now = self.world.now_us;
         match stage {
             Stage::Idle { next_us } if now >= next_us => self.ask(),
@@ -244,7 +245,7 @@ impl Play<'_> {
         self.world.ledgers.iter().map(|(queue, ledger)| (queue.clone(), of(ledger))).collect()
     }
 
-    fn ask(&mut self) -> Result<Stage, String> {
+    fn ask(&mut self) -> Result<Stage, Violation> {
         let now = self.world.now_us;
         let member = self.rng.index(MEMBERS);
         if self.world.processes[member].running.is_none() {
@@ -259,7 +260,7 @@ impl Play<'_> {
     }
 
     /// Begins to copy the holds of two of the three members. Any two members together have every group.
-    fn copy(&mut self, before: Before) -> Result<Stage, String> {
+    fn copy(&mut self, before: Before) -> Result<Stage, Violation> {
         let now = self.world.now_us;
         let after = After { delivered: self.ids(Ledger::delivered_ids), sent: self.ids(Ledger::sent_ids) };
         let id = format!("b{}", self.asked);
@@ -271,7 +272,7 @@ impl Play<'_> {
             .collect();
         let file = holds.values().find_map(|hold| read_file(hold, MANIFEST).ok());
         let file = file.ok_or("a barrier succeeded, and no member has its manifest")?;
-        let manifest = Manifest::from_file(&file)?;
+        let manifest = Manifest::from_file(&file).map_err(Violation::of)?;
         let mut members = manifest.members.clone();
         if members.len() > 2 {
             members.remove(self.rng.index(members.len()));
@@ -288,7 +289,7 @@ impl Play<'_> {
 
 impl Copy {
     /// Copies the next piece of every file. Files grow and shrink meanwhile.
-    fn take(&mut self, piece: u64) -> Result<(), String> {
+    fn take(&mut self, piece: u64) -> Result<(), Violation> {
         let trouble = |error: std::io::Error| format!("a hold cannot be copied: {error}");
         for name in self.hold.list().map_err(trouble)? {
             let file = self.hold.open(&name).map_err(trouble)?;
@@ -302,7 +303,7 @@ impl Copy {
         Ok(())
     }
 
-    fn into_disk(self) -> Result<(MemberEntry, SimDisk), String> {
+    fn into_disk(self) -> Result<(MemberEntry, SimDisk), Violation> {
         let disk = SimDisk::default();
         for (name, bytes) in self.files {
             let made = disk.create(&name, 0).and_then(|file| file.write_at(0, &bytes));
@@ -312,7 +313,7 @@ impl Copy {
     }
 }
 
-fn into_disks(copies: Vec<Copy>) -> Result<Vec<HoldCopy<SimDisk>>, String> {
+fn into_disks(copies: Vec<Copy>) -> Result<Vec<HoldCopy<SimDisk>>, Violation> {
     let into_disk = |copy: Copy| {
         let (member, files) = copy.into_disk()?;
         Ok(HoldCopy { member: member.name, files })
@@ -320,28 +321,29 @@ fn into_disks(copies: Vec<Copy>) -> Result<Vec<HoldCopy<SimDisk>>, String> {
     copies.into_iter().map(into_disk).collect()
 }
 
-fn check(manifest: &Manifest, copies: &[HoldCopy<SimDisk>], before: &Before, after: &After) -> Result<(), String> {
+fn check(manifest: &Manifest, copies: &[HoldCopy<SimDisk>], before: &Before, after: &After) -> Result<(), Violation> {
     let mut found: BTreeMap<String, BTreeSet<MessageId>> = BTreeMap::new();
     for HoldCopy { member, files: disk } in copies {
         let member = manifest.members.iter().find(|known| known.name == *member).ok_or("an unknown member")?;
         let problems = verify(manifest, member, disk);
         if let Some(problem) = problems.first() {
-            return Err(format!("backup {} of {}: {problem}", manifest.id, member.name));
+            return Err(Violation(format!("backup {} of {}: {problem}", manifest.id, member.name)));
         }
         let mut damaged = None;
         contents(manifest, member, disk, &mut |queue, message| match decode_body(&message.body) {
             Some(id) => drop(found.entry(queue.name.clone()).or_default().insert(id)),
             None => damaged = Some(queue.name.clone()),
-        })?;
+        })
+        .map_err(Violation::of)?;
         if let Some(queue) = damaged {
-            return Err(format!("backup {}: a message of queue {queue} is damaged", manifest.id));
+            return Err(Violation(format!("backup {}: a message of queue {queue} is damaged", manifest.id)));
         }
     }
     let none = BTreeSet::new();
     let of = |ids: &BTreeMap<String, BTreeSet<MessageId>>, queue: &str| ids.get(queue).cloned().unwrap_or_default();
     let is_there = |queue: &str, id: &MessageId| found.get(queue).unwrap_or(&none).contains(id);
     let complain = |what: &str, queue: &str, id: &MessageId| {
-        Err(format!("backup {}: {id:?} of queue {queue} {what}", manifest.id))
+        Err(Violation(format!("backup {}: {id:?} of queue {queue} {what}", manifest.id)))
     };
     let delivered = of(&after.delivered, "orders");
     for id in of(&before.confirmed, "orders").difference(&delivered) {

@@ -22,6 +22,7 @@ use holdfast_amqp_codec::{
     ContentHeader, FieldTable, Frame, FrameDecoder, FrameKind, LongStr, Method, PROTOCOL_HEADER, ShortStr,
 };
 
+use crate::Violation;
 use crate::exact::board::Board;
 use crate::exact::{Exact, Program};
 use crate::ledger::{Ledger, MessageId};
@@ -341,11 +342,11 @@ impl Client {
             return self.hear_exact();
         }
         if self.speaks_amqp1() {
-            self.complaint = self.received_in_amqp1(now_us, &bytes, ledger).err();
+            self.complaint = self.received_in_amqp1(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
         }
         if self.dialect().is_some() {
-            self.complaint = self.received_in_dialect(now_us, &bytes, ledger).err();
+            self.complaint = self.received_in_dialect(now_us, &bytes, ledger).err().map(|Violation(what)| what);
             return;
         }
         self.decoder.feed(bytes);

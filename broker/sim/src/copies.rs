@@ -1,6 +1,7 @@
 //! Copies of a loaded cluster's disks run beside their originals, with the same names and addresses. The originals must
 //! ignore them, also while one of them is down, and must still accept each other's restarts while DNS lags.
 
+use crate::Violation;
 use crate::client::Role;
 use crate::diverged::{is_whole, pass, until};
 use crate::mutants::Mutation;
@@ -38,7 +39,7 @@ pub fn run_seed(seed: u64, mutation: Option<Mutation>, live: Option<Watch>) -> R
 }
 
 /// One of the originals is down when the copies start.
-fn start_copies(world: &mut World, rng: &mut Rng) -> Result<Vec<usize>, String> {
+fn start_copies(world: &mut World, rng: &mut Rng) -> Result<Vec<usize>, Violation> {
     let copy_of = |world: &World, member: usize, site| Process {
         disk: world.processes[member].disk.copy(),
         is_copy: true,
@@ -61,7 +62,7 @@ fn start_copies(world: &mut World, rng: &mut Rng) -> Result<Vec<usize>, String> 
     Ok(copies)
 }
 
-fn start_again(world: &mut World, member: usize, rng: &mut Rng) -> Result<(), String> {
+fn start_again(world: &mut World, member: usize, rng: &mut Rng) -> Result<(), Violation> {
     pass(world, [0, 2, 12][rng.index(3)] * SECOND_US)?;
     world.processes[member].is_unlisted = rng.chance(50);
     world.start(member)?;

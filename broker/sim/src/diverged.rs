@@ -3,6 +3,7 @@
 
 use holdfast_engine::admin::{AdminAction, Health};
 
+use crate::Violation;
 use crate::client::{Client, Role};
 use crate::disk::SimDisk;
 use crate::mutants::Mutation;
@@ -50,20 +51,20 @@ pub(crate) fn is_whole(world: &World) -> bool {
     (0..MEMBERS).all(|member| health(world, member).is_some_and(is_well))
 }
 
-pub(crate) fn pass(world: &mut World, time_us: u64) -> Result<(), String> {
+pub(crate) fn pass(world: &mut World, time_us: u64) -> Result<(), Violation> {
     let end = world.now_us + time_us;
     while world.step(end)? {}
     Ok(())
 }
 
-pub(crate) fn until(world: &mut World, what: &str, is_done: impl Fn(&World) -> bool) -> Result<(), String> {
+pub(crate) fn until(world: &mut World, what: &str, is_done: impl Fn(&World) -> bool) -> Result<(), Violation> {
     for _ in 0..1_200 {
         pass(world, SECOND_US / 10)?;
         if is_done(world) {
             return Ok(());
         }
     }
-    Err(format!("waited in vain until {what}"))
+    Err(Violation(format!("waited in vain until {what}")))
 }
 
 impl Restore<'_> {
@@ -76,24 +77,24 @@ impl Restore<'_> {
         self.world.add_client_as(self.clients, queue, role);
     }
 
-    fn publish(&mut self, queue: &str, total: u64) -> Result<(), String> {
+    fn publish(&mut self, queue: &str, total: u64) -> Result<(), Violation> {
         self.add_client(queue, Role::Producer { total, eagerness: 80, confirms: 100 });
         until(self.world, &format!("queue {queue} confirms"), |world| world.clients.iter().all(Client::is_done))
     }
 
-    fn restart(&mut self, members: &[usize]) -> Result<(), String> {
+    fn restart(&mut self, members: &[usize]) -> Result<(), Violation> {
         members.iter().for_each(|member| self.world.crash(*member, false));
         members.iter().try_for_each(|member| self.world.start(*member))
     }
 
-    fn publish_and_copy(&mut self, member: usize) -> Result<SimDisk, String> {
+    fn publish_and_copy(&mut self, member: usize) -> Result<SimDisk, Violation> {
         self.publish("orders", 30)?;
         compare(self.world)?;
         Ok(self.world.processes[member].disk.copy())
     }
 
     /// Replaces the world by one that has the copies, and the ledgers from the time of the second copy.
-    fn copy_disks(&mut self, plan: &Plan, elections: u64) -> Result<(), String> {
+    fn copy_disks(&mut self, plan: &Plan, elections: u64) -> Result<(), Violation> {
         found(self.world)?;
         self.publish("idle", 3)?;
         until(self.world, "the cluster is whole", is_whole)?;
@@ -121,7 +122,7 @@ impl Restore<'_> {
         Ok(())
     }
 
-    fn diverge(&mut self) -> Result<(), String> {
+    fn diverge(&mut self) -> Result<(), Violation> {
         // The new log is shorter than that of the newest disk, or about as long, or compacted beyond its end.
         let total = [3, 30, 300][self.rng.index(3)];
         self.publish("orders", total)?;
@@ -140,7 +141,7 @@ impl Restore<'_> {
         pass(self.world, 12 * SECOND_US)?;
         self.check_kept()?;
         if self.older().iter().all(|member| health(self.world, *member).is_some_and(|it| it.zone_fault_tolerant)) {
-            return Err("the leaders count a diverged replica as a copy".into());
+            return Err(Violation("the leaders count a diverged replica as a copy".into()));
         }
         self.restart(&[0, 1, 2])?;
         // A replica knows its queue's name once it has replayed its log. No member has heard of another by then.
@@ -152,7 +153,7 @@ impl Restore<'_> {
     }
 
     /// Leaves no entry that the newest disk could be compared with.
-    fn consume_and_compact(&mut self) -> Result<(), String> {
+    fn consume_and_compact(&mut self) -> Result<(), Violation> {
         self.add_client("orders", Role::Consumer { prefetch: 50 });
         self.add_client("orders", Role::Producer { total: 300, eagerness: 80, confirms: 100 });
         pass(self.world, 10 * SECOND_US)?;
@@ -160,17 +161,17 @@ impl Restore<'_> {
         until(self.world, "all is consumed", |world| world.ledgers["orders"].all_confirmed_were_settled())
     }
 
-    fn check_kept(&self) -> Result<(), String> {
+    fn check_kept(&self) -> Result<(), Violation> {
         let health = health(self.world, self.newest).ok_or("the newest member is down")?;
         let diverged = health.diverged.unwrap_or_default().names;
         let is_named = |name: &str| diverged.iter().any(|it| it.ends_with(name));
         match self.only_on_newest.iter().find(|queue| !is_named(queue)) {
-            Some(queue) => Err(format!("queue {queue} is not kept as diverged, only {diverged:?}")),
+            Some(queue) => Err(Violation(format!("queue {queue} is not kept as diverged, only {diverged:?}"))),
             None => Ok(()),
         }
     }
 
-    fn heal(&mut self) -> Result<(), String> {
+    fn heal(&mut self) -> Result<(), Violation> {
         if self.rng.chance(75) {
             pass(self.world, 2 * SECOND_US)?;
             self.world.ask(self.newest, AdminAction::DiscardDiverged)?;

@@ -9,6 +9,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredMessage};
 use holdfast_queue::meta::{Binding, Destination};
 
+use crate::Violation;
 use crate::nemesis::{self, Strike, Who};
 use crate::plan::SECOND_US;
 use crate::rng::Rng;
@@ -24,7 +25,7 @@ const PATIENCE_US: u64 = 60 * SECOND_US;
 
 /// # Errors
 /// A step fails, or a message is lost or repeated.
-pub fn play(world: &mut World, rng: &mut Rng) -> Result<(), String> {
+pub fn play(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     let wait_ms = rng.range(200, 2_000) as i64;
     for what in topology(wait_ms) {
         carry_out(world, &AdminAction::Manage(ManagementAction::Declare { vhost: "/".into(), what }), rng)?;
@@ -47,7 +48,9 @@ pub fn play(world: &mut World, rng: &mut Rng) -> Result<(), String> {
     run_for(world, SECOND_US)?;
     match arrived(world) {
         count if count == expected => Ok(()),
-        count => Err(format!("{count} of {expected} restored messages with a TTL or a delay have taken their route")),
+        count => Err(Violation(format!(
+            "{count} of {expected} restored messages with a TTL or a delay have taken their route"
+        ))),
     }
 }
 
@@ -115,7 +118,7 @@ fn arrived(world: &World) -> u64 {
 }
 
 /// Repeats a request at any member until it succeeds.
-fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(), String> {
+fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(), Violation> {
     let end = world.now_us + PATIENCE_US;
     loop {
         let request = world.ask(rng.index(MEMBERS), action.clone())?;
@@ -123,13 +126,13 @@ fn carry_out(world: &mut World, action: &AdminAction, rng: &mut Rng) -> Result<(
         while world.answer(request).is_none() && world.step(again_us)? {}
         match world.answer(request) {
             Some(Ok(())) => return Ok(()),
-            answer if world.now_us > end => return Err(format!("the response to {action:?} is {answer:?}")),
+            answer if world.now_us > end => return Err(Violation(format!("the response to {action:?} is {answer:?}"))),
             _ => run_for(world, SECOND_US / 5)?,
         }
     }
 }
 
-fn run_for(world: &mut World, us: u64) -> Result<(), String> {
+fn run_for(world: &mut World, us: u64) -> Result<(), Violation> {
     let end = world.now_us + us;
     while world.step(end)? {}
     Ok(())

@@ -25,6 +25,7 @@ pub use warned::{STREAM_WARNING, has_not_warned};
 
 use holdfast_journal::GroupKey;
 
+use crate::Violation;
 use crate::process::Process;
 
 #[derive(Default)]
@@ -46,7 +47,7 @@ impl Invariants {
     ///
     /// # Errors
     /// The broken invariant, in words.
-    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         if self.of_other_history == Some(member) {
             return self.sound.check(member, process);
         }
@@ -71,7 +72,7 @@ impl Invariants {
     ///
     /// # Errors
     /// When the disk lacks something that the member had acknowledged.
-    pub fn started(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn started(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         self.acknowledged.started(member, process)
     }
 

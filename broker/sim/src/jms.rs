@@ -5,13 +5,14 @@
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::ApplyTo;
 
+use crate::Violation;
 use crate::client::{JMS_QUEUE, Role};
 use crate::diverged::until;
 use crate::run::settle;
 use crate::shovels::policy;
 use crate::world::World;
 
-pub(crate) fn receive_one_by_one(world: &mut World) -> Result<(), String> {
+pub(crate) fn receive_one_by_one(world: &mut World) -> Result<(), Violation> {
     let limit = Arguments::from([("delivery-limit", Value::I64(1))]);
     let request = world.ask(0, policy(JMS_QUEUE, ApplyTo::Queues, limit))?;
     until(world, "the delivery limit is set", |world| world.answer(request).is_some_and(Result::is_ok))?;

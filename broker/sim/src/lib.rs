@@ -15,6 +15,7 @@
 //! | `client`, `ledger` | AMQP clients, and what they were told |
 //! | `exact` | clients that know exactly which messages they must receive |
 //! | `invariants` | one promise in each file, with its source |
+//! | `violation` | the error that ends a run |
 //! | `campaign`, `minimize` | many seeds over threads, with reports; a failing run made smaller |
 //! | `drawn` | runs whose faults are drawn while they run: those of `membership`, `backups` and `replicas` |
 //! | `membership` | members that come, go, are replaced and have damaged disks, under load and other faults |
@@ -66,6 +67,8 @@ pub mod run;
 pub mod shovels;
 pub mod streams;
 pub mod trace;
+mod violation;
 pub mod world;
 
 pub use holdfast_ledger as ledger;
+pub use violation::Violation;

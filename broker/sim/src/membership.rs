@@ -17,6 +17,7 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{GroupInfo, MetaMachine, Standing};
 
+use crate::Violation;
 use crate::client::{Client, Role};
 use crate::disk::Damage;
 use crate::drawn::{Draws, Fault};
@@ -109,7 +110,7 @@ pub fn run_seed(
     in_world(seed, mutation, &mut rng, &plan, live, |world, rng| play(world, rng, draws, kind))
 }
 
-fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Result<Summary, String> {
+fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Result<Summary, Violation> {
     if kind != Kind::Growth && rng.chance(FOUNDED_ALONE_PERCENT) {
         found_alone(world, rng)?
     } else {
@@ -135,7 +136,7 @@ fn play(world: &mut World, rng: &mut Rng, draws: &mut Draws, kind: Kind) -> Resu
 }
 
 /// Founds the cluster on the first machine. The others join once clients have declared their queues.
-fn found_alone(world: &mut World, rng: &mut Rng) -> Result<(), String> {
+fn found_alone(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     for member in 1..MEMBERS {
         world.crash(member, true);
         let at = world.now_us + rng.range(3 * SECOND_US, 15 * SECOND_US);
@@ -146,7 +147,7 @@ fn found_alone(world: &mut World, rng: &mut Rng) -> Result<(), String> {
     let serves = |world: &World| world.processes[0].running.as_ref().is_some_and(|running| running.member.ready());
     while !(world.founded() && serves(world)) {
         if !world.step(end)? {
-            return Err("the cluster was not founded by its first member alone".to_owned());
+            return Err(Violation("the cluster was not founded by its first member alone".to_owned()));
         }
     }
     Ok(())
@@ -167,7 +168,7 @@ fn add_workload(world: &mut World, rng: &mut Rng) {
 }
 
 impl Play<'_> {
-    fn change_members(&mut self) -> Result<(), String> {
+    fn change_members(&mut self) -> Result<(), Violation> {
         let end = self.world.now_us + self.draws.faults_us(CHANGES_US);
         let mut next_change = self.world.now_us + self.rng.range(SECOND_US, 4 * SECOND_US);
         let mut next_fault = self.world.now_us + self.rng.range(3 * SECOND_US, 8 * SECOND_US);
@@ -195,7 +196,7 @@ impl Play<'_> {
     }
 
     /// Begins the next change, unless it is left out. Returns the time until the next call.
-    fn next_change(&mut self) -> Result<u64, String> {
+    fn next_change(&mut self) -> Result<u64, Violation> {
         let Some(rng) = self.draws.next(Fault::Change, self.rng) else { return Ok(SECOND_US) };
         let pause_us = match self.kind {
             Kind::Policies => self.change_policy(),
@@ -251,7 +252,7 @@ impl Play<'_> {
     }
 
     /// Begins a change. Returns the time until the next call.
-    fn change(&mut self) -> Result<u64, String> {
+    fn change(&mut self) -> Result<u64, Violation> {
         let member = self.members[self.rng.index(self.members.len())];
         match self.rng.range(0, 100) {
             0..25 if !self.spares.is_empty() => {
@@ -282,7 +283,7 @@ impl Play<'_> {
 
     /// Continues the change `wish`. Requests it until there is an answer, and ends it once the metadata show the
     /// change.
-    fn pursue_wish(&mut self) -> Result<(), String> {
+    fn pursue_wish(&mut self) -> Result<(), Violation> {
         let Some(wish) = self.wish.clone() else { return Ok(()) };
         let (Wish::Add { asked, .. } | Wish::Remove { asked, .. }) = &wish;
         let is_open = asked.is_some_and(|request| self.world.answer(request).is_none());
@@ -317,7 +318,7 @@ impl Play<'_> {
         Ok(())
     }
 
-    fn ask(&mut self, action: AdminAction) -> Result<Option<u64>, String> {
+    fn ask(&mut self, action: AdminAction) -> Result<Option<u64>, Violation> {
         let member = self.members[self.rng.index(self.members.len())];
         if self.world.processes[member].running.is_none() {
             return Ok(None);
@@ -391,7 +392,7 @@ impl Play<'_> {
         None
     }
 
-    fn settle(&mut self) -> Result<(), String> {
+    fn settle(&mut self) -> Result<(), Violation> {
         self.world.conditions.heal();
         for client in &mut self.world.clients {
             client.drain();
@@ -411,11 +412,11 @@ impl Play<'_> {
                 let missing = self.what_is_missing();
                 let busy: Vec<u32> =
                     self.world.clients.iter().filter(|client| !client.is_done()).map(|client| client.id).collect();
-                return Err(format!(
+                return Err(Violation(format!(
                     "not settled {} s after the last change: {missing:?}, {:?} is wanted, clients {busy:?} not done",
                     SETTLES_WITHIN_US / SECOND_US,
                     self.wish
-                ));
+                )));
             }
         }
         // Goes on for a while, to notice messages that are delivered twice.
@@ -429,7 +430,7 @@ impl Play<'_> {
             && self.world.ledgers.values().all(Ledger::all_confirmed_were_settled)
     }
 
-    fn judge(&self) -> Result<Summary, String> {
+    fn judge(&self) -> Result<Summary, Violation> {
         let mut summary = Summary {
             leaderships: self.world.invariants.leaderships(),
             starts: self.world.processes.iter().map(|process| process.life).sum(),
@@ -440,7 +441,10 @@ impl Play<'_> {
         for (queue, ledger) in &self.world.ledgers {
             let verdict = ledger.verdict();
             if !verdict.is_clean() {
-                return Err(format!("queue {queue}: {verdict:?}; some of the lost: {:?}", ledger.some_lost()));
+                return Err(Violation(format!(
+                    "queue {queue}: {verdict:?}; some of the lost: {:?}",
+                    ledger.some_lost()
+                )));
             }
             summary.confirmed += verdict.confirmed;
             summary.consumed += verdict.consumed;

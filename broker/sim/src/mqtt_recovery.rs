@@ -2,6 +2,7 @@
 //! client completes them, uses the packet ids for new messages, and repeats these in the cluster that begins from the
 //! older state. That cluster must deliver whatever it acknowledges.
 
+use crate::Violation;
 use crate::client::{Client, MQTT_QUEUES, Role};
 use crate::disk::SimDisk;
 use crate::diverged::{pass, until};
@@ -15,7 +16,7 @@ use crate::world::World;
 const QUEUE: &str = MQTT_QUEUES[1];
 
 /// Replaces the world by the successor.
-pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), String> {
+pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), Violation> {
     // A run that was made smaller may lack the subscriber.
     if !world.board.borrow().subscribed.contains(QUEUE) {
         return Ok(());
@@ -34,20 +35,20 @@ pub(crate) fn play(world: &mut World, plan: &Plan, rng: &mut Rng) -> Result<(), 
     let end_us = world.now_us + 10 * SECOND_US;
     while !world.clients[producer].awaits_pubrec() {
         if !world.step(end_us)? {
-            return Err("the QoS 2 producer publishes nothing after its releases".into());
+            return Err(Violation("the QoS 2 producer publishes nothing after its releases".into()));
         }
     }
     let client = world.clients.remove(producer);
-    succeed(world, disk, client, plan, rng).map_err(|why| format!("the successor: {why}"))
+    succeed(world, disk, client, plan, rng).map_err(|why| Violation(format!("the successor: {why}")))
 }
 
-fn publish_more(world: &mut World) -> Result<(), String> {
+fn publish_more(world: &mut World) -> Result<(), Violation> {
     let confirmed = |world: &World| world.ledgers[QUEUE].confirmed_count();
     let enough = confirmed(world) + 20;
     until(world, "more QoS 2 messages are acknowledged", |world| confirmed(world) >= enough)
 }
 
-fn succeed(world: &mut World, disk: SimDisk, mut client: Client, plan: &Plan, rng: &mut Rng) -> Result<(), String> {
+fn succeed(world: &mut World, disk: SimDisk, mut client: Client, plan: &Plan, rng: &mut Rng) -> Result<(), Violation> {
     // Its groups begin with one replica.
     let plan = Plan { promises: Promises { replicas_stay: false, ..plan.promises }, ..plan.clone() };
     let mut next = World::at(SUCCESSORS_FROM_MS, rng, &plan, world.mutation, vec![disk])?;

@@ -5,6 +5,7 @@ use holdfast_engine::admin::AdminAction;
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 
+use crate::Violation;
 use crate::archive::{self, ArchiveStrike};
 use crate::client::Role;
 use crate::disk::Damage;
@@ -121,7 +122,7 @@ fn until(world: &World, for_us: u64) -> u64 {
 
 /// # Errors
 /// A member broke a rule.
-pub fn strike(world: &mut World, strike: &Strike) -> Result<(), String> {
+pub fn strike(world: &mut World, strike: &Strike) -> Result<(), Violation> {
     match strike {
         Strike::Kill { .. } | Strike::KillAll { .. } | Strike::Shutdown { .. } | Strike::Pause { .. } => {
             return strike_process(world, strike);
@@ -164,7 +165,7 @@ pub fn strike(world: &mut World, strike: &Strike) -> Result<(), String> {
     Ok(())
 }
 
-fn strike_process(world: &mut World, strike: &Strike) -> Result<(), String> {
+fn strike_process(world: &mut World, strike: &Strike) -> Result<(), Violation> {
     match strike {
         Strike::Kill { who, power_loss, down_us } => die(world, who.find(world), *power_loss, *down_us),
         Strike::KillAll { power_loss, down_us } => {

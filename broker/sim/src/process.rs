@@ -17,6 +17,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use holdfast_recovery::holds::KnownSums;
 use holdfast_replica::HostConfig;
 
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::mutants::Mutation;
 use crate::rng::Rng;
@@ -204,7 +205,7 @@ impl Process {
         rng: &mut Rng,
         mutation: Option<Mutation>,
         tell: bool,
-    ) -> Result<Vec<Op>, String> {
+    ) -> Result<Vec<Op>, Violation> {
         let nonce = rng.draw();
         let config = JournalConfig {
             segment_bytes: self.segment_bytes,
@@ -313,7 +314,7 @@ impl Running {
     ///
     /// # Errors
     /// When the disk failed.
-    pub fn finish_write(&mut self) -> Result<Vec<Written>, String> {
+    pub fn finish_write(&mut self) -> Result<Vec<Written>, Violation> {
         let batches = std::mem::take(&mut self.writing);
         let written = self.journal.write_many(&batches).map_err(|error| error.to_string())?;
         self.written += batches.len() as u64;
@@ -324,7 +325,7 @@ impl Running {
     ///
     /// # Errors
     /// When the disk failed.
-    pub fn keep_up(&mut self) -> Result<Option<Upkeep>, String> {
+    pub fn keep_up(&mut self) -> Result<Option<Upkeep>, Violation> {
         if let Some(chore) = self.chore.take() {
             self.journal.chore_done(chore.run()).map_err(|error| error.to_string())?;
         }
@@ -332,6 +333,6 @@ impl Running {
             self.journal.grant(SCRUB_STEP_BYTES);
         }
         self.chore = self.journal.next_chore();
-        self.journal.upkeep().map_err(|error| error.to_string())
+        self.journal.upkeep().map_err(Violation::of)
     }
 }

@@ -13,6 +13,7 @@ use holdfast_queue::meta::ExpectedMember;
 use holdfast_recovery::holds::{MANIFEST, contents, read_file};
 use holdfast_recovery::restore::{HoldCopy, NewCluster, Restored, build, check};
 
+use crate::Violation;
 use crate::client::Role;
 use crate::disk::SimDisk;
 use crate::ledger::{Ledger, MessageId, decode_body};
@@ -55,7 +56,7 @@ pub fn founder(
     copies: &[HoldCopy<SimDisk>],
     new: &NewCluster,
     segment_bytes: u64,
-) -> Result<(SimDisk, Restored), String> {
+) -> Result<(SimDisk, Restored), Violation> {
     let disk = SimDisk::default();
     let config = JournalConfig { segment_bytes, nonce: new.nonce, ..JournalConfig::default() };
     let (mut journal, _) = Journal::open(disk.clone(), config).map_err(|error| error.to_string())?;
@@ -69,18 +70,18 @@ pub fn founder(
 ///
 /// # Errors
 /// When it fails.
-pub fn back_up(world: &mut World, id: &str) -> Result<(Manifest, Vec<HoldCopy<SimDisk>>), String> {
+pub fn back_up(world: &mut World, id: &str) -> Result<(Manifest, Vec<HoldCopy<SimDisk>>), Violation> {
     let barrier = BarrierRequest { id: id.into(), hold_seconds: 600, allow_partial: false };
     let request = world.ask(0, AdminAction::Barrier(barrier))?;
     let end = world.now_us + SETTLES_WITHIN_US;
     until(world, end, "the barrier is not answered", |world| world.answer(request).is_some())?;
-    world.answer(request).cloned().unwrap_or(Err(String::new()))?;
+    world.answer(request).cloned().unwrap_or(Err(Violation(String::new())))?;
     let trouble = |error: std::io::Error| error.to_string();
     let mut copies = Vec::new();
     let mut manifest = None;
     for process in &world.processes {
         let hold = process.disk.open_hold(id).map_err(trouble)?;
-        manifest = Some(Manifest::from_file(&read_file(&hold, MANIFEST).map_err(trouble)?)?);
+        manifest = Some(Manifest::from_file(&read_file(&hold, MANIFEST).map_err(trouble)?).map_err(Violation::of)?);
         copies.push(HoldCopy { member: process.name.clone(), files: copy_of(&hold).map_err(trouble)? });
     }
     Ok((manifest.ok_or("there is no member")?, copies))
@@ -102,14 +103,15 @@ pub fn copy_of(directory: &SimDisk) -> std::io::Result<SimDisk> {
 ///
 /// # Errors
 /// What cannot be read.
-pub fn held(manifest: &Manifest, copies: &[HoldCopy<SimDisk>]) -> Result<BTreeMap<String, Vec<MessageId>>, String> {
+pub fn held(manifest: &Manifest, copies: &[HoldCopy<SimDisk>]) -> Result<BTreeMap<String, Vec<MessageId>>, Violation> {
     let mut all = BTreeMap::new();
     for copy in copies {
         let member = manifest.members.iter().find(|member| member.name == copy.member).ok_or("an unknown member")?;
         let mut found: BTreeMap<String, Vec<MessageId>> = BTreeMap::new();
         contents(manifest, member, &copy.files, &mut |queue, message| {
             found.entry(queue.name.clone()).or_default().extend(decode_body(&message.body));
-        })?;
+        })
+        .map_err(Violation::of)?;
         all.extend(found);
     }
     Ok(all)
@@ -119,8 +121,8 @@ pub fn held(manifest: &Manifest, copies: &[HoldCopy<SimDisk>]) -> Result<BTreeMa
 ///
 /// # Errors
 /// What broke, in words.
-pub fn play(manifest: &Manifest, mut copies: Vec<HoldCopy<SimDisk>>, rng: &mut Rng) -> Result<(), String> {
-    let fail = |why: String| format!("the restore of backup {}: {why}", manifest.id);
+pub fn play(manifest: &Manifest, mut copies: Vec<HoldCopy<SimDisk>>, rng: &mut Rng) -> Result<(), Violation> {
+    let fail = |why: String| Violation(format!("the restore of backup {}: {why}", manifest.id));
     let expected = held(manifest, &copies)?;
     let covered = |member: &str| manifest.groups.iter().all(|group| group.holders.iter().any(|name| name == member));
     // If a single copy has every group, half of these restores use only that copy.
@@ -130,12 +132,12 @@ pub fn play(manifest: &Manifest, mut copies: Vec<HoldCopy<SimDisk>>, rng: &mut R
     let mut plan = Profile::Mixed.plan(rng.draw());
     plan.min_in_sync = 0;
     let new = new_cluster(rng);
-    let (disk, restored) = founder(manifest, &copies, &new, plan.segment_bytes).map_err(fail)?;
+    let (disk, restored) = founder(manifest, &copies, &new, plan.segment_bytes).map_err(|Violation(why)| fail(why))?;
     let counted: u64 = expected.values().map(|ids| ids.len() as u64).sum();
     if (restored.messages, manifest.totals.messages) != (counted, counted) {
         return Err(fail(format!("{restored:?} were made of {counted} messages")));
     }
-    let mut world = World::on(rng, &plan, None, vec![disk]).map_err(fail)?;
+    let mut world = World::on(rng, &plan, None, vec![disk]).map_err(|Violation(why)| fail(why))?;
     let consumed = consume(&mut world, &expected);
     consumed.and_then(|()| crate::in_place::play(&mut world, &mut rng.clone().split(1))).map_err(|why| {
         let trace: Vec<&str> = world.trace.lines().collect();
@@ -147,7 +149,7 @@ pub fn play(manifest: &Manifest, mut copies: Vec<HoldCopy<SimDisk>>, rng: &mut R
 ///
 /// # Errors
 /// What broke, in words.
-pub fn consume(world: &mut World, expected: &BTreeMap<String, Vec<MessageId>>) -> Result<(), String> {
+pub fn consume(world: &mut World, expected: &BTreeMap<String, Vec<MessageId>>) -> Result<(), Violation> {
     let end = world.now_us + SETTLES_WITHIN_US;
     until(world, end, "its members are not ready", |world| (0..MEMBERS).all(|member| is_ready(world, member)))?;
     for (queue, ids) in expected {
@@ -178,20 +180,20 @@ pub fn consume(world: &mut World, expected: &BTreeMap<String, Vec<MessageId>>) -
     for (queue, ledger) in &world.ledgers {
         let verdict = ledger.verdict();
         if !verdict.is_clean() {
-            return Err(format!("queue {queue}: {verdict:?}"));
+            return Err(Violation(format!("queue {queue}: {verdict:?}")));
         }
         let there: BTreeSet<MessageId> = ledger.delivered_ids();
         if there != expected.get(queue).into_iter().flatten().copied().collect() {
-            return Err(format!("queue {queue} gave others than it held"));
+            return Err(Violation(format!("queue {queue} gave others than it held")));
         }
     }
     Ok(())
 }
 
-fn until(world: &mut World, end: u64, what: &str, done: impl Fn(&World) -> bool) -> Result<(), String> {
+fn until(world: &mut World, end: u64, what: &str, done: impl Fn(&World) -> bool) -> Result<(), Violation> {
     while !done(world) {
         if world.now_us >= end {
-            return Err(format!("{what} within {} s", SETTLES_WITHIN_US / SECOND_US));
+            return Err(Violation(format!("{what} within {} s", SETTLES_WITHIN_US / SECOND_US)));
         }
         // A check costs more than a step, so it is not made after each step.
         let next = (world.now_us + SECOND_US / 50).min(end);

@@ -2,6 +2,7 @@
 
 use holdfast_queue::MachineVersion;
 
+use crate::Violation;
 use crate::archive;
 use crate::client::{DELIVERY_LIMIT, POISONED};
 use crate::invariants::{apart, converged, differences, space_is_bounded};
@@ -123,20 +124,20 @@ pub(crate) fn in_world(
     rng: &mut Rng,
     plan: &Plan,
     live: Option<Watch>,
-    play: impl FnOnce(&mut World, &mut Rng) -> Result<Summary, String>,
+    play: impl FnOnce(&mut World, &mut Rng) -> Result<Summary, Violation>,
 ) -> Result<Summary, Box<Failure>> {
     crate::mutants::plant(mutation);
     let fail = |what: String, world: Option<&World>| {
         let trace = world.map(|world| world.trace.lines().map(str::to_owned).collect()).unwrap_or_default();
         Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() })
     };
-    let mut world = World::new(rng, plan, mutation).map_err(|what| fail(what, None))?;
+    let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();
     world.watched = live.and_then(|watch| watch.group);
-    play(&mut world, rng).map_err(|what| fail(what, Some(&world)))
+    play(&mut world, rng).map_err(|Violation(what)| fail(what, Some(&world)))
 }
 
-fn play(world: &mut World, plan: &Plan) -> Result<Summary, String> {
+fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
     found(world)?;
     for (place, client) in plan.clients.iter().enumerate() {
         if let Some(client) = client {
@@ -173,11 +174,11 @@ fn play(world: &mut World, plan: &Plan) -> Result<Summary, String> {
     Ok(Summary { points, ..summary })
 }
 
-fn free_space(world: &mut World) -> Result<(), String> {
+fn free_space(world: &mut World) -> Result<(), Violation> {
     let end = world.now_us + FREES_WITHIN_US;
     while let Err(too_large) = space_is_bounded(&world.processes) {
         if !world.step(end)? {
-            return Err(format!("although nothing happens any more, {too_large}"));
+            return Err(Violation(format!("although nothing happens any more, {too_large}")));
         }
     }
     Ok(())
@@ -187,12 +188,12 @@ fn free_space(world: &mut World) -> Result<(), String> {
 ///
 /// # Errors
 /// When that does not happen in time, or the first difference.
-pub fn compare(world: &mut World) -> Result<(), String> {
+pub fn compare(world: &mut World) -> Result<(), Violation> {
     let end = world.now_us + CONVERGES_WITHIN_US;
     while !converged(&world.processes) {
         if !world.step(end)? {
             let apart = apart(&world.processes);
-            return Err(format!("replicas do not converge although nothing is published any more: {apart}"));
+            return Err(Violation(format!("replicas do not converge although nothing is published any more: {apart}")));
         }
     }
     differences(&world.processes, world.damaged)
@@ -200,23 +201,23 @@ pub fn compare(world: &mut World) -> Result<(), String> {
 
 /// # Errors
 /// When the cluster does not come up in time.
-pub fn found(world: &mut World) -> Result<(), String> {
+pub fn found(world: &mut World) -> Result<(), Violation> {
     world.bootstrap(0)?;
     let end = world.now_us + SETTLES_WITHIN_US;
     while !(world.founded() && all_ready(world)) {
         if !world.step(end)? {
-            return Err("the cluster was not founded in time".to_owned());
+            return Err(Violation("the cluster was not founded in time".to_owned()));
         }
     }
     Ok(())
 }
 
 /// For a cluster that begins with a disk that has data.
-pub(crate) fn wait_until_ready(world: &mut World) -> Result<(), String> {
+pub(crate) fn wait_until_ready(world: &mut World) -> Result<(), Violation> {
     let end = world.now_us + SETTLES_WITHIN_US;
     while !all_ready(world) {
         if !world.step(end)? {
-            return Err(format!("the cluster does not begin: {}", what_is_missing(world)));
+            return Err(Violation(format!("the cluster does not begin: {}", what_is_missing(world))));
         }
     }
     Ok(())
@@ -233,11 +234,11 @@ fn all_ready(world: &World) -> bool {
         .all(|member| world.processes[member].running.as_ref().is_some_and(|running| running.member.ready()))
 }
 
-fn terms_climbed(world: &World, before: &std::collections::BTreeMap<u64, u64>, most: u64) -> Result<(), String> {
+fn terms_climbed(world: &World, before: &std::collections::BTreeMap<u64, u64>, most: u64) -> Result<(), Violation> {
     for (group, term) in world.highest_terms() {
         let first = before.get(&group).copied().unwrap_or(1);
         if term > first + most {
-            return Err(format!("the term of group {group} went from {first} to {term} under the faults"));
+            return Err(Violation(format!("the term of group {group} went from {first} to {term} under the faults")));
         }
     }
     Ok(())
@@ -248,7 +249,7 @@ fn terms_climbed(world: &World, before: &std::collections::BTreeMap<u64, u64>, m
 const TAIL_US: u64 = 5 * SECOND_US;
 
 /// Ends the faults. Once all members run again, every client must make progress within the promised time.
-pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
+pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), Violation> {
     nemesis::heal(world);
     world.resume_all()?;
     let end = world.now_us + SETTLES_WITHIN_US;
@@ -258,7 +259,7 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
     };
     while !all_run(world) {
         if !world.step(end)? {
-            return Err("a member did not start after the faults stopped".to_owned());
+            return Err(Violation("a member did not start after the faults stopped".to_owned()));
         }
     }
     // Wait for the messages that are still on slow links, because all later messages arrive after them.
@@ -279,22 +280,22 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
             continue;
         }
         if client.stuck_since().is_some_and(|since| since <= healed_us) {
-            return Err(format!(
+            return Err(Violation(format!(
                 "client {} of queue {} at m{} has waited ({}) since before the faults stopped, {} ms ago",
                 client.id,
                 client.queue,
                 world.member_of(place).unwrap_or(MEMBERS),
                 client.waits_for(),
                 plan.promises.serves_within_us / 1000
-            ));
+            )));
         }
         if let Some(most) = plan.promises.slowest_confirm_us.filter(|most| client.slowest_confirm_us > *most) {
-            return Err(format!(
+            return Err(Violation(format!(
                 "client {} waited {} ms for a confirm; {} ms are promised",
                 client.id,
                 client.slowest_confirm_us / 1000,
                 most / 1000
-            ));
+            )));
         }
     }
     Ok(())
@@ -304,7 +305,7 @@ pub(crate) fn recover(world: &mut World, plan: &Plan) -> Result<(), String> {
 const LOOKS_AGAIN_US: u64 = SECOND_US;
 
 /// Waits until the cluster has recovered by itself, and clients have settled all messages.
-pub(crate) fn settle(world: &mut World) -> Result<(), String> {
+pub(crate) fn settle(world: &mut World) -> Result<(), Violation> {
     for client in &mut world.clients {
         client.drain();
     }
@@ -318,11 +319,11 @@ pub(crate) fn settle(world: &mut World) -> Result<(), String> {
             next_look += LOOKS_AGAIN_US;
         }
         if !world.step(end)? {
-            return Err(format!(
+            return Err(Violation(format!(
                 "not settled {} s after the faults stopped, with {left} messages then: {}",
                 (SETTLES_WITHIN_US + left * TAKES_US) / SECOND_US,
                 what_is_missing(world)
-            ));
+            )));
         }
     }
     Ok(())
@@ -353,7 +354,7 @@ fn what_is_missing(world: &World) -> String {
     ) + if world.is_whole_again() { "" } else { ", a replica with damage is neither repaired nor replaced" }
 }
 
-pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
+pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, Violation> {
     let mut summary = Summary {
         leaderships: world.invariants.leaderships(),
         starts: world.processes.iter().map(|process| process.life).sum(),
@@ -367,7 +368,7 @@ pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
     for (queue, ledger) in &world.ledgers {
         let verdict: Verdict = ledger.verdict();
         if !verdict.is_clean() {
-            return Err(format!("queue {queue}: {verdict:?}; some of the lost: {:?}", ledger.some_lost()));
+            return Err(Violation(format!("queue {queue}: {verdict:?}; some of the lost: {:?}", ledger.some_lost())));
         }
         summary.confirmed += verdict.confirmed;
         summary.consumed += verdict.consumed;
@@ -375,22 +376,22 @@ pub(crate) fn judge(world: &World, plan: &Plan) -> Result<Summary, String> {
     }
     let most = world.ledgers.get(POISONED).map_or(0, crate::ledger::Ledger::most_returns);
     if most > DELIVERY_LIMIT {
-        return Err(format!(
+        return Err(Violation(format!(
             "a message came again {most} times after a consumer had returned it, and its queue's delivery limit is {DELIVERY_LIMIT}"
-        ));
+        )));
     }
     if world.now_us < plan.least_us {
-        return Err(format!("the run took {} virtual us instead of {}", world.now_us, plan.least_us));
+        return Err(Violation(format!("the run took {} virtual us instead of {}", world.now_us, plan.least_us)));
     }
     let version = |process: &Process| process.running.as_ref()?.member.health().machine_version.map(MachineVersion);
     if world.processes.iter().any(|process| version(process).is_some_and(|version| version < MachineVersion::NEWEST)) {
-        return Err(
-            "all members have run the newest build for long, and the machines are of an older version".to_owned()
-        );
+        return Err(Violation(
+            "all members have run the newest build for long, and the machines are of an older version".to_owned(),
+        ));
     }
     summary.confirmed += world.clients.iter().map(crate::client::Client::confirmed_exactly).sum::<u64>();
     if summary.confirmed == 0 && plan.clients.iter().flatten().any(|client| client.is_producer()) {
-        return Err("nothing was confirmed in the whole run".to_owned());
+        return Err(Violation("nothing was confirmed in the whole run".to_owned()));
     }
     Ok(summary)
 }

@@ -23,6 +23,7 @@ use holdfast_queue::MachineVersion;
 use holdfast_queue::ids::BootId;
 use holdfast_queue::time::Instant;
 
+use crate::Violation;
 use crate::archive::Archived;
 use crate::client::Client;
 use crate::disk::SimDisk;
@@ -189,7 +190,7 @@ pub struct World {
     unanswered_strikes: Vec<(u64, usize, u32)>,
     /// The times from a strike to such a first confirm.
     pub service_gaps_us: Vec<u64>,
-    admin_answers: BTreeMap<u64, Result<(), String>>,
+    admin_answers: BTreeMap<u64, Result<(), Violation>>,
     /// The last answer to a request for the reports of shovels and federation.
     pub link_reports: Vec<LinkReport>,
     /// What has left each member for another cluster, and was not fetched yet.
@@ -202,7 +203,7 @@ impl World {
     ///
     /// # Errors
     /// When a process cannot start.
-    pub fn new(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>) -> Result<Self, String> {
+    pub fn new(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>) -> Result<Self, Violation> {
         Self::on(rng, plan, mutation, Vec::new())
     }
 
@@ -210,7 +211,7 @@ impl World {
     ///
     /// # Errors
     /// When a process cannot start.
-    pub fn on(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, disks: Vec<SimDisk>) -> Result<Self, String> {
+    pub fn on(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, disks: Vec<SimDisk>) -> Result<Self, Violation> {
         Self::at(EPOCH_MS, rng, plan, mutation, disks)
     }
 
@@ -224,7 +225,7 @@ impl World {
         plan: &Plan,
         mutation: Option<Mutation>,
         disks: Vec<SimDisk>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, Violation> {
         let mut world = Self {
             now_us: 1_000_000,
             epoch_ms,
@@ -311,7 +312,7 @@ impl World {
     ///
     /// # Errors
     /// When it cannot.
-    pub fn start(&mut self, member: usize) -> Result<(), String> {
+    pub fn start(&mut self, member: usize) -> Result<(), Violation> {
         if self.processes[member].running.is_some() {
             return Ok(());
         }
@@ -412,7 +413,7 @@ impl World {
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
-    pub fn shut_down(&mut self, member: usize, down_us: u64) -> Result<(), String> {
+    pub fn shut_down(&mut self, member: usize, down_us: u64) -> Result<(), Violation> {
         self.note(format!("m{member} is asked to end"));
         self.processes[member].is_ending = self.processes[member].running.is_some();
         self.schedule(self.now_us + 8_000_000 + down_us, Event::Restart { member });
@@ -423,7 +424,7 @@ impl World {
     ///
     /// # Errors
     /// When an invariant broke or a process failed.
-    pub fn step(&mut self, until_us: u64) -> Result<bool, String> {
+    pub fn step(&mut self, until_us: u64) -> Result<bool, Violation> {
         let Some(Reverse((at, number))) = self.agenda.peek().copied() else { return Ok(false) };
         if at > until_us {
             self.now_us = until_us;
@@ -439,7 +440,7 @@ impl World {
         Ok(true)
     }
 
-    fn carry_out(&mut self, event: Event) -> Result<(), String> {
+    fn carry_out(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Tick { member, life } => self.tick(member, life),
             Event::DiskDone { member, life } => self.disk_done(member, life),
@@ -500,7 +501,7 @@ impl World {
     }
 
     /// Gives a member an input, immediately or when its pause ends.
-    fn give(&mut self, member: usize, input: Input) -> Result<(), String> {
+    fn give(&mut self, member: usize, input: Input) -> Result<(), Violation> {
         let (now, wall) = (self.now_us, self.wall_ms(member));
         let process = &mut self.processes[member];
         if process.is_paused(now) {
@@ -514,7 +515,7 @@ impl World {
         self.end_round(member)
     }
 
-    fn tick(&mut self, member: usize, life: u64) -> Result<(), String> {
+    fn tick(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         let (now, wall) = (self.now_us, self.wall_ms(member));
         let process = &mut self.processes[member];
         if process.life != life {
@@ -536,13 +537,13 @@ impl World {
         running.member.flush(Instant(now));
         running.restless_ticks = if running.member.next_deadline().0 > now { 0 } else { running.restless_ticks + 1 };
         if self.must_rest && running.restless_ticks > MOST_RESTLESS_TICKS {
-            return Err(format!("m{member} keeps a core busy: its deadline stays in the past"));
+            return Err(Violation(format!("m{member} keeps a core busy: its deadline stays in the past")));
         }
         self.end_round(member)
     }
 
     /// Carries out the outputs of a member.
-    fn drain(&mut self, member: usize) -> Result<(), String> {
+    fn drain(&mut self, member: usize) -> Result<(), Violation> {
         if let Some(running) = &mut self.processes[member].running {
             running.member.outputs_leave(Instant(self.now_us));
         }
@@ -569,7 +570,7 @@ impl World {
         }
     }
 
-    fn output(&mut self, member: usize, output: Output) -> Result<(), String> {
+    fn output(&mut self, member: usize, output: Output) -> Result<(), Violation> {
         match output {
             Output::ClientSend { conn, .. } | Output::ClientClose { conn } | Output::ClientPause { conn, .. }
                 if conn.0 >= FIRST_GUEST =>
@@ -642,7 +643,7 @@ impl World {
             }
             Output::AdminReply { request, reply } => {
                 let reply = reply.map(|reply| self.keep_link_reports(reply));
-                self.admin_answers.insert(request.0, reply.map_err(|error| error.error));
+                self.admin_answers.insert(request.0, reply.map_err(|error| Violation(error.error)));
             }
             Output::Event(event) => {
                 let line = format!("m{member}: {event}");
@@ -658,10 +659,10 @@ impl World {
                 self.schedule(self.now_us + 500_000, Event::Restart { member });
             }
             Output::Exit { reason, .. } | Output::LeftBehind { reason } => {
-                return Err(format!("m{member} ended itself: {reason}"));
+                return Err(Violation(format!("m{member} ended itself: {reason}")));
             }
             Output::Audit(_) => {}
-            Output::StandStill => return Err(format!("m{member} met a recovery, and there was none")),
+            Output::StandStill => return Err(Violation(format!("m{member} met a recovery, and there was none"))),
         }
         Ok(())
     }

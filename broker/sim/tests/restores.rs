@@ -98,7 +98,7 @@ fn a_damaged_copy_is_replaced_by_another_or_refused_by_file_name() {
         );
         assert!(restored.damaged.iter().any(|text| text.contains(&file.name)), "{what:?} {}: {restored:?}", file.name);
         some.truncate(1);
-        let why = founder(&manifest, &some, &new, SEGMENT_BYTES).expect_err("no whole copy");
+        let why = founder(&manifest, &some, &new, SEGMENT_BYTES).expect_err("no whole copy").to_string();
         for word in [file.name.as_str(), "'orders'", "'events'"] {
             assert!(why.contains(word), "{what:?} {}: `{word}` in {why}", file.name);
         }
@@ -116,7 +116,8 @@ fn a_restore_combines_copies_and_fails_when_a_group_is_missing() {
     manifest.groups[2].holders = vec!["m1".into(), "m0".into()];
     let (disk, restored) = founder(&manifest, &copies, &new, plan.segment_bytes).expect("together they have all");
     assert_eq!(restored.read, ["m2", "m0"]);
-    let why = founder(&manifest, &copies[1..], &new, plan.segment_bytes).expect_err("that of m0 is not here");
+    let why =
+        founder(&manifest, &copies[1..], &new, plan.segment_bytes).expect_err("that of m0 is not here").to_string();
     let queue = &manifest.groups[1].state.queues[0].name;
     assert!(why.contains(&format!("'{queue}'")) && why.contains("takes that of m0"), "{why}");
     let mut world = World::on(&mut rng, &plan, None, vec![disk]).expect("it starts");
@@ -162,7 +163,7 @@ fn a_restored_journal_that_differs_from_its_manifest_is_refused() {
         check(&disk, &with(change), &new, &all).expect_err(what);
     }
     let lied = with(changes[0].1);
-    let why = founder(&lied, &copies, &new, SEGMENT_BYTES).expect_err("no copy is so");
+    let why = founder(&lied, &copies, &new, SEGMENT_BYTES).expect_err("no copy is so").to_string();
     assert!(why.contains("not what the manifest says"), "{why}");
 }
 

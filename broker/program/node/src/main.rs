@@ -237,6 +237,6 @@ fn hash_password() -> Result<(), Failure> {
     if password.is_empty() {
         return Err(trouble("the password is empty".into()));
     }
-    println!("{}", passwords::hash(password.as_bytes()).map_err(trouble)?);
+    println!("{}", passwords::hash(password.as_bytes()).map_err(|error| trouble(error.to_string()))?);
     Ok(())
 }

@@ -13,6 +13,7 @@ use holdfast_queue::{AnyMachine, ApplyMeta, Machine};
 use holdfast_replica::{group_key, is_machine_payload};
 
 use super::history::{Contents, History};
+use crate::Violation;
 use crate::client::GRAVEYARD;
 use crate::invariants::Invariants;
 use crate::ledger::{MessageId, decode_body};
@@ -59,10 +60,7 @@ pub struct Audit {
     groups: BTreeMap<GroupKey, Group>,
 }
 
-/// An error in words.
-struct Wrong(String);
-
-impl From<Error> for Wrong {
+impl From<Error> for Violation {
     fn from(error: Error) -> Self {
         Self(error.to_string())
     }
@@ -79,7 +77,7 @@ impl Audit {
         history: &History,
         sources: &Invariants,
         now_us: u64,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, Violation> {
         let mut lines = Vec::new();
         let unreadable = |error: Error| format!("the archive cannot be read: {error}");
         while archive.follow_some(&mut self.head, 1).map_err(unreadable)? {
@@ -90,7 +88,7 @@ impl Audit {
             for number in self.points.len() as u64 + 1..=self.head.newest.map_or(0, |newest| newest.point) {
                 let plan = archive.plan(&self.head, &Target::Point(number), true).map_err(unreadable)?;
                 let audited = self.audit(archive, &plan, history, sources, now_us);
-                self.points.insert(number, audited.map_err(|Wrong(why)| format!("point {number}: {why}"))?);
+                self.points.insert(number, audited.map_err(|Violation(why)| format!("point {number}: {why}"))?);
                 let at_ms = plan.point.time_ms.saturating_sub(EPOCH_MS);
                 line += &format!("; point {number} of {at_ms} ms, behind {:?}", plan.behind);
             }
@@ -125,11 +123,11 @@ impl Audit {
         &self,
         point: u64,
         machines: impl Iterator<Item = (GroupId, &'a AnyMachine)>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let read: BTreeMap<GroupId, u64> = machines.map(|(group, machine)| (group, machine.digest())).collect();
         match self.points.get(&point).map(|audited| &audited.digests) {
             Some(digests) if *digests == read => Ok(()),
-            digests => Err(format!("a reader has {read:?} at point {point}, which is {digests:?}")),
+            digests => Err(Violation(format!("a reader has {read:?} at point {point}, which is {digests:?}"))),
         }
     }
 
@@ -140,45 +138,47 @@ impl Audit {
         history: &History,
         sources: &Invariants,
         now_us: u64,
-    ) -> Result<Audited, Wrong> {
+    ) -> Result<Audited, Violation> {
         let keys: BTreeSet<GroupKey> =
             plan.places.iter().map(|(id, place)| group_key(*id, place.incarnation)).collect();
         self.groups.retain(|key, _| keys.contains(key));
         let groups = &mut self.groups;
         self.reader.advance(archive, plan, |Item { group, incarnation, piece }| {
             let key = group_key(group, incarnation);
-            groups.entry(key).or_default().take(key, piece, sources).map_err(|why| Wrong(format!("{key}: {why}")))
+            groups.entry(key).or_default().take(key, piece, sources).map_err(|why| Violation(format!("{key}: {why}")))
         })?;
         let (digests, contents, letters, taken_letters) = Default::default();
         let mut audited =
             Audited { mark: plan.point, is_exact: plan.behind.is_empty(), digests, contents, letters, taken_letters };
         for (key, group) in &mut self.groups {
-            group.add_to(GroupId(key.group), &mut audited).map_err(|why| Wrong(format!("{key}: {why}")))?;
+            group.add_to(GroupId(key.group), &mut audited).map_err(|why| Violation(format!("{key}: {why}")))?;
         }
-        let current = self.current_queues(plan).map_err(Wrong)?;
+        let current = self.current_queues(plan)?;
         let is_behind = |queue: &str| current.get(queue).map_or(plan.behind.contains(&GroupId::META), |is| !is);
         let moments = self.moments_of(plan.point, now_us);
         let is_taken = |id: &MessageId| history.was_settling(GRAVEYARD, *id, *moments.end());
         audited.taken_letters = audited.letters.iter().copied().filter(is_taken).collect();
-        history.check(&audited.contents, is_behind, moments).map_err(Wrong)?;
+        history.check(&audited.contents, is_behind, moments)?;
         Ok(audited)
     }
 
     /// Tells for each queue of the point's metadata whether it is not behind. Checks that the point has their groups.
-    fn current_queues(&self, plan: &Plan) -> Result<BTreeMap<String, bool>, String> {
+    fn current_queues(&self, plan: &Plan) -> Result<BTreeMap<String, bool>, Violation> {
         let meta = self.groups.values().next().and_then(|group| group.machine.as_ref()?.meta());
         let (meta, mut current) = (meta.ok_or("it has no metadata")?, BTreeMap::new());
         for (group, info) in meta.groups().filter(|(group, _)| *group != GroupId::META) {
             let is_behind = plan.behind.contains(&group);
             let is_placed = plan.places.get(&group).is_some_and(|place| place.incarnation == info.incarnation);
             if !is_placed && !is_behind && !plan.behind.contains(&GroupId::META) {
-                return Err(format!("group {group} is not behind, and not in the incarnation of the metadata"));
+                return Err(Violation(format!(
+                    "group {group} is not behind, and not in the incarnation of the metadata"
+                )));
             }
             let queues = info.queues.iter().filter_map(|queue| meta.queue(*queue));
             current.extend(queues.map(|queue| (queue.name.to_string(), !is_behind)));
         }
         match plan.places.keys().find(|group| meta.group(**group).is_none()) {
-            Some(group) if plan.behind.is_empty() => Err(format!("group {group} is not in its metadata")),
+            Some(group) if plan.behind.is_empty() => Err(Violation(format!("group {group} is not in its metadata"))),
             _ => Ok(current),
         }
     }
@@ -195,7 +195,7 @@ impl Audit {
 }
 
 impl Group {
-    fn take(&mut self, key: GroupKey, piece: Piece, sources: &Invariants) -> Result<(), String> {
+    fn take(&mut self, key: GroupKey, piece: Piece, sources: &Invariants) -> Result<(), Violation> {
         let (index, machine) = match piece {
             Piece::Payload { index, payload } => {
                 self.payloads.insert(index, payload);
@@ -215,12 +215,14 @@ impl Group {
             }
         };
         match sources.digest_at(key, index) {
-            Some(source) if source != machine.digest() => Err(format!("it differs from its source at index {index}")),
+            Some(source) if source != machine.digest() => {
+                Err(Violation(format!("it differs from its source at index {index}")))
+            }
             _ => Ok(()),
         }
     }
 
-    fn add_to(&mut self, group: GroupId, audited: &mut Audited) -> Result<(), String> {
+    fn add_to(&mut self, group: GroupId, audited: &mut Audited) -> Result<(), Violation> {
         let machine = self.machine.as_mut().ok_or("it has no machine")?;
         machine.take_dead();
         audited.digests.insert(group, machine.digest());
@@ -239,7 +241,7 @@ impl Group {
         Ok(())
     }
 
-    fn id_of(&mut self, at: MessageRef) -> Result<MessageId, String> {
+    fn id_of(&mut self, at: MessageRef) -> Result<MessageId, Violation> {
         let payload = self.payloads.get(&at.index).ok_or_else(|| format!("the contents of {at:?} are not there"))?;
         let read = || decode_body(&message_at(payload, at.sub).ok()?.body);
         let id = self.ids.get(&at).copied().or_else(read).ok_or_else(|| format!("{at:?} is damaged"))?;

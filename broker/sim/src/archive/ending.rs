@@ -9,6 +9,7 @@ use holdfast_recovery::restore::ArchiveRestore;
 use super::Archived;
 use super::audit::Audited;
 use super::standby::open;
+use crate::Violation;
 use crate::client::{Fate, GRAVEYARD, POISONED};
 use crate::disk::SimDisk;
 use crate::ledger::{Ledger, MessageId};
@@ -22,8 +23,8 @@ const ARCHIVED_WITHIN_US: u64 = 60 * SECOND_US;
 /// A former primary that can reach the store refuses its clients within this time.
 const FENCED_WITHIN_US: u64 = 20 * SECOND_US;
 
-fn archived(world: &mut World) -> Result<&mut Archived, String> {
-    world.archive.as_deref_mut().ok_or_else(|| "the run has no archive".to_owned())
+fn archived(world: &mut World) -> Result<&mut Archived, Violation> {
+    world.archive.as_deref_mut().ok_or_else(|| "the run has no archive".into())
 }
 
 fn until(
@@ -31,13 +32,16 @@ fn until(
     within_us: u64,
     what: &str,
     done: impl Fn(&World, &Archived) -> bool,
-) -> Result<(), String> {
+) -> Result<(), Violation> {
     let end = world.now_us + within_us;
     while !world.archive.as_deref().is_some_and(|archived| done(world, archived)) {
         if world.now_us >= end {
             let states = world.processes.iter().filter_map(|process| process.running.as_ref()?.member.health().archive);
             let states: Vec<_> = states.map(|status| (status.state, status.message, status.hand_over)).collect();
-            return Err(format!("{what} {} s after the faults have ended: {states:?}", within_us / SECOND_US));
+            return Err(Violation(format!(
+                "{what} {} s after the faults have ended: {states:?}",
+                within_us / SECOND_US
+            )));
         }
         let next = world.now_us + SECOND_US / 5;
         while world.step(next)? {}
@@ -60,7 +64,7 @@ pub(crate) fn has_successor(world: &mut World) -> bool {
 ///
 /// # Errors
 /// What does not hold.
-pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, String> {
+pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, Violation> {
     if archived(world)?.plan.settings.continuous {
         until(world, ARCHIVED_WITHIN_US, "the archive does not have what the cluster has", has_caught_up)?;
     } else {
@@ -77,12 +81,12 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, String> {
     until(world, 5 * SECOND_US, "a gap is not reported", has_reported_gaps)?;
     let archived = archived(world)?;
     if let Some(gap) = archived.gaps().first().filter(|_| archived.plan.is_calm && archived.has_ample_backlog()) {
-        return Err(format!("there is a gap although the backlog was enough: {gap:?}"));
+        return Err(Violation(format!("there is a gap although the backlog was enough: {gap:?}")));
     }
     let head = archived.verify()?;
     let (first, last) = head.catalogue().first.zip(head.last()).ok_or("the archive has no point")?;
     if first.point > 1 && last.time_ms - first.time_ms < archived.plan.settings.retention_ms {
-        return Err(format!("retention has left only {first:?} to {last:?}"));
+        return Err(Violation(format!("retention has left only {first:?} to {last:?}")));
     }
     for target in
         head.backups.iter().map(|backup| Target::Backup(backup.name.clone())).chain([Target::Point(first.point)])
@@ -100,7 +104,7 @@ pub(crate) fn restore(world: &mut World, plan: &Plan) -> Result<u64, String> {
 ///
 /// # Errors
 /// What does not hold.
-pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], String> {
+pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], Violation> {
     until(world, ARCHIVED_WITHIN_US, "the standby does not have what the cluster has", |world, archived| {
         let point = archived.standbys[0].running.as_ref().and_then(|standby| standby.restore.point());
         has_caught_up(world, archived) && point == archived.audit.head.newest
@@ -123,7 +127,7 @@ pub(crate) fn earlier_and_last(world: &mut World) -> Result<[SimDisk; 2], String
 }
 
 /// Lets retention delete all bases so far. The later ones must still have the parts that they share with these.
-fn outlive_bases(world: &mut World) -> Result<(), String> {
+fn outlive_bases(world: &mut World) -> Result<(), Violation> {
     let page = archived(world)?.audit.head.page;
     // The first may get a base that has begun already, and retention keeps two.
     for _ in 0..3 {
@@ -171,7 +175,7 @@ fn has_reported_gaps(world: &World, archived: &Archived) -> bool {
 ///
 /// # Errors
 /// What does not hold.
-pub(crate) fn succeed(world: &mut World, plan: &Plan) -> Result<Summary, String> {
+pub(crate) fn succeed(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
     crate::nemesis::heal(world);
     world.resume_all()?;
     let Archived { wishes, standbys, .. } = archived(world)?;
@@ -205,7 +209,7 @@ pub(crate) fn succeed(world: &mut World, plan: &Plan) -> Result<Summary, String>
     winner.spare();
     let (claim, disk) = (winner.won.clone().ok_or("nobody has won")?, winner.disk.clone());
     if head.standing.claim() != Some(&claim) {
-        return Err(format!("{claim:?} has won, and the archive is {:?}", head.standing));
+        return Err(Violation(format!("{claim:?} has won, and the archive is {:?}", head.standing)));
     }
     // As after a restart between the claim and the founding.
     winner.running = None;
@@ -219,7 +223,7 @@ pub(crate) fn succeed(world: &mut World, plan: &Plan) -> Result<Summary, String>
     }
     archived.read(&head, &Target::Point(tail))?;
     if restore.point() != Some(claim.point) {
-        return Err(format!("the successor has {:?}, and has claimed {:?}", restore.point(), claim.point));
+        return Err(Violation(format!("the successor has {:?}, and has claimed {:?}", restore.point(), claim.point)));
     }
     archived.begin_cluster((disk, restore), Some(claim.promotion), plan)?;
     summary.points = archived.audit.points.len() as u64;
@@ -234,17 +238,17 @@ impl Archived {
     }
 
     /// Checks all that the store keeps.
-    fn verify(&self) -> Result<Head, String> {
+    fn verify(&self) -> Result<Head, Violation> {
         let archive = self.store.as_it_is();
         let head = archive.head().map_err(|error| error.to_string())?;
         match archive.verify(&head).map_err(|error| error.to_string())?.problems.first() {
-            Some(problem) => Err(format!("the archive is not whole: {problem}")),
+            Some(problem) => Err(Violation(format!("the archive is not whole: {problem}"))),
             None => Ok(head),
         }
     }
 
     /// Reads a point from what retention has left.
-    fn read(&mut self, head: &Head, target: &Target) -> Result<(SimDisk, ArchiveRestore<SimDisk>), String> {
+    fn read(&mut self, head: &Head, target: &Target) -> Result<(SimDisk, ArchiveRestore<SimDisk>), Violation> {
         let (archive, disk) = (self.store.as_it_is(), SimDisk::default());
         let fail = |why: &dyn std::fmt::Display| format!("the restore of {target:?}: {why}");
         let plan = archive.plan(head, target, true).map_err(|error| fail(&error))?;
@@ -260,17 +264,17 @@ impl Archived {
         (disk, restore): (SimDisk, ArchiveRestore<SimDisk>),
         promotion: Option<Promotion>,
         plan: &Plan,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let point = restore.point().and_then(|mark| self.audit.points.get(&mark.point)).ok_or("an unknown point")?;
-        let fail = |why: String| format!("the cluster that begins at point {}: {why}", point.mark.point);
+        let fail = |why: String| Violation(format!("the cluster that begins at point {}: {why}", point.mark.point));
         restore.finish(&new_cluster(&mut self.rng), promotion).map_err(|error| fail(error.to_string()))?;
         if !point.is_exact {
             return Ok(());
         }
         let mut expected = deliveries_of(point);
         expected.retain(|queue, _| self.history.knows(queue));
-        let mut world =
-            World::on(&mut self.rng, &Plan { archive: None, ..plan.clone() }, None, vec![disk]).map_err(fail)?;
+        let mut world = World::on(&mut self.rng, &Plan { archive: None, ..plan.clone() }, None, vec![disk])
+            .map_err(|Violation(why)| fail(why))?;
         consume(&mut world, &expected)
             .map_err(|why| fail(format!("{why}\n{}", world.trace.lines().collect::<Vec<_>>().join("\n"))))
     }

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
+use crate::Violation;
 use crate::client::{Fate, GRAVEYARD, POISONED};
 use crate::ledger::{Ledger, MessageId, Step};
 
@@ -76,15 +77,15 @@ impl History {
         contents: &Contents,
         is_behind: impl Fn(&str) -> bool,
         within: RangeInclusive<u64>,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let mut excluded = Vec::new();
         for (queue, messages) in self.queues.iter().filter(|(queue, _)| !is_behind(queue)) {
             let there = set_of(contents, queue);
             if there.len() < contents.get(queue).map_or(0, Vec::len) {
-                return Err(format!("queue {queue} has a message twice"));
+                return Err(Violation(format!("queue {queue} has a message twice")));
             }
             if let Some(id) = there.iter().find(|id| !messages.contains_key(id)) {
-                return Err(format!("{id:?} of queue {queue} is there and was never sent"));
+                return Err(Violation(format!("{id:?} of queue {queue} is there and was never sent")));
             }
             let (is_graveyard, dying) = (queue == GRAVEYARD, set_of(contents, POISONED));
             for (&id, times) in messages {
@@ -108,7 +109,9 @@ impl History {
         for Excluded { between: (from, to), queue, id, why } in excluded {
             moment = if from < moment { moment.max(to) } else { moment };
             if moment > *within.end() {
-                return Err(format!("{id:?} of queue {queue} {why} (at {within:?} us; {from} to {to} is excluded)"));
+                return Err(Violation(format!(
+                    "{id:?} of queue {queue} {why} (at {within:?} us; {from} to {to} is excluded)"
+                )));
             }
         }
         Ok(())

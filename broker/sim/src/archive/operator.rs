@@ -10,6 +10,7 @@ use holdfast_queue::ids::GroupId;
 
 use super::plan::{AMPLE_BYTES, SMALL_BYTES};
 use super::{ArchiveStrike, Archived, Caller};
+use crate::Violation;
 use crate::network::Lag;
 use crate::plan::SECOND_US;
 use crate::process::Process;
@@ -80,7 +81,7 @@ pub(crate) fn heal(world: &World) {
 ///
 /// # Errors
 /// A promise is broken.
-pub(crate) fn look(world: &mut World) -> Result<(), String> {
+pub(crate) fn look(world: &mut World) -> Result<(), Violation> {
     let now = world.now_us;
     world.archive.iter().for_each(|archived| archived.store.land(now));
     world.audit()?;
@@ -96,7 +97,7 @@ pub(crate) fn look(world: &mut World) -> Result<(), String> {
         }
     }
     if archived.standbys.iter().filter(|standby| standby.won.is_some()).count() > 1 {
-        return Err("two standbys have claimed the archive".to_owned());
+        return Err(Violation("two standbys have claimed the archive".to_owned()));
     }
     if archived.plan.is_calm {
         archived.check_calm(&world.processes, now)?;
@@ -104,7 +105,10 @@ pub(crate) fn look(world: &mut World) -> Result<(), String> {
     if let Some(lag) = world.conditions.lag.filter(|lag| now < lag.until_us) {
         let newest_ms = archived.audit.newest().map_or(EPOCH_MS, |newest| newest.mark.time_ms);
         if EPOCH_MS + now / 1000 > newest_ms + POINT_WITHIN_MS {
-            return Err(format!("m{} is slow, and the archive has had no point for {POINT_WITHIN_MS} ms", lag.member));
+            return Err(Violation(format!(
+                "m{} is slow, and the archive has had no point for {POINT_WITHIN_MS} ms",
+                lag.member
+            )));
         }
     }
     let Some(coordinator) = coordinator(&world.processes) else { return Ok(()) };
@@ -143,22 +147,22 @@ impl Archived {
     }
 
     /// If nothing but the store fails, no disk fills, there is no alarm, and members say that something is wrong.
-    fn check_calm(&mut self, processes: &[Process], now_us: u64) -> Result<(), String> {
+    fn check_calm(&mut self, processes: &[Process], now_us: u64) -> Result<(), Violation> {
         let is_away = self.store.weather(Caller::Cluster, now_us).is_some();
         self.wishes.away_since_us = is_away.then(|| self.wishes.away_since_us.unwrap_or(now_us));
         let must_know = self.wishes.away_since_us.is_some_and(|since| now_us >= since + REPORTED_WITHIN_US);
         for (name, running) in processes.iter().filter_map(|it| Some((&it.name, it.running.as_ref()?))) {
             let (health, used) = (running.member.health(), running.journal.used_bytes());
             if !health.alarms.is_empty() {
-                return Err(format!("only the store fails, and there are alarms: {:?}", health.alarms));
+                return Err(Violation(format!("only the store fails, and there are alarms: {:?}", health.alarms)));
             }
             if self.plan.settings.max_backlog == MaxBacklog::Bytes(SMALL_BYTES)
                 && used > SMALL_BYTES + USUAL_JOURNAL_BYTES
             {
-                return Err(format!("{name}'s journal takes {used} bytes with a backlog of {SMALL_BYTES}"));
+                return Err(Violation(format!("{name}'s journal takes {used} bytes with a backlog of {SMALL_BYTES}")));
             }
             if must_know && health.archive.is_none_or(|status| status.state == ArchiveState::Healthy) {
-                return Err(format!("{name} does not report that the store is away"));
+                return Err(Violation(format!("{name} does not report that the store is away")));
             }
         }
         Ok(())
@@ -173,17 +177,17 @@ impl Archived {
     ///
     /// # Errors
     /// It does.
-    pub(crate) fn check_compaction(&self, batch: &Batch) -> Result<(), String> {
+    pub(crate) fn check_compaction(&self, batch: &Batch) -> Result<(), Violation> {
         let must_keep = self.has_ample_backlog() && self.plan.settings.continuous;
         for op in batch.ops.iter().filter(|_| must_keep && self.audit.head.standing.claim().is_none()) {
             // A compaction from 0 on belongs to a Raft snapshot.
             if let Op::Compact { key, above: 1.., up_to, .. } = op
                 && *up_to > self.audit.archived(*key)
             {
-                return Err(format!(
+                return Err(Violation(format!(
                     "{key} is compacted up to {up_to}, and archived up to {}",
                     self.audit.archived(*key)
-                ));
+                )));
             }
         }
         Ok(())

@@ -6,6 +6,7 @@ use holdfast_journal::JournalConfig;
 use holdfast_recovery::restore::{ArchiveRestore, Claiming, SourceError, Standby};
 
 use super::store::{Caller, SimStore};
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::rng::Rng;
 
@@ -58,7 +59,7 @@ impl SimStandby {
     ///
     /// # Errors
     /// An error that no fault explains.
-    pub fn turn(&mut self, store: &SimStore, now_us: u64, rng: &mut Rng) -> Result<Option<String>, String> {
+    pub fn turn(&mut self, store: &SimStore, now_us: u64, rng: &mut Rng) -> Result<Option<String>, Violation> {
         if self.won.is_some() || self.has_lost {
             return Ok(None);
         }
@@ -74,7 +75,7 @@ impl SimStandby {
                 (self.running, self.disk, self.is_dying) = (None, SimDisk::default(), false);
                 Ok(Some(format!("{} begins again: {why}", self.name)))
             }
-            Err(error) => Err(format!("{}: {error}", self.name)),
+            Err(error) => Err(Violation(format!("{}: {error}", self.name))),
         }
     }
 

@@ -7,6 +7,7 @@ use bytes::{Buf, BytesMut};
 use holdfast_amqp1::codec::{AMQP_HEADER, EMPTY_FRAME, Frame, Kind, Out, SASL_HEADER, Value, write_frame};
 
 use super::{Client, Role};
+use crate::Violation;
 use crate::ledger::{Ledger, MessageId};
 
 pub const AMQP1_QUEUES: [&str; 3] = ["amqp1-a", "amqp1-b", "amqp1-c"];
@@ -163,7 +164,12 @@ impl Client {
         }
     }
 
-    pub(super) fn received_in_amqp1(&mut self, now_us: u64, bytes: &[u8], ledger: &mut Ledger) -> Result<(), String> {
+    pub(super) fn received_in_amqp1(
+        &mut self,
+        now_us: u64,
+        bytes: &[u8],
+        ledger: &mut Ledger,
+    ) -> Result<(), Violation> {
         self.amqp1.input.extend_from_slice(bytes);
         while !self.gave_up {
             let input = &mut self.amqp1.input;
@@ -180,7 +186,7 @@ impl Client {
         Ok(())
     }
 
-    fn amqp1_frame(&mut self, now_us: u64, frame: Frame, ledger: &mut Ledger) -> Result<(), String> {
+    fn amqp1_frame(&mut self, now_us: u64, frame: Frame, ledger: &mut Ledger) -> Result<(), Violation> {
         let fields: [Value; 6] = frame.performative.fields();
         let number = |at: usize| fields[at].uint().ok_or("a number is missing");
         match frame.performative.kind().ok_or("an unknown frame")? {
@@ -209,36 +215,41 @@ impl Client {
             Kind::Flow if self.is_producer() => {}
             Kind::Flow => self.credit_ended(number(5)?, ledger)?,
             Kind::Transfer => self.transferred(number(1)?, fields[5].is_true(), frame.payload, ledger)?,
-            _ => return Err("an unexpected frame".into()),
+            _ => return Err(Violation("an unexpected frame".into())),
         }
         Ok(())
     }
 
-    fn credit_ended(&mut self, count: u32, ledger: &Ledger) -> Result<(), String> {
+    fn credit_ended(&mut self, count: u32, ledger: &Ledger) -> Result<(), Violation> {
         let state = &mut self.amqp1;
         match std::mem::take(&mut state.awaits) {
             Awaits::Drain(mut waiting) if count == state.limit => {
                 waiting.retain(|id| state.count < count && !ledger.was_delivered(*id));
                 if waiting.len() > state.lent {
-                    return Err(format!("a drain with credit to spare has missed {waiting:?}"));
+                    return Err(Violation(format!("a drain with credit to spare has missed {waiting:?}")));
                 }
                 state.skipped.append(&mut waiting);
                 state.at_stake *= u32::from(state.count == count);
             }
             Awaits::Echo if count == state.count => {}
-            _ => return Err(format!("an unexpected flow, after {} of {} deliveries", state.count, state.limit)),
+            _ => {
+                return Err(Violation(format!(
+                    "an unexpected flow, after {} of {} deliveries",
+                    state.count, state.limit
+                )));
+            }
         }
         (state.count, state.limit, self.waiting_since) = (count, count, None);
         Ok(())
     }
 
-    fn transferred(&mut self, id: u32, has_more: bool, piece: &[u8], ledger: &mut Ledger) -> Result<(), String> {
+    fn transferred(&mut self, id: u32, has_more: bool, piece: &[u8], ledger: &mut Ledger) -> Result<(), Violation> {
         let state = &mut self.amqp1;
         state.frames += 1;
         state.count += u32::from(state.pieces.is_empty());
         state.pieces.extend_from_slice(piece);
         if state.count > state.limit || state.frames > state.frame_limit {
-            return Err("a transfer beyond the credit or the window".into());
+            return Err(Violation("a transfer beyond the credit or the window".into()));
         }
         if state.frames == state.frame_limit {
             self.flow(&[]);
@@ -255,7 +266,7 @@ impl Client {
             return Ok(());
         };
         if self.amqp1.skipped.remove(&message) && is_first {
-            return Err(format!("a drain has missed {message:?}, which no other consumer had"));
+            return Err(Violation(format!("a drain has missed {message:?}, which no other consumer had")));
         }
         if self.queue == JMS_QUEUE {
             self.amqp1.prefetched.insert(id, message);

@@ -11,6 +11,7 @@ use rmqtt_codec::v3::{Codec, Connect, ConnectAckReason, Packet, QoS, SubscribeRe
 use tokio_util::codec::{Decoder, Encoder};
 
 use super::{Client, Role, Stage};
+use crate::Violation;
 use crate::ledger::{Ledger, MessageId};
 
 pub const STOMP_QUEUE: &str = "stomp";
@@ -150,7 +151,12 @@ impl Client {
         self.ready();
     }
 
-    pub(super) fn received_in_dialect(&mut self, now_us: u64, bytes: &[u8], ledger: &mut Ledger) -> Result<(), String> {
+    pub(super) fn received_in_dialect(
+        &mut self,
+        now_us: u64,
+        bytes: &[u8],
+        ledger: &mut Ledger,
+    ) -> Result<(), Violation> {
         self.speech.input.extend_from_slice(bytes);
         while !self.gave_up {
             let DialectState { input, parser, codec, .. } = &mut self.speech;
@@ -206,14 +212,14 @@ impl Client {
         Some(())
     }
 
-    fn mqtt_packet(&mut self, now_us: u64, packet: Packet, ledger: &mut Ledger) -> Result<(), String> {
+    fn mqtt_packet(&mut self, now_us: u64, packet: Packet, ledger: &mut Ledger) -> Result<(), Violation> {
         match packet {
             Packet::ConnectAck(ack) if ack.return_code == ConnectAckReason::ServiceUnavailable => self.gave_up = true,
             Packet::ConnectAck(ack) if ack.return_code == ConnectAckReason::ConnectionAccepted => {
                 match self.has_subscriber() {
                     _ if self.is_producer() => self.resume_publishing(),
                     true if ack.session_present => self.ready(),
-                    true => return Err("a persistent session is gone".into()),
+                    true => return Err(Violation("a persistent session is gone".into())),
                     false => self.send_packet(Packet::Subscribe {
                         packet_id: NonZeroU16::MIN,
                         topic_filters: vec![(self.queue.as_str().into(), self.mqtt_qos())],
@@ -254,7 +260,7 @@ impl Client {
                 self.speech.unreleased.remove(&packet_id);
                 self.send_packet(Packet::PublishComplete { packet_id });
             }
-            other => return Err(format!("unexpected {other:?}")),
+            other => return Err(Violation(format!("unexpected {other:?}"))),
         }
         Ok(())
     }

@@ -12,6 +12,7 @@ use holdfast_amqp_codec::{
 };
 
 use super::wire::{Channel as Opened, Got, Outcome, Pending, Wire};
+use crate::Violation;
 use crate::ledger::{MessageId, encode_body};
 
 /// Most bodies are smaller than this.
@@ -26,6 +27,12 @@ pub enum Stop {
     Lost,
     /// A promise was broken.
     Broken(String),
+}
+
+impl From<Violation> for Stop {
+    fn from(Violation(what): Violation) -> Self {
+        Self::Broken(what)
+    }
 }
 
 /// A client's connection, as its program sees it.

@@ -12,13 +12,14 @@ use super::asker::{REQUESTS, answers_to};
 use super::board::{Answer, Board};
 use super::lasted;
 use super::wire::{Got, Outcome};
+use crate::Violation;
 use crate::ledger::MessageId;
 
 const NOT_FOUND: u16 = 404;
 /// The channel that asks whether a client still waits.
 const LOOKS_ON: u16 = 3;
 
-pub(super) fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> impl Future<Output = Result<(), String>> {
+pub(super) fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> impl Future<Output = Result<(), Violation>> {
     board.borrow_mut().begin_answering();
     async move {
         let mut connection = 0;

@@ -12,6 +12,7 @@ use super::amqp::{Amqp, Channel, Stop, To};
 use super::board::Board;
 use super::lasted;
 use super::wire::{Got, Outcome};
+use crate::Violation;
 use crate::ledger::MessageId;
 
 const REPLY_QUEUE: &str = "amq.rabbitmq.reply-to";
@@ -35,7 +36,7 @@ struct Asking {
     last: BTreeMap<(u32, u64), u64>,
 }
 
-pub(super) fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> impl Future<Output = Result<(), String>> {
+pub(super) fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> impl Future<Output = Result<(), Violation>> {
     // Answerers go on until this client has ended, even if it connects late.
     board.borrow_mut().begin_asking(amqp.id());
     async move {

@@ -10,6 +10,7 @@ use holdfast_amqp_codec::{FieldTable, Method, ShortStr};
 use super::amqp::{Amqp, Channel, Stop};
 use super::board::{Board, Leads};
 use super::lasted;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// The exchange to which all queues are bound, each with its name as the routing key.
@@ -25,7 +26,7 @@ struct Bound {
     due: BTreeSet<MessageId>,
 }
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

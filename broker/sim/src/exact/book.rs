@@ -7,6 +7,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 
 use super::amqp::{Amqp, Stop};
 use super::wire::Got;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// The channel on which a queue is emptied after its user has lost a connection.
@@ -145,13 +146,13 @@ impl Book {
     }
 
     /// Returns an error if a message of the last commit has not reached the queue.
-    pub(super) fn has_all_committed(&self) -> Result<(), String> {
+    pub(super) fn has_all_committed(&self) -> Result<(), Violation> {
         match self.places.iter().find(|(_, place)| **place == MessageState::Sent) {
             None => Ok(()),
-            Some((number, _)) => Err(format!(
+            Some((number, _)) => Err(Violation(format!(
                 "queue {}: a commit has acknowledged messages, and has not stored {number}: {:?}",
                 self.queue, self.places
-            )),
+            ))),
         }
     }
 

@@ -11,6 +11,7 @@ use super::book::Limit;
 use super::lasted;
 use super::outlook::{Between, Features, Outlook, Sent, Settlement};
 use super::wire::Outcome;
+use crate::Violation;
 
 const MAIN: u16 = 1;
 /// The channel for the queue of the dead letters.
@@ -78,7 +79,7 @@ struct User<'a> {
     held: BTreeMap<u64, u64>,
 }
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

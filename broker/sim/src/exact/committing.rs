@@ -8,6 +8,7 @@ use holdfast_amqp_codec::{FieldTable, Method};
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::{Book, Limit};
 use super::lasted;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// The channel with transactions.
@@ -24,7 +25,7 @@ struct Open {
     settled: Vec<(usize, u64, bool)>,
 }
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut round = 0;
     while !amqp.is_draining() {
         round += 1;
@@ -146,7 +147,7 @@ async fn commit(channel: &Channel, books: &mut [Book], open: Open) -> Result<boo
 
 /// Takes all remaining messages, and deletes the queues. If the connection was lost during a commit, the first queue
 /// tells whether the commit has acknowledged messages there. If it has, the other queues must have what it published.
-async fn empty_out(amqp: &Amqp, books: &mut [Book]) -> Result<(), String> {
+async fn empty_out(amqp: &Amqp, books: &mut [Book]) -> Result<(), Violation> {
     let Some((first, others)) = books.split_first_mut() else { return Ok(()) };
     let mut attempts = 1;
     while !lasted(first.empty_out(amqp).await)? {

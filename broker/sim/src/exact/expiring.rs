@@ -8,6 +8,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, ShortStr};
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;
 use super::wire::{Got, Outcome};
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// A millisecond. Queues count in milliseconds, so their times may differ by this much from the client's.
@@ -24,7 +25,7 @@ struct Life {
     gone_from_us: u64,
 }
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

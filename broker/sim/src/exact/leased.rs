@@ -14,6 +14,7 @@ use super::amqp::{Amqp, Channel, Stop, To, consume, declare};
 use super::board::Board;
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// Queues count in milliseconds.
@@ -47,7 +48,7 @@ struct Leased {
     was_lost: bool,
 }
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

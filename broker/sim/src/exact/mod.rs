@@ -59,6 +59,7 @@ use std::task::{Context, Poll, Waker};
 
 use bytes::Bytes;
 
+use crate::Violation;
 use crate::ledger::MessageId;
 use crate::rng::Rng;
 use amqp::{Amqp, Stop};
@@ -113,7 +114,7 @@ pub enum Program {
     Kafka(kafka::Part),
 }
 
-type Life = Pin<Box<dyn Future<Output = Result<(), String>>>>;
+type Life = Pin<Box<dyn Future<Output = Result<(), Violation>>>>;
 
 /// A client that knows exactly which messages it must receive: its connection, and the state of its program.
 pub struct Exact {
@@ -158,7 +159,7 @@ impl Exact {
         let Some(life) = &mut self.life else { return };
         if let Poll::Ready(end) = life.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
             self.life = None;
-            if let Err(what) = end {
+            if let Err(Violation(what)) = end {
                 self.wire.borrow_mut().complain(what);
             }
         }
@@ -246,10 +247,10 @@ impl Exact {
 }
 
 /// Returns true if the client program's part on one connection was completed, and false if the connection was lost.
-fn lasted(outcome: Result<(), Stop>) -> Result<bool, String> {
+fn lasted(outcome: Result<(), Stop>) -> Result<bool, Violation> {
     match outcome {
         Ok(()) => Ok(true),
         Err(Stop::Lost) => Ok(false),
-        Err(Stop::Broken(what)) => Err(what),
+        Err(Stop::Broken(what)) => Err(Violation(what)),
     }
 }

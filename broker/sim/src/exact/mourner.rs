@@ -10,6 +10,7 @@ use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// The queue whose messages are refused.
@@ -56,7 +57,7 @@ struct Heir {
     acked: Vec<MessageId>,
 }
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut estate = Estate::default();
     while !lasted(play(&amqp, &mut estate).await)? {}
     Ok(())

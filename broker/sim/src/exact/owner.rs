@@ -7,6 +7,7 @@ use super::amqp::{Amqp, Channel, Stop, To, declare};
 use super::book::{Book, Limit};
 use super::wire::Outcome;
 use super::{consuming, lasted};
+use crate::Violation;
 
 /// The channel for publishing and getting.
 pub(super) const MAIN: u16 = 1;
@@ -19,7 +20,7 @@ const PRECONDITION_FAILED: u16 = 406;
 
 /// Uses one queue after the other. A new queue has the name of the previous one, unless messages to the previous one
 /// may still be under way.
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         let mut book = Book::new(format!("own-{}-{names}", amqp.id()), amqp.id());

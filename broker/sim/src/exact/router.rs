@@ -13,6 +13,7 @@ use super::amqp::{Amqp, Stop, To};
 use super::board::{Board, Leads, Way};
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// Maximum number of unanswered publishes.
@@ -21,7 +22,7 @@ const WINDOW: usize = 150;
 /// A publish on its way: its route, and what was known of the route at that time.
 type Sent = (Way, Option<(Leads, u64)>);
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), Violation> {
     while !amqp.is_draining() {
         lasted(play(&amqp, &board).await)?;
     }

@@ -6,11 +6,12 @@ use holdfast_amqp_codec::{FieldTable, Method};
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::book::Book;
 use super::lasted;
+use crate::Violation;
 
 /// The channel of the consumers.
 const CONSUMES_ON: u16 = 2;
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut round = 0;
     while !amqp.is_draining() {
         round += 1;

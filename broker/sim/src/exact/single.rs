@@ -11,6 +11,7 @@ use super::book::Book;
 use super::lasted;
 use super::owner::settle;
 use super::wire::Outcome;
+use crate::Violation;
 
 /// The first channel with a consumer.
 const FIRST: u16 = 2;
@@ -42,7 +43,7 @@ struct Team {
     active: Option<u16>,
 }
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

@@ -8,6 +8,7 @@ use super::lasted;
 use super::stream_worker;
 use super::stream_writer::{FILTERS, Streamer, table, text};
 use super::wire::Got;
+use crate::Violation;
 use crate::plan::SECOND_US;
 use crate::streams::book::{AGE_S, Cursor, Stream};
 
@@ -75,7 +76,7 @@ impl<'a> Reader<'a> {
             if must_come { Some(self.channel.next().await?) } else { self.channel.next_within(LOOKS_FOR_US).await? };
         if let Some(got) = &got {
             let noted = self.client.book().delivered(&mut self.cursor, offset_of(got)?, got.id, got.arrived_us);
-            noted.map_err(Stop::Broken)?;
+            noted?;
         }
         Ok(got)
     }
@@ -140,7 +141,7 @@ pub(super) async fn relay(client: &Streamer) -> Result<(), Stop> {
 }
 
 /// Waits until all other clients have ended, and then reads each stream from its first message to a last one of its own.
-pub(super) async fn audit(client: Streamer) -> Result<(), String> {
+pub(super) async fn audit(client: Streamer) -> Result<(), Violation> {
     loop {
         client.amqp.connected().await;
         if lasted(audit_once(&client).await)? {

@@ -82,7 +82,7 @@ pub(super) async fn work(client: &Streamer, last: Option<MessageId>) -> Result<(
                 true => book.name(Stream::Kept, offset, got.id),
                 false => book.delivered(&mut cursor, offset, got.id, got.arrived_us),
             };
-            noted.and_then(|()| book.turn(number, offset, got.arrived_us)).map_err(Stop::Broken)?;
+            noted.and_then(|()| book.turn(number, offset, got.arrived_us))?;
             held.insert(offset, got.tag);
             if Some(got.id) == last {
                 break;

@@ -9,6 +9,7 @@ use super::amqp::{Amqp, Channel, Stop, To};
 use super::board::Board;
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 use crate::ledger::MessageId;
 use crate::streams::book::{AGE_S, Book, KEPT_BYTES, SIZED_BYTES, Sent, Stream};
 
@@ -46,7 +47,7 @@ impl Streamer {
     }
 
     /// Repeats `play`, on one connection after the other, until the run ends.
-    pub async fn live(self, play: impl AsyncFn(&Self) -> Result<(), Stop>) -> Result<(), String> {
+    pub async fn live(self, play: impl AsyncFn(&Self) -> Result<(), Stop>) -> Result<(), Violation> {
         self.book().busy += 1;
         while !self.amqp.is_draining() {
             self.amqp.connected().await;

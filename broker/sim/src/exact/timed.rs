@@ -12,6 +12,7 @@ use super::board::Board;
 use super::book::Book;
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 
 const NEVER_ACKS_ON: u16 = 2;
 const ACKS_ON: u16 = 3;
@@ -20,7 +21,7 @@ const PRECONDITION_FAILED: u16 = 406;
 /// The time between the sending of a message and its arrival.
 const TRAVELS_US: u64 = 2 * MS_US;
 
-pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp, board: Rc<RefCell<Board>>) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

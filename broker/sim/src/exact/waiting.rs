@@ -9,6 +9,7 @@ use holdfast_amqp_codec::{BasicProperties, FieldTable, FieldValue, Method, Short
 use super::amqp::{Amqp, Channel, Stop, To};
 use super::lasted;
 use super::wire::Outcome;
+use crate::Violation;
 use crate::ledger::MessageId;
 
 /// A millisecond. Queues count in milliseconds, so their times may differ by this much from the client's.
@@ -19,7 +20,7 @@ const LOOKS_EVERY_US: u64 = 40_000;
 /// Number of different messages that are published to a queue that drops duplicates.
 const VALUES: u64 = 5;
 
-pub(super) async fn live(amqp: Amqp) -> Result<(), String> {
+pub(super) async fn live(amqp: Amqp) -> Result<(), Violation> {
     let mut names = 0;
     while !amqp.is_draining() {
         names += 1;

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_journal::GroupKey;
 use holdfast_replica::Role;
 
+use crate::Violation;
 use crate::mutants::PLANTED_PANIC;
 use crate::process::Process;
 
@@ -50,24 +51,27 @@ impl Acknowledged {
     ///
     /// # Errors
     /// When its disk lacks some of it.
-    pub fn started(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn started(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         let Some(host) = process.running.as_ref().and_then(|running| running.member.host()) else { return Ok(()) };
         for status in host.groups().filter_map(|group| host.status(group)) {
             if let Some(why) = status.quarantined.filter(|why| why != PLANTED_PANIC) {
-                return Err(format!("m{member} quarantines group {} on a sound disk: {why}", status.key.group));
+                return Err(Violation(format!(
+                    "m{member} quarantines group {} on a sound disk: {why}",
+                    status.key.group
+                )));
             }
             let Some(floor) = self.floors.get(&(member, status.key)) else { continue };
             if status.last < floor.index {
-                return Err(format!(
+                return Err(Violation(format!(
                     "m{member} had acknowledged index {} of group {}, which was committed; its disk ends at {}",
                     floor.index, status.key.group, status.last
-                ));
+                )));
             }
             if status.term < floor.term {
-                return Err(format!(
+                return Err(Violation(format!(
                     "m{member} had matched a leader of term {} in group {}; its disk knows term {}",
                     floor.term, status.key.group, status.term
-                ));
+                )));
             }
         }
         Ok(())

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_journal::GroupKey;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// Only every eighth index is checked, because a digest of a large state takes time.
@@ -32,7 +33,7 @@ impl Committed {
     ///
     /// # Errors
     /// When two machines differ at the same index.
-    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         let Some(running) = &process.running else { return Ok(()) };
         for view in running.views() {
             let latest = self.latest.entry((member, view.group.0)).or_default();
@@ -47,10 +48,10 @@ impl Committed {
             let key = (view.group.0, view.incarnation, view.applied);
             let (first, by) = *self.digests.entry(key).or_insert((digest, member));
             if first != digest {
-                return Err(format!(
+                return Err(Violation(format!(
                     "group {} at index {} differs between m{by} and m{member}",
                     view.group.0, view.applied
-                ));
+                )));
             }
         }
         Ok(())

@@ -4,13 +4,14 @@ use holdfast_queue::Machine;
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_replica::PayloadError;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// Checks that each voter has all payloads that its machine needs. Only for runs without damaged disks.
 ///
 /// # Errors
 /// The first voter that lacks a payload.
-pub fn voters_have_contents(processes: &[Process]) -> Result<(), String> {
+pub fn voters_have_contents(processes: &[Process]) -> Result<(), Violation> {
     for (member, process) in processes.iter().enumerate() {
         let Some(host) = process.running.as_ref().and_then(|running| running.member.host()) else { continue };
         for group in host.groups().filter(|group| *group != GroupId::META) {
@@ -24,7 +25,9 @@ pub fn voters_have_contents(processes: &[Process]) -> Result<(), String> {
             }
             let is_missing = |index: &u64| matches!(host.payload_now(group, *index), Err(PayloadError::NoPayload(_)));
             if let Some(index) = machine.live_indexes().into_iter().find(is_missing) {
-                return Err(format!("m{member} votes in group {group} and has no message {index}, which is needed"));
+                return Err(Violation(format!(
+                    "m{member} votes in group {group} and has no message {index}, which is needed"
+                )));
             }
         }
     }

@@ -9,6 +9,7 @@ use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
 use holdfast_replica::GroupStatus;
 
+use crate::Violation;
 use crate::mutants::PLANTED_PANIC;
 use crate::process::Process;
 
@@ -76,7 +77,7 @@ pub fn apart(processes: &[Process]) -> String {
 ///
 /// # Errors
 /// The first difference, in words.
-pub fn differences(processes: &[Process], damaged: Option<usize>) -> Result<(), String> {
+pub fn differences(processes: &[Process], damaged: Option<usize>) -> Result<(), Violation> {
     let mut machines: BTreeMap<GroupKey, (usize, Bytes)> = BTreeMap::new();
     let mut payloads: BTreeMap<(GroupKey, u64), (usize, Bytes)> = BTreeMap::new();
     for (member, process) in processes.iter().enumerate() {
@@ -85,16 +86,16 @@ pub fn differences(processes: &[Process], damaged: Option<usize>) -> Result<(), 
         for group in host.groups() {
             let quarantined = host.status(group).and_then(|status| status.quarantined);
             if let Some(why) = quarantined.filter(|_| damaged != Some(member)) {
-                return Err(format!("m{member} quarantined group {group} on a sound disk: {why}"));
+                return Err(Violation(format!("m{member} quarantined group {group} on a sound disk: {why}")));
             }
             let (Some(key), Some(machine)) = (host.key(group), host.machine(group)) else { continue };
             if known.as_ref().is_some_and(|known| !known.contains(&group)) {
-                return Err(format!("m{member} has a replica of group {group}, which no queue is in"));
+                return Err(Violation(format!("m{member} has a replica of group {group}, which no queue is in")));
             }
             let snapshot = machine.snapshot();
             let (first, expected) = machines.entry(key).or_insert_with(|| (member, snapshot.clone()));
             if *expected != snapshot {
-                return Err(format!("the machines of group {group} differ between m{first} and m{member}"));
+                return Err(Violation(format!("the machines of group {group} differ between m{first} and m{member}")));
             }
             for index in machine.live_indexes() {
                 let payload = host.payload(group, index).map_err(|error| {
@@ -102,7 +103,9 @@ pub fn differences(processes: &[Process], damaged: Option<usize>) -> Result<(), 
                 })?;
                 let (first, expected) = payloads.entry((key, index)).or_insert_with(|| (member, payload.clone()));
                 if *expected != payload {
-                    return Err(format!("message {index} of group {group} differs between m{first} and m{member}"));
+                    return Err(Violation(format!(
+                        "message {index} of group {group} differs between m{first} and m{member}"
+                    )));
                 }
             }
         }

@@ -9,6 +9,7 @@ use holdfast_journal::{GroupKey, Op};
 use holdfast_queue::codec::Entry;
 use holdfast_queue::queue::QueueCommand;
 
+use crate::Violation;
 use crate::ledger::{MessageId, decode_body};
 
 /// The first byte of payloads that the replica host writes for itself.
@@ -71,13 +72,13 @@ impl OnDisks {
     ///
     /// # Errors
     /// When fewer than `wanted` disks hold it.
-    pub fn confirmed(&self, message: MessageId, wanted: usize) -> Result<(), String> {
+    pub fn confirmed(&self, message: MessageId, wanted: usize) -> Result<(), Violation> {
         let disks: Vec<usize> =
             self.copies.get(&message).into_iter().flatten().filter(|(_, n)| **n > 0).map(|(m, _)| *m).collect();
         if disks.len() >= wanted {
             return Ok(());
         }
-        Err(format!("{message:?} was confirmed on the disks of {disks:?}, and {wanted} were asked for"))
+        Err(Violation(format!("{message:?} was confirmed on the disks of {disks:?}, and {wanted} were asked for")))
     }
 }
 

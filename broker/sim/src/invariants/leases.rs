@@ -16,6 +16,7 @@ use holdfast_engine::{Hosts, LeaseMessage, Metrics, Overheard, overhear};
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_replica::Envelope;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// How long a lease of the metadata lasts, from the member's request.
@@ -139,7 +140,7 @@ impl Leases {
         frame: &Bytes,
         (round_us, now_us): (u64, u64),
         processes: &[Process],
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let Some(host) = host_of(&processes[member]) else { return Ok(()) };
         let known = knowledge_of(&mut self.processes, member, &processes[member]);
         let receiver = host_of(&processes[to]).map_or(MemberId(0), Hosts::me);
@@ -156,7 +157,9 @@ impl Leases {
                     let since_us = known.probes.since_us(host, GroupId::META, now_us);
                     if self.requests.get(&(to, round)).is_some_and(|asked_us| since_us < *asked_us) {
                         let age = age(since_us, now_us);
-                        return Err(format!("m{member} grants a lease that was requested after its proof: {age}"));
+                        return Err(Violation(format!(
+                            "m{member} grants a lease that was requested after its proof: {age}"
+                        )));
                     }
                 }
                 // Transient queues have no replicas, and need no lease.
@@ -164,7 +167,9 @@ impl Leases {
                     let since_us = known.leaderships.entry(group).or_default().since_us(host, group, now_us);
                     if round_us >= since_us + LEADER_LEASE_US {
                         let age = age(since_us, round_us);
-                        return Err(format!("m{member} sends an effect of group {group} without a lease: {age}"));
+                        return Err(Violation(format!(
+                            "m{member} sends an effect of group {group} without a lease: {age}"
+                        )));
                     }
                 }
                 _ => {}
@@ -207,14 +212,16 @@ impl Leases {
     ///
     /// # Errors
     /// When it believes in a lease that has no proof, or has served clients without a lease.
-    pub fn check(&mut self, member: usize, process: &Process, now_us: u64) -> Result<(), String> {
+    pub fn check(&mut self, member: usize, process: &Process, now_us: u64) -> Result<(), Violation> {
         let (Some(running), Some(host)) = (&process.running, host_of(process)) else { return Ok(()) };
         let known = knowledge_of(&mut self.processes, member, process);
         for group in host.groups().filter(|group| host.is_leading(*group)) {
             let since_us = known.leaderships.entry(group).or_default().since_us(host, group, now_us);
             if now_us >= since_us + LEADER_LEASE_US && running.member.has_leader_lease(group) {
                 let age = age(since_us, now_us);
-                return Err(format!("m{member} believes in its lease as the leader of group {group}, but {age}"));
+                return Err(Violation(format!(
+                    "m{member} believes in its lease as the leader of group {group}, but {age}"
+                )));
             }
         }
         known.probes.since_us(host, GroupId::META, now_us);
@@ -228,7 +235,9 @@ impl Leases {
             let is_fenced = |group: &&GroupId| usable().all(|lease| lease.fenced.contains(group));
             let mut fenced = usable().flat_map(|lease| &lease.fenced).filter(is_fenced);
             if let Some(group) = fenced.find(|group| running.member.has_lease_for(**group)) {
-                return Err(format!("m{member} believes in a lease for group {group}, which all its leases fence"));
+                return Err(Violation(format!(
+                    "m{member} believes in a lease for group {group}, which all its leases fence"
+                )));
             }
         }
         let served = Served::of(running.member.counters());
@@ -237,10 +246,10 @@ impl Leases {
             return Ok(());
         }
         if running.member.has_lease() {
-            return Err(format!(
+            return Err(Violation(format!(
                 "m{member} believes in a lease of the metadata, but all have run out or name an index after {}",
                 known.applied
-            ));
+            )));
         }
         // When the metadata show that a queue is deleted, the publishes to it are confirmed.
         if known.applied > applied_before {
@@ -248,7 +257,9 @@ impl Leases {
         }
         match served == before {
             true => Ok(()),
-            false => Err(format!("m{member} served clients without a lease of the metadata: {before:?}, {served:?}")),
+            false => Err(Violation(format!(
+                "m{member} served clients without a lease of the metadata: {before:?}, {served:?}"
+            ))),
         }
     }
 }

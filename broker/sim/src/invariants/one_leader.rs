@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::Violation;
 use crate::process::{GroupView, Process};
 
 #[derive(Default)]
@@ -16,7 +17,7 @@ impl OneLeader {
     ///
     /// # Errors
     /// When another member led the same group in the same term.
-    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         let Some(running) = &process.running else { return Ok(()) };
         for view in running.views().filter(|view| view.leading) {
             let view = GroupView { applied: 0, ..view };
@@ -27,10 +28,10 @@ impl OneLeader {
             let key = (view.group.0, view.incarnation, view.term);
             let first = *self.seen.entry(key).or_insert(member);
             if first != member {
-                return Err(format!(
+                return Err(Violation(format!(
                     "group {} had two leaders in term {}: m{first} and m{member}",
                     view.group.0, view.term
-                ));
+                )));
             }
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// A machine is checked after this many entries, because a check costs as much as a snapshot. With an odd number, a
@@ -17,7 +18,7 @@ impl Sound {
     ///
     /// # Errors
     /// The broken invariant, in words.
-    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), String> {
+    pub fn check(&mut self, member: usize, process: &Process) -> Result<(), Violation> {
         let Some(running) = &process.running else { return Ok(()) };
         let Some(host) = running.member.host() else { return Ok(()) };
         for view in running.views() {

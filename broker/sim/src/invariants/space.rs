@@ -4,6 +4,7 @@
 use holdfast_queue::Machine;
 use holdfast_queue::queue::QueueMachine;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// Each batch begins at a multiple of this size. Most batches hold one small entry, and take up one such block.
@@ -28,7 +29,7 @@ struct Space {
 ///
 /// # Errors
 /// The first journal that is too large.
-pub fn space_is_bounded(processes: &[Process]) -> Result<(), String> {
+pub fn space_is_bounded(processes: &[Process]) -> Result<(), Violation> {
     for (member, process) in processes.iter().enumerate() {
         let Some(running) = &process.running else { continue };
         let Some(host) = running.member.host() else { continue };
@@ -46,7 +47,9 @@ pub fn space_is_bounded(processes: &[Process]) -> Result<(), String> {
             + SPARE_SEGMENTS * process.segment_bytes;
         let used = running.journal.used_bytes();
         if used > most {
-            return Err(format!("m{member}'s journal takes {used} bytes, and {most} are enough for {space:?}"));
+            return Err(Violation(format!(
+                "m{member}'s journal takes {used} bytes, and {most} are enough for {space:?}"
+            )));
         }
     }
     Ok(())

@@ -2,13 +2,14 @@
 
 use holdfast_queue::queue::QueueMachine;
 
+use crate::Violation;
 use crate::process::Process;
 
 /// Reads all streams on all members of an idle cluster.
 ///
 /// # Errors
 /// The first chunk that differs.
-pub fn streams_have_their_sums(processes: &[Process]) -> Result<(), String> {
+pub fn streams_have_their_sums(processes: &[Process]) -> Result<(), Violation> {
     for (member, process) in processes.iter().enumerate() {
         let Some(host) = process.running.as_ref().and_then(|running| running.member.host()) else { continue };
         for group in host.groups() {

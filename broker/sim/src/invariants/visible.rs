@@ -6,6 +6,7 @@ use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::MetaMachine;
 
+use crate::Violation;
 use crate::exact::board::{Board, Leads, Way};
 use crate::process::Process;
 
@@ -13,7 +14,7 @@ use crate::process::Process;
 ///
 /// # Errors
 /// A route that leads elsewhere, although the member's lease is fresh.
-pub fn changes_are_visible(member: usize, process: &Process, board: &Board) -> Result<(), String> {
+pub fn changes_are_visible(member: usize, process: &Process, board: &Board) -> Result<(), Violation> {
     let Some(running) = &process.running else { return Ok(()) };
     let machine = running.member.host().and_then(|host| host.machine(GroupId::META));
     let Some(meta) = machine.and_then(|machine| machine.meta()).filter(|meta| meta.cluster().is_some()) else {
@@ -21,11 +22,11 @@ pub fn changes_are_visible(member: usize, process: &Process, board: &Board) -> R
     };
     let differs = |(way, leads): &(&Way, &Leads)| is_known_otherwise(meta, way, leads);
     match board.known().find(differs).filter(|_| running.member.health().quorum) {
-        Some((way, leads)) => Err(format!(
+        Some((way, leads)) => Err(Violation(format!(
             "m{member} has a fresh lease and does not know that exchange '{}' with key '{}' leads {leads:?}, of which a \
              client was told",
             way.0, way.1
-        )),
+        ))),
         None => Ok(()),
     }
 }

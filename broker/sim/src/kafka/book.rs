@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use crate::Violation;
+
 /// A topic and a partition's index.
 pub type Partition = (&'static str, i32);
 
@@ -55,24 +57,28 @@ impl Book {
     }
 
     /// A record is stored once, an offset names one record, and no new record is behind a reader.
-    pub(crate) fn note(&mut self, partition: Partition, offset: u64, record: Record) -> Result<(), String> {
+    pub(crate) fn note(&mut self, partition: Partition, offset: u64, record: Record) -> Result<(), Violation> {
         match self.offsets.insert(record, offset) {
-            Some(other) if other != offset => return Err(format!("{record:?} is at {other} and at {offset}")),
+            Some(other) if other != offset => {
+                return Err(Violation(format!("{record:?} is at {other} and at {offset}")));
+            }
             None if self.records.contains_key(&(partition, offset)) => {}
             None if self.resumed.get(&partition).is_some_and(|position| offset < *position) => {
-                return Err(format!("{record:?} is at {offset}, which a reader of the cluster before has passed"));
+                return Err(Violation(format!(
+                    "{record:?} is at {offset}, which a reader of the cluster before has passed"
+                )));
             }
             _ => {}
         }
         self.owed.records.insert((partition, offset), record);
         match self.records.insert((partition, offset), record).filter(|other| *other != record) {
-            Some(other) => Err(format!("offset {offset} of {partition:?} has {other:?} and {record:?}")),
+            Some(other) => Err(Violation(format!("offset {offset} of {partition:?} has {other:?} and {record:?}"))),
             None => Ok(()),
         }
     }
 
     /// Judges what a reader got from `from` to the end. Of a compacted topic it needs the last value of each key.
-    pub(crate) fn check_read(&self, partition: Partition, from: u64, read: &[Record]) -> Result<(), String> {
+    pub(crate) fn check_read(&self, partition: Partition, from: u64, read: &[Record]) -> Result<(), Violation> {
         let needed = |records: Vec<Record>| match partition.0 {
             TABLE => {
                 let last: BTreeMap<u8, Record> = records.into_iter().map(|it| (it.key, it)).collect();
@@ -84,7 +90,7 @@ impl Book {
         let (owed, read) = (needed(owed.collect()), needed(read.to_vec()));
         match (0..owed.len().max(read.len())).map(|at| (owed.get(at), read.get(at))).find(|(a, b)| a != b) {
             Some((owed, read)) => {
-                Err(format!("a reader of {partition:?} from {from} got {read:?} instead of {owed:?}"))
+                Err(Violation(format!("a reader of {partition:?} from {from} got {read:?} instead of {owed:?}")))
             }
             None => Ok(()),
         }
@@ -106,20 +112,22 @@ impl Book {
     }
 
     /// A committed offset is never lost.
-    pub(crate) fn check_commit(&self, index: i32, found: i64) -> Result<(), String> {
+    pub(crate) fn check_commit(&self, index: i32, found: i64) -> Result<(), Violation> {
         let is_open = self.open_commits.get(&index).is_some_and(|open| open.contains_key(&found));
         match self.owed.commits.get(&index).filter(|owed| found < **owed && !is_open) {
-            Some(owed) => Err(format!("offset {owed} was committed for partition {index}, and the group has {found}")),
+            Some(owed) => {
+                Err(Violation(format!("offset {owed} was committed for partition {index}, and the group has {found}")))
+            }
             None => Ok(()),
         }
     }
 
     /// A partition has the records of each producer in the order in which it sent them.
-    pub(crate) fn check_order(&self) -> Result<(), String> {
+    pub(crate) fn check_order(&self) -> Result<(), Violation> {
         let mut last = BTreeMap::new();
         for ((partition, offset), record) in &self.owed.records {
             if last.insert((partition, record.producer), record.number) > Some(record.number) {
-                return Err(format!("{record:?} is out of order at offset {offset} of {partition:?}"));
+                return Err(Violation(format!("{record:?} is out of order at offset {offset} of {partition:?}")));
             }
         }
         Ok(())

@@ -7,6 +7,7 @@ pub mod book;
 
 use std::collections::BTreeMap;
 
+use crate::Violation;
 use crate::client::Role;
 use crate::disk::SimDisk;
 use crate::exact::Program;
@@ -52,7 +53,7 @@ fn delays(rng: &mut Rng) -> Vec<Timed> {
     stalls.chain([alarm]).chain((0..2).map(|turn| pause(6 * SECOND_US, turn, 4 * SECOND_US))).collect()
 }
 
-pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, String> {
+pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
     let owed = |world: &World| world.board.borrow().kafka.owed.clone();
     run::found(world)?;
     add_clients(world, plan, 0);
@@ -97,7 +98,7 @@ pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> 
 
 /// A member's disk stands still while keys are deleted and their tombstones are compacted away. A reader at that member
 /// must not get those keys.
-fn read_behind_compaction(world: &mut World, rng: &mut Rng) -> Result<(), String> {
+fn read_behind_compaction(world: &mut World, rng: &mut Rng) -> Result<(), Violation> {
     let behind = rng.index(MEMBERS);
     world.gateways.retain(|member| *member != behind);
     let producer = world.add_client_as(201, "exact", Role::Exact(Program::Kafka(Producer)));
@@ -111,7 +112,7 @@ fn read_behind_compaction(world: &mut World, rng: &mut Rng) -> Result<(), String
     end(world)
 }
 
-fn serve(world: &mut World, for_us: u64) -> Result<(), String> {
+fn serve(world: &mut World, for_us: u64) -> Result<(), Violation> {
     let until_us = world.now_us + for_us;
     while world.step(until_us)? {}
     Ok(())
@@ -123,14 +124,14 @@ fn restored(
     plan: &Plan,
     ends: &mut BTreeMap<String, u64>,
     rng: &mut Rng,
-) -> Result<SimDisk, String> {
+) -> Result<SimDisk, Violation> {
     let backup = streams::backups::take(world)?;
     let queues = backup.manifest.groups.iter().flat_map(|group| &group.state.queues);
     ends.extend(queues.filter_map(|it| Some((it.name.clone(), it.stream.as_ref()?.next_offset.parse::<u64>().ok()?))));
     Ok(founder(&backup.manifest, &backup.copies, &new_cluster(rng), plan.segment_bytes)?.0)
 }
 
-fn end(world: &mut World) -> Result<(), String> {
+fn end(world: &mut World) -> Result<(), Violation> {
     run::settle(world)?;
     run::compare(world)?;
     streams_have_their_sums(&world.processes)?;

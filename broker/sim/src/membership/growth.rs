@@ -5,6 +5,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::MetaMachine;
 
 use super::{Play, SECOND_US, Wish};
+use crate::Violation;
 use crate::client::Role;
 use crate::drawn::Fault;
 
@@ -22,7 +23,7 @@ fn fewest_and_most(meta: &MetaMachine) -> (usize, usize) {
 }
 
 impl Play<'_> {
-    pub(super) fn grow(&mut self) -> Result<(), String> {
+    pub(super) fn grow(&mut self) -> Result<(), Violation> {
         for queue in 0..QUEUES {
             let name = format!("q{queue}");
             self.world.add_client(&name, Role::Producer { total: u64::MAX, eagerness: 2, confirms: 100 });
@@ -53,11 +54,11 @@ impl Play<'_> {
                 *self.rng = rng;
             }
             if self.world.now_us >= end {
-                return Err(format!(
+                return Err(Violation(format!(
                     "members hold between {fewest} and {most} queues {} s after another one came: {:?}",
                     SHARED_WITHIN_US / SECOND_US,
                     self.metadata().map(|meta| meta.relocations(4))
-                ));
+                )));
             }
         }
     }

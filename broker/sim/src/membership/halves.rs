@@ -11,6 +11,7 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 
 use super::{Play, SECOND_US};
+use crate::Violation;
 
 /// The request for the policy must succeed within this time.
 const ASKED_WITHIN_US: u64 = 20 * SECOND_US;
@@ -23,7 +24,7 @@ const LOOK_EVERY_US: u64 = 500;
 
 impl Play<'_> {
     /// Sets a policy that gives every queue two replicas, and lets it continue from one.
-    pub(super) fn halve_queues(&mut self) -> Result<(), String> {
+    pub(super) fn halve_queues(&mut self) -> Result<(), Violation> {
         let put = halves("exactly", Value::I64(2));
         let end = self.world.now_us + ASKED_WITHIN_US;
         while self.world.now_us < end {
@@ -34,11 +35,11 @@ impl Play<'_> {
                 return Ok(());
             }
         }
-        Err("the policy was not taken".to_owned())
+        Err(Violation("the policy was not taken".to_owned()))
     }
 
     /// Removes a disk for good, sometimes in the middle of a move.
-    pub(super) fn take_half(&mut self) -> Result<(), String> {
+    pub(super) fn take_half(&mut self) -> Result<(), Violation> {
         let mut victim = self.members[self.rng.index(self.members.len())];
         if self.rng.chance(ON_THE_MOVE_PERCENT) {
             let without = self.rng.index(self.members.len());

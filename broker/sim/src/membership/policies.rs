@@ -7,6 +7,7 @@ use holdfast_engine::admin::{AdminAction, QueueAction};
 use holdfast_queue::arguments::{Arguments, Value};
 use holdfast_queue::meta::{ApplyTo, NewPolicy, PolicyKind};
 
+use crate::Violation;
 use crate::invariants::voters_have_contents;
 
 use super::{Play, SECOND_US, Wish};
@@ -16,7 +17,7 @@ const QUEUES: [&str; 2] = ["orders", "events"];
 
 impl Play<'_> {
     /// Changes a policy, or requests or cancels a synchronisation. Returns the time until the next call.
-    pub(super) fn change_policy(&mut self) -> Result<u64, String> {
+    pub(super) fn change_policy(&mut self) -> Result<u64, Violation> {
         voters_have_contents(&self.world.processes)?;
         let vhost = || "/".to_owned();
         let queue = QUEUES[self.rng.index(QUEUES.len())];

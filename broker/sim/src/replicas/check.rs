@@ -8,6 +8,7 @@ use holdfast_replica::Role;
 
 use super::machine::number_of;
 use super::node::Node;
+use crate::Violation;
 
 /// What was observed so far. Each method returns an error if a promise was broken.
 #[derive(Default)]
@@ -22,7 +23,7 @@ pub struct Checker {
 }
 
 impl Checker {
-    pub fn proposed(&mut self, group: GroupId, number: u64, index: u64, term: u64) -> Result<(), String> {
+    pub fn proposed(&mut self, group: GroupId, number: u64, index: u64, term: u64) -> Result<(), Violation> {
         self.proposed.insert(number, (group, index, term));
         Ok(())
     }
@@ -37,18 +38,18 @@ impl Checker {
         term: u64,
         leading: bool,
         effects: &[u64],
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let first = self.applied.entry((group, index)).or_insert_with(|| (term, effects.to_vec()));
         if (first.0, first.1.as_slice()) != (term, effects) {
-            return Err(format!(
+            return Err(Violation(format!(
                 "m{member} applied {effects:?} (term {term}) at {index} of group {group}, elsewhere it is {first:?}"
-            ));
+            )));
         }
         for number in effects {
             if self.proposed.get(number) != Some(&(group, index, term)) {
-                return Err(format!(
+                return Err(Violation(format!(
                     "command {number} was applied at {index} (term {term}) of group {group}, and never proposed there"
-                ));
+                )));
             }
             if leading {
                 self.confirmed.insert(*number, group);
@@ -58,7 +59,7 @@ impl Checker {
     }
 
     /// Checks that a term has at most one leader (Raft §5.2), and that every live payload can be read.
-    pub fn after_step(&mut self, member: usize, node: &Node, groups: &[GroupKey]) -> Result<(), String> {
+    pub fn after_step(&mut self, member: usize, node: &Node, groups: &[GroupKey]) -> Result<(), Violation> {
         let Some(host) = node.host() else { return Ok(()) };
         for group in groups.iter().map(|key| GroupId(key.group)) {
             if !host.is_leading(group) {
@@ -67,7 +68,7 @@ impl Checker {
             let term = host.term(group);
             let first = *self.leaders.entry((group, term)).or_insert(member);
             if first != member {
-                return Err(format!("group {group} had two leaders in term {term}: m{first} and m{member}"));
+                return Err(Violation(format!("group {group} had two leaders in term {term}: m{first} and m{member}")));
             }
         }
         Ok(())
@@ -93,7 +94,7 @@ impl Checker {
                 .all(|status| status.applied == first.last && status.last == first.last && status.term == first.term)
     }
 
-    pub fn at_the_end(&self, nodes: &[Node], groups: &[GroupKey]) -> Result<(), String> {
+    pub fn at_the_end(&self, nodes: &[Node], groups: &[GroupKey]) -> Result<(), Violation> {
         for group in groups.iter().map(|key| GroupId(key.group)) {
             for (member, node) in nodes.iter().enumerate() {
                 let Some(host) = node.host() else { continue };
@@ -102,26 +103,28 @@ impl Checker {
                 let held: BTreeMap<u64, u64> =
                     machine.applied.iter().map(|(index, number)| (*number, *index)).collect();
                 if held.len() != machine.applied.len() {
-                    return Err(format!("m{member} applied a command of group {group} twice"));
+                    return Err(Violation(format!("m{member} applied a command of group {group} twice")));
                 }
                 let lost = self.confirmed.iter().find(|(number, own)| **own == group && !held.contains_key(number));
                 if let Some((number, _)) = lost {
-                    return Err(format!("command {number} of group {group} was confirmed and is lost on m{member}"));
+                    return Err(Violation(format!(
+                        "command {number} of group {group} was confirmed and is lost on m{member}"
+                    )));
                 }
                 for (index, number) in machine.applied.iter().filter(|(index, _)| machine.is_live(*index)) {
                     let read = host
                         .payload(group, *index)
                         .map_err(|error| format!("m{member}, group {group}, index {index}: {error}"))?;
                     if number_of(&read) != Some(*number) {
-                        return Err(format!(
+                        return Err(Violation(format!(
                             "m{member}: the payload at {index} of group {group} is not command {number}"
-                        ));
+                        )));
                     }
                 }
             }
             let machines: Vec<_> = nodes.iter().filter_map(|node| node.host()?.machine(group)).collect();
             if machines.windows(2).any(|pair| pair[0].applied != pair[1].applied) {
-                return Err(format!("replicas of group {group} differ at the same index"));
+                return Err(Violation(format!("replicas of group {group} differ at the same index")));
             }
         }
         Ok(())

@@ -14,6 +14,7 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::Instant;
 use holdfast_replica::{Envelope, HostOutput, ProposalId};
 
+use crate::Violation;
 use crate::drawn::{Draws, Fault};
 use crate::mutants::Mutation;
 use crate::plan::Cut;
@@ -106,7 +107,7 @@ fn run(seed: u64, mutation: Option<Mutation>, draws: &mut Draws, live: bool) -> 
     world.trace.live = live;
     let played = world.play();
     let lines = || world.trace.lines().map(str::to_owned).collect();
-    played.map_err(|what| (crate::panics::with_places(what), lines()))?;
+    played.map_err(|Violation(what)| (crate::panics::with_places(what), lines()))?;
     Ok(world.outcome)
 }
 
@@ -137,7 +138,7 @@ impl<'a> Replicas<'a> {
         }
     }
 
-    fn play(&mut self) -> Result<(), String> {
+    fn play(&mut self) -> Result<(), Violation> {
         for member in 0..MEMBERS {
             self.start(member)?;
         }
@@ -154,11 +155,11 @@ impl<'a> Replicas<'a> {
         let end = self.now_us + SETTLES_WITHIN_US;
         while !self.is_settled() {
             if !self.step(end)? {
-                return Err(format!(
+                return Err(Violation(format!(
                     "not settled {} s after the faults stopped: {}",
                     SETTLES_WITHIN_US / SECOND_US,
                     self.state()
-                ));
+                )));
             }
         }
         self.checker.at_the_end(&self.nodes, &self.groups)?;
@@ -175,7 +176,7 @@ impl<'a> Replicas<'a> {
         self.agenda.push(Reverse((self.now_us + after_us, number)));
     }
 
-    fn step(&mut self, until_us: u64) -> Result<bool, String> {
+    fn step(&mut self, until_us: u64) -> Result<bool, Violation> {
         let Some(Reverse((at, number))) = self.agenda.peek().copied().filter(|next| next.0.0 <= until_us) else {
             self.now_us = until_us;
             return Ok(false);
@@ -190,7 +191,7 @@ impl<'a> Replicas<'a> {
         Ok(true)
     }
 
-    fn carry_out(&mut self, event: Event) -> Result<(), String> {
+    fn carry_out(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Tick { member, life } => self.with_node(member, life, |node, now| node.tick(now)),
             Event::DiskDone { member, life } => self.with_node(member, life, Node::finish_write),
@@ -207,7 +208,7 @@ impl<'a> Replicas<'a> {
         }
     }
 
-    fn start(&mut self, member: usize) -> Result<(), String> {
+    fn start(&mut self, member: usize) -> Result<(), Violation> {
         if self.nodes[member].is_running() {
             return Ok(());
         }
@@ -221,8 +222,8 @@ impl<'a> Replicas<'a> {
         &mut self,
         member: usize,
         life: u64,
-        call: impl FnOnce(&mut Node, Instant) -> Result<(), String>,
-    ) -> Result<(), String> {
+        call: impl FnOnce(&mut Node, Instant) -> Result<(), Violation>,
+    ) -> Result<(), Violation> {
         if self.nodes[member].life != life || !self.nodes[member].is_running() {
             return Ok(());
         }
@@ -230,7 +231,7 @@ impl<'a> Replicas<'a> {
         self.drain(member)
     }
 
-    fn drain(&mut self, member: usize) -> Result<(), String> {
+    fn drain(&mut self, member: usize) -> Result<(), Violation> {
         while let Some(output) = self.nodes[member].poll() {
             self.output(member, output)?;
         }
@@ -245,7 +246,7 @@ impl<'a> Replicas<'a> {
         self.checker.after_step(member, &self.nodes[member], &self.groups)
     }
 
-    fn output(&mut self, member: usize, output: HostOutput<u64>) -> Result<(), String> {
+    fn output(&mut self, member: usize, output: HostOutput<u64>) -> Result<(), Violation> {
         match output {
             HostOutput::Send { to, envelope } => self.send(member, to.0 as usize - 1, envelope.encode()),
             HostOutput::Write(batch) => self.nodes[member].queue_write(batch),
@@ -263,17 +264,17 @@ impl<'a> Replicas<'a> {
             }
             HostOutput::MembershipChanged { .. } | HostOutput::Repaired { .. } | HostOutput::Rebuilt { .. } => {}
             HostOutput::Repairing { group, why } => {
-                return Err(format!("m{member} found group {group} damaged on a sound disk: {why}"));
+                return Err(Violation(format!("m{member} found group {group} damaged on a sound disk: {why}")));
             }
             HostOutput::Panicked { group, why } => {
-                return Err(format!("m{member}: the code of its replica of group {group} panicked: {why}"));
+                return Err(Violation(format!("m{member}: the code of its replica of group {group} panicked: {why}")));
             }
             HostOutput::Stuck { .. } => {}
             HostOutput::OtherIncarnation { group, .. } => {
-                return Err(format!("m{member}: another incarnation of {group}"));
+                return Err(Violation(format!("m{member}: another incarnation of {group}")));
             }
             HostOutput::Quarantined { group, why } => {
-                return Err(format!("m{member} quarantined group {group} on a sound disk: {why}"));
+                return Err(Violation(format!("m{member} quarantined group {group} on a sound disk: {why}")));
             }
         }
         Ok(())
@@ -297,7 +298,7 @@ impl<'a> Replicas<'a> {
         self.schedule(after, Event::Envelope { from, to, lives, bytes });
     }
 
-    fn envelope(&mut self, from: usize, to: usize, lives: (u64, u64), bytes: Bytes) -> Result<(), String> {
+    fn envelope(&mut self, from: usize, to: usize, lives: (u64, u64), bytes: Bytes) -> Result<(), Violation> {
         if lives != (self.nodes[from].life, self.nodes[to].life) || !self.passes(from, to) {
             return Ok(());
         }
@@ -306,7 +307,7 @@ impl<'a> Replicas<'a> {
     }
 
     /// Tells each replica host what the engine would know from heartbeats.
-    fn heartbeat(&mut self) -> Result<(), String> {
+    fn heartbeat(&mut self) -> Result<(), Violation> {
         self.schedule(150_000, Event::Heartbeat);
         for to in 0..MEMBERS {
             let life = self.nodes[to].life;
@@ -322,7 +323,7 @@ impl<'a> Replicas<'a> {
         Ok(())
     }
 
-    fn propose(&mut self) -> Result<(), String> {
+    fn propose(&mut self) -> Result<(), Violation> {
         let wait = self.rng.range(1_000, 60_000);
         if self.faults {
             self.schedule(wait, Event::Propose);
@@ -342,7 +343,7 @@ impl<'a> Replicas<'a> {
         Ok(())
     }
 
-    fn propose_one(&mut self, member: usize, group: GroupId) -> Result<(), String> {
+    fn propose_one(&mut self, member: usize, group: GroupId) -> Result<(), Violation> {
         let number = self.next_number;
         let Some(ProposalId { index, term }) = self.nodes[member].propose(group, machine::payload(number)) else {
             return Ok(());
@@ -366,7 +367,7 @@ impl<'a> Replicas<'a> {
         }
     }
 
-    fn fault(&mut self) -> Result<(), String> {
+    fn fault(&mut self) -> Result<(), Violation> {
         if !self.faults {
             return Ok(());
         }
@@ -378,7 +379,7 @@ impl<'a> Replicas<'a> {
         struck
     }
 
-    fn strike(&mut self) -> Result<(), String> {
+    fn strike(&mut self) -> Result<(), Violation> {
         let victim = self.rng.index(MEMBERS);
         let other = (victim + 1 + self.rng.index(MEMBERS - 1)) % MEMBERS;
         match self.rng.range(0, 100) {

@@ -9,6 +9,7 @@ use holdfast_queue::time::Instant;
 use holdfast_replica::{Encoding, Envelope, GroupBirth, Host, HostConfig, HostOutput, ProposalId};
 
 use super::machine::History;
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::process::small_limits;
 use crate::rng::Rng;
@@ -57,7 +58,7 @@ impl Node {
     }
 
     /// Starts the replica host from its disk. Creates groups that are not there yet, as the engine would.
-    pub fn start(&mut self, now: Instant, groups: &[GroupKey], rng: &mut Rng) -> Result<(), String> {
+    pub fn start(&mut self, now: Instant, groups: &[GroupKey], rng: &mut Rng) -> Result<(), Violation> {
         let nonce = rng.draw();
         let small_checkpoint_bytes = if nonce.is_multiple_of(2) { 1024 } else { 0 };
         let segment_bytes = 64 << 10;
@@ -120,7 +121,7 @@ impl Node {
         }
     }
 
-    pub fn tick(&mut self, now: Instant) -> Result<(), String> {
+    pub fn tick(&mut self, now: Instant) -> Result<(), Violation> {
         let Some(running) = &mut self.running else { return Ok(()) };
         running.tick_at = None;
         for encoding in std::mem::take(&mut running.encodings) {
@@ -141,7 +142,7 @@ impl Node {
         Some(due)
     }
 
-    pub fn envelope(&mut self, from: MemberId, envelope: Envelope, now: Instant) -> Result<(), String> {
+    pub fn envelope(&mut self, from: MemberId, envelope: Envelope, now: Instant) -> Result<(), Violation> {
         if let Some(running) = &mut self.running {
             running.host.handle_envelope(from, envelope, now);
         }
@@ -165,7 +166,7 @@ impl Node {
         Some(rng.range(100, 4_000) + slow + self.stall_us)
     }
 
-    pub fn finish_write(&mut self, now: Instant) -> Result<(), String> {
+    pub fn finish_write(&mut self, now: Instant) -> Result<(), Violation> {
         let Some(running) = &mut self.running else { return Ok(()) };
         let batches = std::mem::take(&mut running.writing);
         let written = running.journal.write_many(&batches).map_err(|error| format!("m{}: {error}", self.index))?;
@@ -191,7 +192,7 @@ impl Node {
         boot: Option<BootId>,
         now: Instant,
         suspect_after_us: u64,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let Some(running) = &mut self.running else { return Ok(()) };
         let known = running.heard.entry(from).or_insert((now, false, BootId(0)));
         match boot {

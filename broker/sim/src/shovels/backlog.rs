@@ -7,6 +7,7 @@ use super::flows::{Link, Region, TAPPED};
 use super::regions::Regions;
 use super::strikes::{Blow, LinkStrike, NO_LIMIT, Part, limit, strike};
 use super::{PROGRESS_WITHIN_US, settle};
+use crate::Violation;
 use crate::client::Role;
 use crate::plan::SECOND_US;
 use crate::rng::Rng;
@@ -14,7 +15,7 @@ use crate::rng::Rng;
 /// The destination's ledger is not told of these messages, so it objects to each that arrives.
 const DURING_PAUSE: &str = "east.missed";
 
-pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), String> {
+pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), Violation> {
     let (link, source) = (&TAPPED.links[0], TAPPED.sources[0]);
     regions.flows.push(&TAPPED);
     TAPPED.set_up(regions, rng)?;
@@ -34,7 +35,7 @@ pub fn play(regions: &mut Regions, rng: &mut Rng) -> Result<(), String> {
     settle(regions)
 }
 
-fn interrupt(regions: &mut Regions, link: &'static Link, rng: &mut Rng) -> Result<(), String> {
+fn interrupt(regions: &mut Regions, link: &'static Link, rng: &mut Rng) -> Result<(), Violation> {
     match rng.index(4) {
         0 => {
             regions.ask(link.region, &link.pause())?;
@@ -50,7 +51,7 @@ fn interrupt(regions: &mut Regions, link: &'static Link, rng: &mut Rng) -> Resul
 }
 
 /// Publishes to the link's exchange, and waits for the confirms.
-fn publish(regions: &mut Regions, link: &Link, ledger: &str) -> Result<(), String> {
+fn publish(regions: &mut Regions, link: &Link, ledger: &str) -> Result<(), Violation> {
     let world = regions.world_mut(link.region);
     let role = Role::Producer { total: 20, eagerness: 50, confirms: 100 };
     let producer = world.add_client_as(300 + world.clients.len() as u32, ledger, role);
@@ -59,13 +60,13 @@ fn publish(regions: &mut Regions, link: &Link, ledger: &str) -> Result<(), Strin
     let end = regions.now_us() + PROGRESS_WITHIN_US;
     while !regions.world(link.region).clients[producer].is_done() {
         if !regions.step(end)? {
-            return Err(format!("messages for {link:?} are not confirmed"));
+            return Err(Violation(format!("messages for {link:?} are not confirmed")));
         }
     }
     Ok(())
 }
 
-fn await_state(regions: &mut Regions, link: &Link, states: &[State]) -> Result<(), String> {
+fn await_state(regions: &mut Regions, link: &Link, states: &[State]) -> Result<(), Violation> {
     let end = regions.now_us() + PROGRESS_WITHIN_US;
     loop {
         let report = regions.reports(link.region)?.into_iter().find(|report| report.name.name == link.name);
@@ -73,7 +74,7 @@ fn await_state(regions: &mut Regions, link: &Link, states: &[State]) -> Result<(
             return Ok(());
         }
         if regions.now_us() > end {
-            return Err(format!("{link:?} should be one of {states:?}, and is {report:?}"));
+            return Err(Violation(format!("{link:?} should be one of {states:?}, and is {report:?}")));
         }
         regions.run_until(regions.now_us() + SECOND_US / 5)?;
     }

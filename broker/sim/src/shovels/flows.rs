@@ -9,6 +9,7 @@ use holdfast_queue::meta::{
 };
 
 use super::regions::Regions;
+use crate::Violation;
 use crate::rng::Rng;
 use Region::{East, West};
 
@@ -177,7 +178,7 @@ impl Flow {
 
     /// Declares its exchanges and bindings, and sets the parameters and policies of its links. Half of the shovels
     /// declare their queues themselves. Half of the source queues have a delivery limit, which no link may use up.
-    pub fn set_up(&self, regions: &mut Regions, rng: &mut Rng) -> Result<(), String> {
+    pub fn set_up(&self, regions: &mut Regions, rng: &mut Rng) -> Result<(), Violation> {
         let mut features = rng.clone().split(1);
         let has_one_queue_each = self.links.iter().all(|link| link.kind == Kind::FederatedExchange);
         let kinds = if has_one_queue_each && features.chance(50) { &TO_ONE[..] } else { &TO_ALL };

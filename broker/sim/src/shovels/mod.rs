@@ -25,6 +25,7 @@ pub(crate) use flows::policy;
 pub use plan::plan;
 pub use strikes::LinkStrike;
 
+use crate::Violation;
 use crate::client::{Client, Role};
 use crate::invariants::{apart, converged, differences};
 use crate::ledger::Ledger;
@@ -49,11 +50,11 @@ pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Wat
     let fail =
         |what, trace| Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() });
     let mut rng = Rng::new(seed);
-    let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|what| fail(what, Vec::new()))?;
-    play_in(&mut regions, plan, &mut rng).map_err(|what| fail(what, regions.trace()))
+    let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;
+    play_in(&mut regions, plan, &mut rng).map_err(|Violation(what)| fail(what, regions.trace()))
 }
 
-fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary, String> {
+fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary, Violation> {
     regions.found()?;
     for flow in regions.flows.clone() {
         // A flow is the same when the run is replayed without others.
@@ -105,7 +106,7 @@ fn add_clients(regions: &mut Regions, plan: &Plan, rng: &mut Rng) {
 }
 
 /// Waits until both clusters report each of their links as running.
-fn all_links_run(regions: &mut Regions) -> Result<(), String> {
+fn all_links_run(regions: &mut Regions) -> Result<(), Violation> {
     let end = regions.now_us() + PROGRESS_WITHIN_US;
     for region in Region::BOTH {
         let expected = regions.flows.iter().flat_map(|flow| flow.links).filter(|link| link.region == region).count();
@@ -115,7 +116,7 @@ fn all_links_run(regions: &mut Regions) -> Result<(), String> {
                 break;
             }
             if regions.now_us() > end {
-                return Err(format!("{expected} links should run in {region}, which reports {reports:?}"));
+                return Err(Violation(format!("{expected} links should run in {region}, which reports {reports:?}")));
             }
             regions.run_until(regions.now_us() + SECOND_US / 5)?;
         }
@@ -129,7 +130,7 @@ fn destinations(regions: &Regions) -> impl Iterator<Item = (&'static str, &Ledge
 }
 
 /// Waits until consumers have settled all that was confirmed, and all queues are empty.
-fn settle(regions: &mut Regions) -> Result<(), String> {
+fn settle(regions: &mut Regions) -> Result<(), Violation> {
     regions.worlds.iter_mut().flat_map(|world| &mut world.clients).for_each(Client::drain);
     let (mut fewest, mut progress_us) = (u64::MAX, regions.now_us());
     loop {
@@ -148,27 +149,30 @@ fn settle(regions: &mut Regions) -> Result<(), String> {
             let lost = destinations(regions).filter(|(_, ledger)| ledger.unsettled_count() > 0);
             let lost: Vec<String> = lost.map(|(queue, ledger)| format!("{queue}: {:?}", ledger.some_lost())).collect();
             if queued.is_empty() && busy.is_empty() {
-                return Err(format!("{missing} confirmed messages are lost, such as {}", lost.join(", ")));
+                return Err(Violation(format!("{missing} confirmed messages are lost, such as {}", lost.join(", "))));
             }
             let reports = [regions.reports(Region::East)?, regions.reports(Region::West)?].concat();
             let links: Vec<_> = reports.iter().map(|report| (&report.name.name, &report.status)).collect();
-            return Err(format!(
+            return Err(Violation(format!(
                 "nothing has moved for {} s after the faults: queues hold {queued:?}, clients not done {busy:?}, \
                  missing {lost:?}, links {links:?}",
                 PROGRESS_WITHIN_US / SECOND_US
-            ));
+            )));
         }
         regions.run_until(regions.now_us() + SECOND_US / 10)?;
     }
 }
 
 /// Waits until the replicas of each cluster have applied the same entries, and compares them.
-fn compare(regions: &mut Regions) -> Result<(), String> {
+fn compare(regions: &mut Regions) -> Result<(), Violation> {
     for region in Region::BOTH {
         let end = regions.now_us() + PROGRESS_WITHIN_US;
         while !converged(&regions.world(region).processes) {
             if !regions.step(end)? {
-                return Err(format!("{region}: replicas do not converge: {}", apart(&regions.world(region).processes)));
+                return Err(Violation(format!(
+                    "{region}: replicas do not converge: {}",
+                    apart(&regions.world(region).processes)
+                )));
             }
         }
         let world = regions.world(region);
@@ -177,7 +181,7 @@ fn compare(regions: &mut Regions) -> Result<(), String> {
     Ok(())
 }
 
-fn judge(regions: &Regions) -> Result<Summary, String> {
+fn judge(regions: &Regions) -> Result<Summary, Violation> {
     let mut summary = Summary { virtual_us: regions.now_us(), ..Summary::default() };
     for world in &regions.worlds {
         summary.leaderships += world.invariants.leaderships();
@@ -187,14 +191,14 @@ fn judge(regions: &Regions) -> Result<Summary, String> {
     for (queue, ledger) in destinations(regions) {
         let verdict = ledger.verdict();
         if !verdict.is_clean() {
-            return Err(format!("queue {queue}: {verdict:?}"));
+            return Err(Violation(format!("queue {queue}: {verdict:?}")));
         }
         summary.confirmed += verdict.confirmed;
         summary.consumed += verdict.consumed;
         summary.unknown += verdict.unknown;
     }
     if summary.confirmed == 0 && !regions.flows.is_empty() {
-        return Err("nothing was confirmed in the whole run".to_owned());
+        return Err(Violation("nothing was confirmed in the whole run".to_owned()));
     }
     Ok(summary)
 }

@@ -7,6 +7,7 @@ use holdfast_queue::ids::GroupId;
 
 use super::flows::{Flow, Region};
 use super::line::{Line, Machine};
+use crate::Violation;
 use crate::ledger::Step;
 use crate::mutants::Mutation;
 use crate::plan::{Plan, SECOND_US};
@@ -28,13 +29,13 @@ pub struct Regions {
 }
 
 impl Regions {
-    pub fn new(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Self, String> {
+    pub fn new(rng: &mut Rng, plan: &Plan, mutation: Option<Mutation>, live: Option<Watch>) -> Result<Self, Violation> {
         let mut world = |region: Region| {
             let mut world = World::new(rng, plan, mutation)?;
             (world.cluster_id, world.must_rest) = (region.name(), true);
             (world.trace.live, world.trace.cluster) = (live.is_some(), Some(region.name()));
             world.watched = live.and_then(|watch| watch.group);
-            Ok::<_, String>(world)
+            Ok::<_, Violation>(world)
         };
         let worlds = [world(Region::East)?, world(Region::West)?];
         let mut flows: Vec<_> = plan.clients.iter().flatten().filter_map(|one| Flow::with_source(&one.queue)).collect();
@@ -55,7 +56,7 @@ impl Regions {
     }
 
     /// Handles the next event; false when there is none before `until_us`.
-    pub fn step(&mut self, until_us: u64) -> Result<bool, String> {
+    pub fn step(&mut self, until_us: u64) -> Result<bool, Violation> {
         self.line.take_from(&mut self.worlds);
         let times = [self.worlds[0].next_us(), self.worlds[1].next_us(), self.line.next_us()];
         let next = times.into_iter().enumerate().filter_map(|(place, at_us)| Some((at_us?, place))).min();
@@ -71,7 +72,7 @@ impl Regions {
         Ok(true)
     }
 
-    pub fn run_until(&mut self, until_us: u64) -> Result<(), String> {
+    pub fn run_until(&mut self, until_us: u64) -> Result<(), Violation> {
         while self.step(until_us)? {}
         Ok(())
     }
@@ -98,25 +99,25 @@ impl Regions {
         }
     }
 
-    pub fn found(&mut self) -> Result<(), String> {
+    pub fn found(&mut self) -> Result<(), Violation> {
         self.worlds.iter_mut().try_for_each(|world| world.bootstrap(0))?;
         self.wait_until_ready()
     }
 
     /// Waits until all members of both clusters serve.
-    pub fn wait_until_ready(&mut self) -> Result<(), String> {
+    pub fn wait_until_ready(&mut self) -> Result<(), Violation> {
         let end = self.now_us() + ANSWERS_WITHIN_US;
         let serves = |one: &Process| !one.is_ending && one.running.as_ref().is_some_and(|one| one.member.ready());
         while !self.worlds.iter().all(|world| world.founded() && world.processes.iter().all(serves)) {
             if !self.step(end)? {
-                return Err("a member does not become ready".to_owned());
+                return Err(Violation("a member does not become ready".to_owned()));
             }
         }
         Ok(())
     }
 
     /// Asks one member after the other until one has carried the request out.
-    pub fn ask(&mut self, region: Region, action: &AdminAction) -> Result<(), String> {
+    pub fn ask(&mut self, region: Region, action: &AdminAction) -> Result<(), Violation> {
         let (end, mut member) = (self.now_us() + ANSWERS_WITHIN_US, 0);
         loop {
             let request = self.world_mut(region).ask(member, action.clone())?;
@@ -124,7 +125,9 @@ impl Regions {
             while self.world(region).answer(request).is_none() && self.step(again_us)? {}
             match self.world(region).answer(request) {
                 Some(Ok(())) => return Ok(()),
-                answer if self.now_us() > end => return Err(format!("{region} answers {answer:?} to {action:?}")),
+                answer if self.now_us() > end => {
+                    return Err(Violation(format!("{region} answers {answer:?} to {action:?}")));
+                }
                 _ => self.run_until(self.now_us() + SECOND_US / 2)?,
             }
             member = (member + 1) % MEMBERS;
@@ -132,7 +135,7 @@ impl Regions {
     }
 
     /// What a cluster says about its links.
-    pub fn reports(&mut self, region: Region) -> Result<Vec<LinkReport>, String> {
+    pub fn reports(&mut self, region: Region) -> Result<Vec<LinkReport>, Violation> {
         self.ask(region, &AdminAction::Manage(ManagementAction::Links { vhosts: Vhosts::All }))?;
         Ok(std::mem::take(&mut self.world_mut(region).link_reports))
     }

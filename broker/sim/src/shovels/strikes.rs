@@ -7,6 +7,7 @@ use holdfast_queue::meta::ApplyTo;
 use super::flows::{self, GATE, Kind, Link, Region};
 use super::line::{ACCEPTOR, Cut, DIALLER, Machine};
 use super::regions::Regions;
+use crate::Violation;
 use crate::nemesis::{self, Strike, Who};
 use crate::world::Event;
 
@@ -86,7 +87,7 @@ fn runner(regions: &Regions, link: &Link) -> Machine {
     regions.leader(link.region, link.local_queue())
 }
 
-pub fn strike(regions: &mut Regions, strike: &LinkStrike) -> Result<(), String> {
+pub fn strike(regions: &mut Regions, strike: &LinkStrike) -> Result<(), Violation> {
     let now_us = regions.now_us();
     if !matches!(strike, LinkStrike::Within { .. }) {
         regions.worlds[0].note(format!("strike: {strike:?}"));
@@ -123,7 +124,7 @@ pub fn strike(regions: &mut Regions, strike: &LinkStrike) -> Result<(), String> 
     Ok(())
 }
 
-fn hit(regions: &mut Regions, machine: Machine, blow: Blow, for_us: u64) -> Result<(), String> {
+fn hit(regions: &mut Regions, machine: Machine, blow: Blow, for_us: u64) -> Result<(), Violation> {
     let who = Who::Member(machine.member);
     // A process that is asked to end is started again at a fixed time, which a pause must not outlast.
     let (now_us, process) = (regions.now_us(), &regions.world_mut(machine.region).processes[machine.member]);
@@ -162,7 +163,7 @@ pub fn limit(regions: &Regions, queue: &str, length: i64) -> AdminAction {
 }
 
 /// Ends all faults, and lets every destination take messages. Bytes that are late stay so.
-pub fn heal(regions: &mut Regions) -> Result<(), String> {
+pub fn heal(regions: &mut Regions) -> Result<(), Violation> {
     regions.line.cuts.clear();
     for world in &mut regions.worlds {
         nemesis::heal(world);

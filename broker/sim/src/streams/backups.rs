@@ -10,6 +10,7 @@ use holdfast_recovery::holds::{MANIFEST, contents, read_file, verify};
 use holdfast_recovery::restore::HoldCopy;
 
 use super::book::{Book, Owed, Stream};
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::diverged::pass;
 use crate::ledger::{MessageId, decode_body};
@@ -43,7 +44,7 @@ pub(super) struct Backups {
 
 impl Backups {
     /// Checks the backup that is complete, or asks for the next one.
-    pub fn go_on(&mut self, world: &mut World) -> Result<(), String> {
+    pub fn go_on(&mut self, world: &mut World) -> Result<(), Violation> {
         let id = format!("b{}", self.count);
         let is_over = |asked: &mut Asked| {
             world.answer(asked.request).is_some() || world.now_us > asked.at_us + ANSWERED_WITHIN_US
@@ -70,17 +71,18 @@ impl Backups {
 }
 
 /// Takes one backup while nothing fails.
-pub(crate) fn take(world: &mut World) -> Result<Backup, String> {
+pub(crate) fn take(world: &mut World) -> Result<Backup, Violation> {
     world.ask(0, AdminAction::Barrier(BarrierRequest { id: "b".into(), hold_seconds: 5, allow_partial: false }))?;
     pass(world, SECOND_US)?;
     copy(world, "b", Owed::default())
 }
 
 /// Copies the holds of two members, which together have every group.
-fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, String> {
+fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, Violation> {
     let holds = || world.processes.iter().filter_map(|it| Some((&it.name, it.disk.open_hold(id).ok()?)));
     let file = holds().find_map(|(_, hold)| read_file(&hold, MANIFEST).ok());
-    let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)?;
+    let manifest = Manifest::from_file(&file.ok_or("a barrier succeeded, and no member has its manifest")?)
+        .map_err(Violation::of)?;
     let mut copies = Vec::new();
     for (name, hold) in holds().filter(|(name, _)| manifest.members.iter().any(|it| it.name == **name)).take(2) {
         copies.push(HoldCopy { member: name.clone(), files: copy_of(&hold).map_err(|error| error.to_string())? });
@@ -88,21 +90,22 @@ fn copy(world: &World, id: &str, owed: Owed) -> Result<Backup, String> {
     Ok(Backup { manifest, copies, owed })
 }
 
-fn check(Backup { manifest, copies, owed }: &Backup, book: &Book) -> Result<(), String> {
+fn check(Backup { manifest, copies, owed }: &Backup, book: &Book) -> Result<(), Violation> {
     let mut found: BTreeSet<MessageId> = BTreeSet::new();
     for (number, copy) in copies.iter().enumerate() {
         let member = manifest.members.iter().find(|it| it.name == copy.member).ok_or("an unknown member")?;
         if let Some(problem) = (number == 0).then(|| verify(manifest, member, &copy.files).pop()).flatten() {
-            return Err(problem.to_string());
+            return Err(Violation::of(problem));
         }
-        contents(manifest, member, &copy.files, &mut |_, message| found.extend(decode_body(&message.body)))?;
+        contents(manifest, member, &copy.files, &mut |_, message| found.extend(decode_body(&message.body)))
+            .map_err(Violation::of)?;
     }
     if found.len() as u64 != manifest.totals.messages {
-        return Err(format!("it counts {} messages, and has {}", manifest.totals.messages, found.len()));
+        return Err(Violation(format!("it counts {} messages, and has {}", manifest.totals.messages, found.len())));
     }
     let keeps = |id: &&MessageId| book.sent(**id).is_some_and(|sent| sent.stream.keeps_all());
     if let Some(id) = owed.confirmed.iter().chain(owed.seen.values()).filter(keeps).find(|id| !found.contains(id)) {
-        return Err(format!("{id:?} was confirmed or read before, and is not there"));
+        return Err(Violation(format!("{id:?} was confirmed or read before, and is not there")));
     }
     let mut queues = manifest.groups.iter().flat_map(|group| &group.state.queues);
     let kept = queues.find(|queue| queue.name == Stream::Kept.name()).and_then(|queue| queue.stream.as_ref());
@@ -110,13 +113,15 @@ fn check(Backup { manifest, copies, owed }: &Backup, book: &Book) -> Result<(), 
     let end = kept.map_or(0, |kept| number(&kept.next_offset));
     let stored = kept.and_then(|kept| kept.stored_offsets.values().next()).map_or(0, number);
     if !(owed.stored..=end).contains(&stored) {
-        return Err(format!(
+        return Err(Violation(format!(
             "its stored offset is {stored}; it was {} before, and the stream ends at {end}",
             owed.stored
-        ));
+        )));
     }
     match found.iter().filter_map(|id| book.sent(*id)?.result_of).find(|offset| *offset >= end) {
-        Some(offset) => Err(format!("it has a reader's result for offset {offset}, and the stream ends at {end}")),
+        Some(offset) => {
+            Err(Violation(format!("it has a reader's result for offset {offset}, and the stream ends at {end}")))
+        }
         None => Ok(()),
     }
 }

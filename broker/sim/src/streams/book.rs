@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::Violation;
 use crate::ledger::MessageId;
 use crate::plan::SECOND_US;
 use crate::world::EPOCH_MS;
@@ -208,13 +209,15 @@ impl Book {
     ///
     /// # Errors
     /// It has named another one.
-    pub fn name(&mut self, stream: Stream, offset: u64, id: MessageId) -> Result<(), String> {
+    pub fn name(&mut self, stream: Stream, offset: u64, id: MessageId) -> Result<(), Violation> {
         if self.sent.get(&id).is_none_or(|sent| sent.stream != stream) {
-            return Err(format!("offset {offset} of {stream:?} names {id:?}, which was not sent there"));
+            return Err(Violation(format!("offset {offset} of {stream:?} names {id:?}, which was not sent there")));
         }
         self.owed.seen.insert((stream, offset), id);
         match *self.names.entry((stream, offset)).or_insert(id) {
-            first if first != id => Err(format!("offset {offset} of {stream:?} names {first:?}, and now {id:?}")),
+            first if first != id => {
+                Err(Violation(format!("offset {offset} of {stream:?} names {first:?}, and now {id:?}")))
+            }
             _ => Ok(()),
         }
     }
@@ -223,17 +226,17 @@ impl Book {
     ///
     /// # Errors
     /// The reader must not get this message now. What it has skipped is judged later.
-    pub fn delivered(&mut self, cursor: &mut Cursor, offset: u64, id: MessageId, now_us: u64) -> Result<(), String> {
+    pub fn delivered(&mut self, cursor: &mut Cursor, offset: u64, id: MessageId, now_us: u64) -> Result<(), Violation> {
         let Cursor { stream, filter, next, since_us } = *cursor;
         self.name(stream, offset, id)?;
         if offset < next {
-            return Err(format!("a reader of {stream:?} got offset {offset}, and is at {next}"));
+            return Err(Violation(format!("a reader of {stream:?} got offset {offset}, and is at {next}")));
         }
         if filter.is_some() && self.sent(id).is_some_and(|sent| sent.filter != filter) {
-            return Err(format!("a reader of {stream:?} with the filter {filter:?} got {id:?}"));
+            return Err(Violation(format!("a reader of {stream:?} with the filter {filter:?} got {id:?}")));
         }
         if stream.keeps_all() && filter.is_none() && since_us == 0 && (1..LEAST_JUMP).contains(&(offset - next)) {
-            return Err(format!("a reader of {stream:?} got offset {offset} instead of {next}"));
+            return Err(Violation(format!("a reader of {stream:?} got offset {offset} instead of {next}")));
         }
         if offset > next {
             self.skips.push(Skip { from: *cursor, to: offset, at_us: self.wall_us(now_us) });
@@ -251,7 +254,7 @@ impl Book {
     ///
     /// # Errors
     /// It is the turn's first one, and passes an offset that nobody has acknowledged.
-    pub fn turn(&mut self, number: u64, offset: u64, arrived_us: u64) -> Result<(), String> {
+    pub fn turn(&mut self, number: u64, offset: u64, arrived_us: u64) -> Result<(), Violation> {
         if let Some((_, last_us)) = self.turns.get_mut(&number) {
             *last_us = arrived_us;
             return Ok(());
@@ -259,7 +262,9 @@ impl Book {
         self.turns.insert(number, (arrived_us, arrived_us));
         let mut before = self.owed.seen.range((Stream::Kept, 0)..(Stream::Kept, offset));
         match before.find(|((_, offset), _)| !self.acked.contains(offset)) {
-            Some(((_, open), _)) => Err(format!("a named consumer begins at {offset}, and {open} is not settled")),
+            Some(((_, open), _)) => {
+                Err(Violation(format!("a named consumer begins at {offset}, and {open} is not settled")))
+            }
             None => Ok(()),
         }
     }
@@ -268,20 +273,22 @@ impl Book {
     ///
     /// # Errors
     /// The first broken promise.
-    pub fn judge(&self) -> Result<(), String> {
+    pub fn judge(&self) -> Result<(), Violation> {
         self.skips.iter().try_for_each(|skip| self.judge_skip(skip))?;
         let offsets = self.judge_order()?;
         self.owed.confirmed.iter().try_for_each(|id| self.judge_confirmed(*id, &offsets))?;
         let mut turns: Vec<(u64, u64)> = self.turns.values().copied().collect();
         turns.sort_unstable();
         match turns.windows(2).find(|pair| pair[1].0 < pair[0].1) {
-            Some(pair) => Err(format!("two consumers of one name were active together, from and to: {pair:?} us")),
+            Some(pair) => {
+                Err(Violation(format!("two consumers of one name were active together, from and to: {pair:?} us")))
+            }
             None => Ok(()),
         }
     }
 
     /// Only retention may keep a message from a reader, and never early.
-    fn judge_skip(&self, Skip { from, to, at_us }: &Skip) -> Result<(), String> {
+    fn judge_skip(&self, Skip { from, to, at_us }: &Skip) -> Result<(), Violation> {
         let Some((offset, sent)) = self.owed_to(from, *to).next_back() else { return Ok(()) };
         let may_be_gone = match from.stream {
             Stream::Kept | Stream::Results => false,
@@ -296,31 +303,31 @@ impl Book {
         };
         match may_be_gone {
             true => Ok(()),
-            false => Err(format!(
+            false => Err(Violation(format!(
                 "a reader at {from:?} got offset {to}, and not {offset}, which retention must not have taken {} ms after \
                  it was sent",
                 at_us.saturating_sub(sent.at_us) / 1000
-            )),
+            ))),
         }
     }
 
     /// Each message is there once, in the order of its channel. Returns the offsets of the messages.
-    fn judge_order(&self) -> Result<BTreeMap<MessageId, u64>, String> {
+    fn judge_order(&self) -> Result<BTreeMap<MessageId, u64>, Violation> {
         let (mut offsets, mut latest) = (BTreeMap::new(), BTreeMap::new());
         for (&(stream, offset), &id) in &self.owed.seen {
             if let Some(first) = offsets.insert(id, offset) {
-                return Err(format!("{id:?} is in {stream:?} at the offsets {first} and {offset}"));
+                return Err(Violation(format!("{id:?} is in {stream:?} at the offsets {first} and {offset}")));
             }
             let channel = self.sent(id).map(|sent| sent.channel);
             if let Some(before) = latest.insert((stream, channel), id).filter(|before| *before > id) {
-                return Err(format!("{id:?} is in {stream:?} at offset {offset}, after {before:?}"));
+                return Err(Violation(format!("{id:?} is in {stream:?} at offset {offset}, after {before:?}")));
             }
         }
         Ok(offsets)
     }
 
     /// A confirmed message that no reader has got must lie in what retention has taken.
-    fn judge_confirmed(&self, id: MessageId, offsets: &BTreeMap<MessageId, u64>) -> Result<(), String> {
+    fn judge_confirmed(&self, id: MessageId, offsets: &BTreeMap<MessageId, u64>) -> Result<(), Violation> {
         let Some(sent) = self.sent(id).filter(|_| !offsets.contains_key(&id)) else { return Ok(()) };
         let is_before = |other: &Sent| (other.stream, other.channel) == (sent.stream, sent.channel);
         let before = offsets.range(..id).rev().find(|(other, _)| self.sent(**other).is_some_and(is_before));
@@ -329,7 +336,7 @@ impl Book {
         match !sent.stream.keeps_all() && self.skips.iter().any(|skip| is_by_retention(&skip.from) && skip.to > lowest)
         {
             true => Ok(()),
-            false => Err(format!("{id:?} was confirmed, and is not in {:?}", sent.stream)),
+            false => Err(Violation(format!("{id:?} was confirmed, and is not in {:?}", sent.stream))),
         }
     }
 }

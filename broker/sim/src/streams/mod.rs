@@ -21,6 +21,7 @@ use holdfast_recovery::recovery;
 pub use plan::plan;
 pub(crate) use plan::{Kind, replicas};
 
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::invariants::{has_not_warned, streams_have_their_sums};
 use crate::nemesis::{self, Strike};
@@ -45,7 +46,7 @@ const SUCCESSOR_SERVES_US: u64 = SECOND_US;
 /// The disk from which another cluster begins, and what that must have.
 type Origin = (SimDisk, Owed);
 
-pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, String> {
+pub(crate) fn play(world: &mut World, plan: &Plan, seed: u64, rng: &mut Rng) -> Result<Summary, Violation> {
     let kind = Kind::of(seed);
     run::found(world)?;
     let has_true_clocks = !plan.strikes.iter().any(|timed| matches!(timed.strike, Strike::Clock { .. }));
@@ -78,7 +79,7 @@ pub(crate) fn add_clients(world: &mut World, plan: &Plan, cluster: u32) {
     }
 }
 
-fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Result<Vec<Origin>, String> {
+fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Result<Vec<Origin>, Violation> {
     let (start_us, mut strikes) = (world.now_us, plan.strikes.iter().peekable());
     let (mut backups, mut origins) = (Backups::default(), Vec::new());
     for look_us in (1..=plan.faults_us / LOOK_EVERY_US).map(|turn| turn * LOOK_EVERY_US) {
@@ -106,7 +107,7 @@ fn under_faults(world: &mut World, plan: &Plan, kind: Kind, rng: &mut Rng) -> Re
 }
 
 /// What a forced recovery makes of a copy of this disk alone.
-pub(crate) fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, String> {
+pub(crate) fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, Violation> {
     let mut recover = || -> Result<SimDisk, Box<dyn std::error::Error>> {
         let (found, reader) = inspect_with_reader(&copy_of(disk)?, Scrutiny::AsAtStart)?;
         let plan = recovery::plan(&[recovery::survey(&found, &reader)?])?;
@@ -117,16 +118,16 @@ pub(crate) fn recovered(disk: &SimDisk, rng: &mut Rng) -> Result<SimDisk, String
         journal.close()?;
         Ok(new)
     };
-    recover().map_err(|error| format!("the forced recovery: {error}"))
+    recover().map_err(|error| Violation(format!("the forced recovery: {error}")))
 }
 
 /// Lets the clients finish, and judges the cluster.
-fn end(world: &mut World) -> Result<(), String> {
+fn end(world: &mut World) -> Result<(), Violation> {
     run::settle(world)?;
     let end_us = world.now_us + WARNS_WITHIN_US;
     while let Some(member) = has_not_warned(&world.processes) {
         if !world.step(end_us)? {
-            return Err(format!("m{member} does not warn of a stream without limits"));
+            return Err(Violation(format!("m{member} does not warn of a stream without limits")));
         }
     }
     run::compare(world)?;
@@ -135,7 +136,7 @@ fn end(world: &mut World) -> Result<(), String> {
 }
 
 /// Runs the cluster that begins with this disk and two blank ones. Returns the book.
-fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -> Result<Book, String> {
+fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -> Result<Book, Violation> {
     // Its groups begin with one replica.
     let plan = Plan { archive: None, promises: Promises { replicas_stay: false, ..plan.promises }, ..plan.clone() };
     let mut world = World::at(book.epoch_ms, rng, &plan, None, vec![disk])?;
@@ -152,7 +153,7 @@ fn succeed(disk: SimDisk, book: Book, plan: &Plan, number: u32, rng: &mut Rng) -
         let book = &mut world.board.borrow_mut().streams;
         book.take_names(&new);
         book.add_names(aside);
-        Ok::<(), String>(())
+        Ok::<(), Violation>(())
     };
     serve(&mut world).map_err(|why| format!("{why}\n{}", world.trace.lines().collect::<Vec<_>>().join("\n")))?;
     Ok(std::mem::take(&mut world.board.borrow_mut().streams))

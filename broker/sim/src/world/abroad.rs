@@ -4,6 +4,7 @@ use holdfast_engine::admin::{AdminReply, ManagementReply};
 use holdfast_engine::{Input, Output};
 
 use super::World;
+use crate::Violation;
 
 /// Connections from another cluster have numbers from this one on.
 pub const FIRST_GUEST: u64 = 1 << 40;
@@ -31,7 +32,7 @@ impl World {
         }
     }
 
-    pub(super) fn arrive(&mut self, member: usize, life: u64, input: Input) -> Result<(), String> {
+    pub(super) fn arrive(&mut self, member: usize, life: u64, input: Input) -> Result<(), Violation> {
         if self.processes[member].life == life { self.give(member, input) } else { Ok(()) }
     }
 }

@@ -3,6 +3,7 @@
 use holdfast_engine::{ArchiveJob, ArchiveLane, ArchiveNews, Input};
 
 use super::{Event, World};
+use crate::Violation;
 use crate::archive::{self, ArchivePlan, Archived, Caller, SMALL_DISK_BYTES, Weather};
 use crate::rng::Rng;
 
@@ -32,9 +33,9 @@ impl World {
         self.schedule(self.now_us, Event::Archive(ArchiveEvent::Look));
     }
 
-    pub(super) fn archive_job(&mut self, member: usize, job: ArchiveJob) -> Result<(), String> {
+    pub(super) fn archive_job(&mut self, member: usize, job: ArchiveJob) -> Result<(), Violation> {
         if self.archive.is_none() {
-            return Err(format!("m{member} has no archive, and asks for {job:?}"));
+            return Err(Violation(format!("m{member} has no archive, and asks for {job:?}")));
         }
         let (lane, process) = (job.lane(), &mut self.processes[member]);
         let Some(running) = &mut process.running else { return Ok(()) };
@@ -54,7 +55,7 @@ impl World {
         self.schedule(at, Event::Archive(event));
     }
 
-    pub(super) fn archive_event(&mut self, event: ArchiveEvent) -> Result<(), String> {
+    pub(super) fn archive_event(&mut self, event: ArchiveEvent) -> Result<(), Violation> {
         match event {
             ArchiveEvent::Job { member, life, .. } | ArchiveEvent::News { member, life, .. }
                 if self.processes[member].life != life =>
@@ -78,7 +79,7 @@ impl World {
         }
     }
 
-    fn perform(&mut self, member: usize, life: u64, lane: ArchiveLane) -> Result<(), String> {
+    fn perform(&mut self, member: usize, life: u64, lane: ArchiveLane) -> Result<(), Violation> {
         let (now, caller, process) = (self.now_us, Caller::Member(member), &mut self.processes[member]);
         let Some(store) = self.archive.as_ref().map(|archived| archived.store.clone()) else { return Ok(()) };
         if process.is_paused(now) || store.weather(caller, now) == Some(Weather::Hangs) {
@@ -96,7 +97,7 @@ impl World {
     ///
     /// # Errors
     /// A page or a point is wrong.
-    pub(crate) fn audit(&mut self) -> Result<(), String> {
+    pub(crate) fn audit(&mut self) -> Result<(), Violation> {
         let Some(archived) = &mut self.archive else { return Ok(()) };
         let pages = archived.store.all_it_had();
         for line in archived.audit.follow(&pages, &archived.history, &self.invariants, self.now_us)? {

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_queue::ids::GroupId;
 
 use super::{MEMBERS, World};
+use crate::Violation;
 use crate::invariants::{believes_no_copy, changes_are_visible};
 use crate::process::Running;
 
@@ -33,7 +34,7 @@ impl World {
         }
     }
 
-    pub(super) fn check(&mut self) -> Result<(), String> {
+    pub(super) fn check(&mut self) -> Result<(), Violation> {
         self.watch();
         // Members that joined after the first three are checked too.
         for member in 0..self.processes.len() {
@@ -48,21 +49,21 @@ impl World {
     }
 
     /// Compares what a client has received with what it was promised.
-    pub(super) fn check_client(&mut self, client: usize) -> Result<(), String> {
+    pub(super) fn check_client(&mut self, client: usize) -> Result<(), Violation> {
         if let Some(archived) = &mut self.archive {
             archived.history.note(&mut self.ledgers, self.now_us);
         }
         let state = &mut self.clients[client];
         if let Some(complaint) = state.complaint.take() {
-            return Err(format!("client {} of queue {}: {complaint}", state.id, state.queue));
+            return Err(Violation(format!("client {} of queue {}: {complaint}", state.id, state.queue)));
         }
         let (sent_us, now) = (state.confirmed_sent_us, self.now_us);
         if let Some(lost) = self.majority_lost_us.filter(|lost| self.replicas_stay && sent_us > *lost) {
-            return Err(format!(
+            return Err(Violation(format!(
                 "client {} got a confirm for what it sent {} ms after the majority was gone",
                 state.id,
                 (sent_us - lost) / 1000
-            ));
+            )));
         }
         let (queue, connections) = (&state.queue, state.connections());
         let gaps = &mut self.service_gaps_us;
@@ -78,7 +79,7 @@ impl World {
         });
         let ledger = self.ledgers.get(queue);
         match ledger.and_then(|ledger| ledger.violations().first()) {
-            Some(violation) => Err(format!("queue {queue}: {violation}")),
+            Some(violation) => Err(Violation(format!("queue {queue}: {violation}"))),
             None => Ok(()),
         }
     }

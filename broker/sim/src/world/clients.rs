@@ -4,6 +4,7 @@ use bytes::Bytes;
 use holdfast_engine::{ConnId, Input, Protocol};
 
 use super::{Attached, CLIENT_TICK_US, Event, World};
+use crate::Violation;
 use crate::client::{Client, Fate, GRAVEYARD, POISONED, Role};
 use crate::exact::{Program, kafka};
 use crate::ledger::{Ledger, MessageId};
@@ -75,7 +76,7 @@ impl World {
         connection: u64,
         to_member: bool,
         bytes: Bytes,
-    ) -> Result<(), String> {
+    ) -> Result<(), Violation> {
         let Some(attached) = self.attached[client].filter(|attached| attached.connection == connection) else {
             return Ok(());
         };
@@ -107,7 +108,7 @@ impl World {
         self.check_client(client)
     }
 
-    pub(super) fn client_written(&mut self, attached: Attached, connection: u64, bytes: u64) -> Result<(), String> {
+    pub(super) fn client_written(&mut self, attached: Attached, connection: u64, bytes: u64) -> Result<(), Violation> {
         let total = self.client_read.entry(connection).or_default();
         *total += bytes;
         let total = *total;
@@ -138,7 +139,7 @@ impl World {
         }
     }
 
-    pub(super) fn client_end(&mut self, client: usize, connection: u64) -> Result<(), String> {
+    pub(super) fn client_end(&mut self, client: usize, connection: u64) -> Result<(), Violation> {
         let Some(attached) = self.attached[client].filter(|attached| attached.connection == connection) else {
             return Ok(());
         };
@@ -179,7 +180,7 @@ impl World {
         }
     }
 
-    pub(super) fn client_tick(&mut self, client: usize) -> Result<(), String> {
+    pub(super) fn client_tick(&mut self, client: usize) -> Result<(), Violation> {
         let jitter = self.rng.range(0, CLIENT_TICK_US);
         self.schedule(self.now_us + CLIENT_TICK_US + jitter, Event::ClientTick { client });
         if self.attached[client].is_none() {
@@ -195,7 +196,7 @@ impl World {
         self.check_client(client)
     }
 
-    pub(super) fn connect_client(&mut self, client: usize) -> Result<(), String> {
+    pub(super) fn connect_client(&mut self, client: usize) -> Result<(), Violation> {
         let member = self.gateways[self.rng.index(self.gateways.len())];
         let process = &self.processes[member];
         if process.running.is_none() || process.is_paused(self.now_us) {

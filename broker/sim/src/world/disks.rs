@@ -5,6 +5,7 @@ use holdfast_journal::Op;
 use holdfast_replica::PeerStatus;
 
 use super::{Event, World};
+use crate::Violation;
 use crate::disk::{Damage, SimDisk};
 use crate::mutants::Mutation;
 use crate::nemesis::TransferHit;
@@ -53,14 +54,14 @@ impl World {
     }
 
     /// Makes a member's process use more memory than its limit for a while.
-    pub fn press_memory(&mut self, member: usize, for_us: u64) -> Result<(), String> {
+    pub fn press_memory(&mut self, member: usize, for_us: u64) -> Result<(), Violation> {
         self.note(format!("m{member} takes too much memory"));
         self.schedule(self.now_us + for_us, Event::MemoryFreed { member });
         self.see_memory(member, 2)
     }
 
     /// Reports to the process that it uses this much memory, and that more than one byte is too much.
-    pub(super) fn see_memory(&mut self, member: usize, used_bytes: u64) -> Result<(), String> {
+    pub(super) fn see_memory(&mut self, member: usize, used_bytes: u64) -> Result<(), Violation> {
         self.give(member, Input::Memory(Memory { used_bytes, high_watermark_bytes: 1, limit_bytes: 0 }))
     }
 
@@ -177,7 +178,7 @@ impl World {
         self.schedule(now + takes, Event::DiskDone { member, life });
     }
 
-    pub(super) fn disk_done(&mut self, member: usize, life: u64) -> Result<(), String> {
+    pub(super) fn disk_done(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         if self.processes[member].life != life {
             return Ok(());
         }
@@ -187,7 +188,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn finish_write(&mut self, member: usize, skip_sync: bool) -> Result<(), String> {
+    pub(super) fn finish_write(&mut self, member: usize, skip_sync: bool) -> Result<(), Violation> {
         let process = &mut self.processes[member];
         let Some(running) = &mut process.running else { return Ok(()) };
         let told = running.writing.iter().filter(|_| self.copies_sought > 0);
@@ -197,7 +198,7 @@ impl World {
         process.disk.skip_syncs(false);
         let (written, upkeep) = match outcome {
             Ok(written) => written,
-            Err(error) => return self.disk_failed(member, error),
+            Err(Violation(error)) => return self.disk_failed(member, error),
         };
         self.invariants.copies.written(member, &ops);
         self.rot.remember(member, &written);
@@ -208,15 +209,15 @@ impl World {
     }
 
     /// Handles a failed disk. Disks may fail only if a fault was planted, and the process must end then.
-    fn disk_failed(&mut self, member: usize, error: String) -> Result<(), String> {
+    fn disk_failed(&mut self, member: usize, error: String) -> Result<(), Violation> {
         if self.troubled.contains(&member) {
             return self.give(member, Input::WriteFailed { error });
         }
-        Err(format!("m{member}: {error}"))
+        Err(Violation(format!("m{member}: {error}")))
     }
 
     /// Does the background work of an idle journal, which then notices new space on the disk and finished chores.
-    pub(super) fn idle_journal(&mut self, member: usize, life: u64) -> Result<(), String> {
+    pub(super) fn idle_journal(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         let now = self.now_us;
         let process = &mut self.processes[member];
         if process.life != life {
@@ -235,7 +236,7 @@ impl World {
         self.schedule(now + IDLE_US, Event::IdleJournal { member, life });
         match kept_up {
             Ok(upkeep) => upkeep.map_or(Ok(()), |upkeep| self.give(member, Input::Upkeep(upkeep))),
-            Err(error) => self.disk_failed(member, error),
+            Err(Violation(error)) => self.disk_failed(member, error),
         }
     }
 

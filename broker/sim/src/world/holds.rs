@@ -7,6 +7,7 @@ use holdfast_journal::{FileSystem, HeldFile, HoldingFileSystem};
 use holdfast_recovery::holds::{self, HoldNote};
 
 use super::{Event, World};
+use crate::Violation;
 use crate::disk::SimDisk;
 use crate::mutants::Mutation;
 
@@ -25,14 +26,14 @@ const READ_WITHIN_US: u64 = 400_000;
 
 impl World {
     /// Queues an order until everything that was handed to the journal before is durable.
-    pub(super) fn hold(&mut self, member: usize, order: HoldOrder) -> Result<(), String> {
+    pub(super) fn hold(&mut self, member: usize, order: HoldOrder) -> Result<(), Violation> {
         if let Some(running) = &mut self.processes[member].running {
             running.holds.push_back((running.handed, order));
         }
         self.carry_out_holds(member)
     }
 
-    pub(super) fn carry_out_holds(&mut self, member: usize) -> Result<(), String> {
+    pub(super) fn carry_out_holds(&mut self, member: usize) -> Result<(), Violation> {
         while let Some(running) = &mut self.processes[member].running {
             if running.holds.front().is_none_or(|(after, _)| *after > running.written) {
                 break;
@@ -43,7 +44,7 @@ impl World {
         Ok(())
     }
 
-    fn carry_out_hold(&mut self, member: usize, order: HoldOrder) -> Result<(), String> {
+    fn carry_out_hold(&mut self, member: usize, order: HoldOrder) -> Result<(), Violation> {
         let process = &mut self.processes[member];
         let Some(running) = &process.running else { return Ok(()) };
         let news = match order {
@@ -85,18 +86,20 @@ impl World {
         self.give(member, Input::Hold(news))
     }
 
-    pub(super) fn hold_read(&mut self, member: usize, life: u64, described: &Described) -> Result<(), String> {
+    pub(super) fn hold_read(&mut self, member: usize, life: u64, described: &Described) -> Result<(), Violation> {
         let process = &mut self.processes[member];
         let is_same = process.life == life;
         let Some(running) = process.running.as_mut().filter(|_| is_same) else { return Ok(()) };
         let Described { barrier, name, hold, files, places } = described;
-        let part = holds::describe(name, hold, files, places, &mut running.known_sums).map(|part| part.to_bytes());
+        let part = holds::describe(name, hold, files, places, &mut running.known_sums)
+            .map(|part| part.to_bytes())
+            .map_err(|error| error.to_string());
         if let Err(why) = &part
             && !self.troubled.contains(&member)
             && self.damaged != Some(member)
             && hold.list().is_ok_and(|names| !names.is_empty())
         {
-            return Err(format!("m{member}'s hold cannot be read: {why}"));
+            return Err(Violation(format!("m{member}'s hold cannot be read: {why}")));
         }
         self.give(member, Input::Hold(HoldNews::Described { barrier: *barrier, part }))
     }

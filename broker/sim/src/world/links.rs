@@ -4,6 +4,7 @@ use bytes::Bytes;
 use holdfast_engine::{FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin};
 
 use super::{Event, LINK_BREAKS_AFTER_US, World};
+use crate::Violation;
 use crate::client::LARGEST_BODY_BYTES;
 use crate::network::Link;
 
@@ -14,7 +15,7 @@ impl World {
 
     /// Creates a link, or tries again later if the other member cannot be reached. The world and both members use the
     /// same number for the link.
-    pub(super) fn dial(&mut self, member: usize, life: u64, address: &str) -> Result<(), String> {
+    pub(super) fn dial(&mut self, member: usize, life: u64, address: &str) -> Result<(), Violation> {
         let now = self.now_us;
         if self.processes[member].life != life {
             return Ok(());
@@ -65,12 +66,12 @@ impl World {
 
     /// Sends a frame. A real node would drop a frame that is too large for its links, and its receiver would wait in
     /// vain. Here, such a frame ends the run with an error.
-    pub(super) fn link_send(&mut self, member: usize, link: LinkId, bytes: Bytes) -> Result<(), String> {
+    pub(super) fn link_send(&mut self, member: usize, link: LinkId, bytes: Bytes) -> Result<(), Violation> {
         if bytes.len() > LARGEST_BODY_BYTES + FRAME_ROOM_BYTES {
             let (len, begin) = (bytes.len(), &bytes[..16]);
-            return Err(format!(
+            return Err(Violation(format!(
                 "m{member} sends a frame of {len} bytes, more than a link carries; it begins with {begin:?}"
-            ));
+            )));
         }
         let now = self.now_us;
         let delay = self.conditions.delay_us(now, &mut self.network_rng);
@@ -83,7 +84,7 @@ impl World {
         Ok(())
     }
 
-    pub(super) fn frame(&mut self, id: u64, from: usize, bytes: Bytes) -> Result<(), String> {
+    pub(super) fn frame(&mut self, id: u64, from: usize, bytes: Bytes) -> Result<(), Violation> {
         let now = self.now_us;
         let Some(link) = self.links.get_mut(&id) else { return Ok(()) };
         let to = link.other(from);

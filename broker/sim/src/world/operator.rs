@@ -5,6 +5,7 @@ use holdfast_engine::admin::{AdminAction, AdminRequest, ExpectedMember, UserCred
 use holdfast_engine::{AdminRequestId, Input};
 
 use super::{MEMBERS, World};
+use crate::Violation;
 use crate::mutants::Mutation;
 use crate::process::Process;
 
@@ -13,7 +14,7 @@ impl World {
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
-    pub fn bootstrap(&mut self, member: usize) -> Result<(), String> {
+    pub fn bootstrap(&mut self, member: usize) -> Result<(), Violation> {
         let members = (0..MEMBERS).map(|member| self.expected(member)).collect();
         let user = UserCredentials { name: "guest".into(), password_hash: "guest".into() };
         let is_broken = self.mutation == Some(Mutation::CopiesNotAwaited);
@@ -41,11 +42,11 @@ impl World {
     ///
     /// # Errors
     /// When its process cannot start.
-    pub fn add_machine(&mut self) -> Result<usize, String> {
+    pub fn add_machine(&mut self) -> Result<usize, Violation> {
         self.add_process(Process::new(self.processes.len()))
     }
 
-    pub(crate) fn add_process(&mut self, process: Process) -> Result<usize, String> {
+    pub(crate) fn add_process(&mut self, process: Process) -> Result<usize, Violation> {
         let index = self.processes.len();
         let limits = self.processes[0].limits.clone();
         self.processes.push(Process { limits, ..process });
@@ -59,7 +60,7 @@ impl World {
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
-    pub fn ask(&mut self, member: usize, action: AdminAction) -> Result<u64, String> {
+    pub fn ask(&mut self, member: usize, action: AdminAction) -> Result<u64, Violation> {
         self.trace.note(self.now_us, format!("m{member} is asked: {action:?}"));
         self.next_connection += 1;
         let number = 1 << 62 | self.next_connection;
@@ -70,7 +71,8 @@ impl World {
 
     /// Returns the answer to an admin request, once there is one.
     #[must_use]
-    pub fn answer(&self, request: u64) -> Option<&Result<(), String>> {
+    /// A refusal ends the run only if the caller passes it on.
+    pub fn answer(&self, request: u64) -> Option<&Result<(), Violation>> {
         self.admin_answers.get(&request)
     }
 

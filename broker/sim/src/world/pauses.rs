@@ -1,6 +1,7 @@
 //! Pauses processes (SIGSTOP), and resumes them.
 
 use super::{Event, MEMBERS, World};
+use crate::Violation;
 use crate::invariants::changes_are_visible;
 
 impl World {
@@ -8,7 +9,7 @@ impl World {
     ///
     /// # Errors
     /// An output of a member cannot be carried out.
-    pub fn resume_all(&mut self) -> Result<(), String> {
+    pub fn resume_all(&mut self) -> Result<(), Violation> {
         for member in 0..MEMBERS {
             self.processes[member].stops_in_round_us = None;
             if self.processes[member].is_paused(self.now_us) {
@@ -46,7 +47,7 @@ impl World {
         self.schedule(until, Event::Resume { member, life });
     }
 
-    pub(super) fn end_round(&mut self, member: usize) -> Result<(), String> {
+    pub(super) fn end_round(&mut self, member: usize) -> Result<(), Violation> {
         self.invariants.leases.check(member, &self.processes[member], self.now_us)?;
         match self.processes[member].stops_in_round_us.take() {
             Some(for_us) => {
@@ -58,7 +59,7 @@ impl World {
         }
     }
 
-    pub(super) fn resume(&mut self, member: usize, life: u64) -> Result<(), String> {
+    pub(super) fn resume(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         if self.processes[member].life != life || self.processes[member].is_paused(self.now_us) {
             return Ok(());
         }

@@ -10,6 +10,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_replica::PayloadError;
 
 use super::{Event, World};
+use crate::Violation;
 use crate::mutants::Mutation;
 use crate::process::Running;
 
@@ -211,7 +212,7 @@ impl World {
     ///
     /// # Errors
     /// An output of the member cannot be carried out.
-    pub fn look_at_everything(&mut self) -> Result<BTreeSet<(GroupKey, u64)>, String> {
+    pub fn look_at_everything(&mut self) -> Result<BTreeSet<(GroupKey, u64)>, Violation> {
         let Some((member, damaged)) = self.unread() else { return Ok(BTreeSet::new()) };
         self.note(format!("m{member} finds {} records that cannot be read", damaged.len()));
         let known = damaged.iter().map(|one| (one.key, one.index)).collect();
@@ -225,12 +226,12 @@ impl World {
     ///
     /// # Errors
     /// A record in `known` is still needed, and cannot be read.
-    pub fn is_repaired(&self, known: &BTreeSet<(GroupKey, u64)>) -> Result<(), String> {
+    pub fn is_repaired(&self, known: &BTreeSet<(GroupKey, u64)>) -> Result<(), Violation> {
         let Some((member, damaged)) = self.unread() else { return Ok(()) };
         match damaged.iter().find(|one| known.contains(&(one.key, one.index))) {
-            Some(Damage { key, index, why }) => {
-                Err(format!("m{member} was told of the damage to {index} of group {key}, and goes on without: {why}"))
-            }
+            Some(Damage { key, index, why }) => Err(Violation(format!(
+                "m{member} was told of the damage to {index} of group {key}, and goes on without: {why}"
+            ))),
             None => Ok(()),
         }
     }
@@ -250,7 +251,7 @@ impl World {
     /// # Errors
     /// When a replica was found to be damaged although no disk was touched, or the code of a replica panicked without a
     /// mutant that makes it panic.
-    pub fn repairs(&self) -> Result<Repairs, String> {
+    pub fn repairs(&self) -> Result<Repairs, Violation> {
         let mut repairs = self.rot.repairs;
         for running in self.processes.iter().filter_map(|process| process.running.as_ref()) {
             repairs.add(&running.member.metrics());
@@ -258,10 +259,10 @@ impl World {
         let is_sound = self.damaged.or(self.rot.member).is_none();
         let panics = self.mutation.is_some_and(Mutation::is_panic);
         if is_sound && repairs.found > 0 {
-            return Err(format!("replicas were found to be damaged on sound disks: {repairs:?}"));
+            return Err(Violation(format!("replicas were found to be damaged on sound disks: {repairs:?}")));
         }
         if repairs.panicked > 0 && !panics {
-            return Err(format!("the code of {} replicas panicked", repairs.panicked));
+            return Err(Violation(format!("the code of {} replicas panicked", repairs.panicked)));
         }
         Ok(repairs)
     }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_journal::conformance::test_key;
 use holdfast_journal::{Batch, BatchId, Checkpoint, EntryReader, GroupKey, HardState, Op, Recovered, RecoveredGroup};
+use holdfast_sim::Violation;
 use holdfast_sim::rng::Rng;
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -224,13 +225,13 @@ impl Workload {
 }
 
 /// Checks that a start found this state. Additional bodies are allowed.
-pub fn recovered_equals(recovered: &Recovered, model: &Model, reader: &impl EntryReader) -> Result<(), String> {
+pub fn recovered_equals(recovered: &Recovered, model: &Model, reader: &impl EntryReader) -> Result<(), Violation> {
     let found: BTreeMap<GroupKey, &RecoveredGroup> = recovered.groups.iter().map(|group| (group.key, group)).collect();
     if recovered.identity != model.identity {
-        return Err("another identity".into());
+        return Err(Violation("another identity".into()));
     }
     if found.keys().ne(model.groups.keys()) {
-        return Err(format!("groups {:?} instead of {:?}", found.keys(), model.groups.keys()));
+        return Err(Violation(format!("groups {:?} instead of {:?}", found.keys(), model.groups.keys())));
     }
     for (key, group) in &model.groups {
         group_equals(found[key], group, reader).map_err(|why| format!("{key}: {why}"))?;
@@ -238,33 +239,36 @@ pub fn recovered_equals(recovered: &Recovered, model: &Model, reader: &impl Entr
     Ok(())
 }
 
-fn group_equals(found: &RecoveredGroup, group: &ModelGroup, reader: &impl EntryReader) -> Result<(), String> {
+fn group_equals(found: &RecoveredGroup, group: &ModelGroup, reader: &impl EntryReader) -> Result<(), Violation> {
     if let Some(corruption) = &found.corruption {
-        return Err(format!("taken as corrupt: {corruption:?}"));
+        return Err(Violation(format!("taken as corrupt: {corruption:?}")));
     }
     let expected = group.hard_state.map(|state| HardState {
         commit: state.commit.max(group.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.index)),
         ..state
     });
     if (found.hard_state, &found.checkpoint, found.compacted) != (expected, &group.checkpoint, group.compacted) {
-        return Err(format!("{:?} {} instead of {expected:?} {}", found.hard_state, found.compacted, group.compacted));
+        return Err(Violation(format!(
+            "{:?} {} instead of {expected:?} {}",
+            found.hard_state, found.compacted, group.compacted
+        )));
     }
     let log: Vec<(u64, u64)> = found.entries.iter().map(|entry| (entry.index, entry.term)).collect();
     let expected: Vec<(u64, u64)> = group.log.iter().map(|(index, (term, _))| (*index, *term)).collect();
     if log != expected {
-        return Err(format!("log {log:?} instead of {expected:?}"));
+        return Err(Violation(format!("log {log:?} instead of {expected:?}")));
     }
     for entry in &found.entries {
         let payload = reader.read(entry.location).map_err(|error| error.to_string())?;
         if payload != group.log[&entry.index].1 {
-            return Err(format!("entry {} has another payload", entry.index));
+            return Err(Violation(format!("entry {} has another payload", entry.index)));
         }
     }
     let bodies: BTreeMap<u64, _> = found.bodies.iter().copied().collect();
     for (index, payload) in &group.bodies {
         let location = bodies.get(index).ok_or(format!("body {index} is missing"))?;
         if reader.read(*location).map_err(|error| error.to_string())? != *payload {
-            return Err(format!("body {index} has another payload"));
+            return Err(Violation(format!("body {index} has another payload")));
         }
     }
     Ok(())

@@ -120,7 +120,7 @@ impl Head {
         if let (Some(time_ms), Turn::Stay) = (draft.keep_from_ms, &page.turn) {
             page.keep_from = head.keep_from(time_ms);
         }
-        head.end_page(&page).map_err(Error::NotAllowed)?;
+        head.end_page(&page).map_err(|why| Error::NotAllowed(why.to_string()))?;
         Ok(Next { page, head, cuts_used })
     }
 

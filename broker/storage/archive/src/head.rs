@@ -6,6 +6,7 @@ use holdfast_queue::ids::{GroupId, Incarnation};
 
 use crate::encoding::codec_struct;
 use crate::shared::Sharing;
+use crate::succession::IllegalTurn;
 use crate::track::{Debt, Track};
 use crate::{
     Author, Backup, Base, Digest, Error, Gap, LogPosition, Mark, Page, Point, Range, Shipment, Standing, TOLERANCE_MS,
@@ -54,6 +55,15 @@ codec_struct! {
         page, digest, full_page, author, standing, newest, exact, places, behind, tracks, bases, begun,
         bytes_since_base, backups, gaps, first_page, first_part; sharing
     }
+}
+
+/// Why a page cannot follow the head.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum IllegalPage {
+    #[error("it gives up all bases")]
+    NoBaseLeft,
+    #[error(transparent)]
+    Turn(#[from] IllegalTurn),
 }
 
 impl Head {
@@ -115,7 +125,7 @@ impl Head {
             }
             self.add_point(point);
         }
-        self.end_page(page).map_err(damaged)
+        self.end_page(page).map_err(|why| damaged(why.to_string()))
     }
 
     pub(crate) fn begin_page(&mut self, page: &Page) {
@@ -218,12 +228,12 @@ impl Head {
         }
     }
 
-    pub(crate) fn end_page(&mut self, page: &Page) -> Result<(), String> {
+    pub(crate) fn end_page(&mut self, page: &Page) -> Result<(), IllegalPage> {
         self.backups.retain(|backup| !page.released.contains(&backup.name));
         self.backups.extend(page.kept.iter().cloned());
         if page.keep_from > 0 {
             self.bases.retain(|base| base.first_page >= page.keep_from);
-            let oldest = self.bases.first().ok_or("it gives up all bases")?;
+            let oldest = self.bases.first().ok_or(IllegalPage::NoBaseLeft)?;
             (self.first_page, self.first_part) = (oldest.first_page, oldest.first_part);
             self.gaps.retain(|gap| gap.to_ms > Some(oldest.complete.time_ms));
         }

@@ -54,30 +54,50 @@ pub enum Turn {
     },
 }
 
+/// Why the archive's standing does not allow a page's turn.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum IllegalTurn {
+    #[error("a hand-over needs an exact point as the newest")]
+    InexactHandOver,
+    #[error("a switchover needs a hand-over of the primary")]
+    NoHandOver,
+    #[error("the point {point} of the claim is not the newest")]
+    StaleClaim { point: u64 },
+    #[error("the archive's cluster is superseded by '{by}'")]
+    Superseded { by: String },
+    #[error("the archive is handed over")]
+    HandedOver,
+    #[error("the archive is neither handed over nor claimed")]
+    StillOpen,
+}
+
 impl Standing {
     /// The standing after a page. `newest` and `exact` include the page's points.
-    pub(crate) fn after(&self, turn: &Turn, newest: Option<Mark>, exact: Option<Mark>) -> Result<Standing, String> {
+    pub(crate) fn after(
+        &self,
+        turn: &Turn,
+        newest: Option<Mark>,
+        exact: Option<Mark>,
+    ) -> Result<Standing, IllegalTurn> {
         use Standing::{Claimed, HandedOver, Open};
         match (self, turn) {
             (Open, Turn::Stay) | (HandedOver, Turn::TakeBack) => Ok(Open),
             (Open, Turn::HandOver) if newest.is_some() && newest == exact => Ok(HandedOver),
-            (Open, Turn::HandOver) => Err("a hand-over needs an exact point as the newest".into()),
-            (Open, Turn::Claim { claim }) if claim.promotion == Promotion::Switchover => {
-                Err("a switchover needs a hand-over of the primary".into())
-            }
+            (Open, Turn::HandOver) => Err(IllegalTurn::InexactHandOver),
+            (Open, Turn::Claim { claim }) if claim.promotion == Promotion::Switchover => Err(IllegalTurn::NoHandOver),
             (Open | HandedOver, Turn::Claim { claim }) => {
                 let is_earlier = newest.is_some_and(|newest| claim.point.point < newest.point);
                 match newest == Some(claim.point) || (is_earlier && claim.promotion == Promotion::ForcedFailover) {
                     true => Ok(Claimed { claim: claim.clone(), tail_archived: false }),
-                    false => Err(format!("the point {} of the claim is not the newest", claim.point.point)),
+                    false => Err(IllegalTurn::StaleClaim { point: claim.point.point }),
                 }
             }
             (Claimed { claim, tail_archived: false }, Turn::Tail { is_last }) => {
                 Ok(Claimed { claim: claim.clone(), tail_archived: *is_last })
             }
-            (Claimed { claim, .. }, _) => Err(format!("the archive's cluster is superseded by '{}'", claim.name)),
-            (HandedOver, _) => Err("the archive is handed over".into()),
-            (Open, Turn::TakeBack | Turn::Tail { .. }) => Err("the archive is neither handed over nor claimed".into()),
+            (Claimed { claim, .. }, _) => Err(IllegalTurn::Superseded { by: claim.name.clone() }),
+            (HandedOver, _) => Err(IllegalTurn::HandedOver),
+            (Open, Turn::TakeBack | Turn::Tail { .. }) => Err(IllegalTurn::StillOpen),
         }
     }
 

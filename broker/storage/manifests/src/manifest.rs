@@ -186,9 +186,16 @@ impl FileEntry {
     }
 }
 
+/// A nonce in a manifest that is not a 64-bit number in hex.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("'{nonce}' is no nonce")]
+pub struct InvalidNonce {
+    nonce: String,
+}
+
 impl PlaceEntry {
-    pub fn place(&self) -> Result<GroupCut, String> {
-        let nonce = u64::from_str_radix(&self.nonce, 16).map_err(|_| format!("'{}' is no nonce", self.nonce))?;
+    pub fn place(&self) -> Result<GroupCut, InvalidNonce> {
+        let nonce = u64::from_str_radix(&self.nonce, 16).map_err(|_| InvalidNonce { nonce: self.nonce.clone() })?;
         let incarnation = Incarnation { counter: self.incarnation, nonce };
         let group = GroupId(self.group);
         Ok(GroupCut { group, incarnation, term: 0, index: self.index })
@@ -198,6 +205,15 @@ impl PlaceEntry {
 /// In lower case.
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+}
+
+/// Why a file is not a manifest that this version can use.
+#[derive(Debug, thiserror::Error)]
+pub enum ManifestError {
+    #[error("it cannot be read: {0}")]
+    Malformed(serde_json::Error),
+    #[error("its format is '{format}', and this version reads '{FORMAT}'")]
+    UnknownFormat { format: String },
 }
 
 impl Manifest {
@@ -273,11 +289,11 @@ impl Manifest {
     ///
     /// # Errors
     /// Fails if the file is damaged or of another format.
-    pub fn from_file(bytes: &[u8]) -> Result<Self, String> {
-        let manifest: Self = serde_json::from_slice(bytes).map_err(|error| format!("it cannot be read: {error}"))?;
+    pub fn from_file(bytes: &[u8]) -> Result<Self, ManifestError> {
+        let manifest: Self = serde_json::from_slice(bytes).map_err(ManifestError::Malformed)?;
         match manifest.format == FORMAT {
             true => Ok(manifest),
-            false => Err(format!("its format is '{}', and this version reads '{FORMAT}'", manifest.format)),
+            false => Err(ManifestError::UnknownFormat { format: manifest.format }),
         }
     }
 }

@@ -44,7 +44,7 @@ fn a_backup_manifest_lists_holders_and_counts_messages_once() {
     let Totals { groups, queues, messages, message_bytes, files, file_bytes } = manifest.totals;
     assert_eq!((groups, queues, messages, message_bytes, files, file_bytes), (2, 2, 4, 40, 3, 300));
     let (file, sum) = manifest.to_file();
-    assert_eq!((Manifest::from_file(&file), sum.len()), (Ok(manifest), 64));
+    assert_eq!((Manifest::from_file(&file).unwrap(), sum.len()), (manifest, 64));
 }
 
 #[test]
@@ -67,7 +67,9 @@ fn a_backup_fails_if_members_differ_in_a_queues_content() {
 #[test]
 fn a_damaged_or_unknown_backup_manifest_is_refused() {
     let manifest = Manifest { format: "holdfast-backup/2".into(), ..Manifest::default() };
-    assert!(Manifest::from_file(&manifest.to_file().0).is_err_and(|why| why.contains("'holdfast-backup/2'")));
+    assert!(
+        Manifest::from_file(&manifest.to_file().0).is_err_and(|why| why.to_string().contains("'holdfast-backup/2'"))
+    );
     for damaged in [&b""[..], b"{", b"[]", b"{\"format\":1}"] {
         assert!(Manifest::from_file(damaged).is_err());
     }

@@ -1,11 +1,20 @@
 //! Decodes text files that people edit, in the encodings that editors and shells write.
 
+/// Why bytes cannot be decoded.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum NotText {
+    #[error("it begins as UTF-16 and goes on as something else")]
+    BrokenUtf16,
+    #[error("line {line} holds a character that is not UTF-8")]
+    NotUtf8 { line: usize },
+}
+
 /// Decodes UTF-8 and UTF-16, with or without a byte-order mark. PowerShell writes UTF-16 when the output of a command
 /// is redirected to a file.
 ///
 /// # Errors
 /// The bytes are neither. The message names the line.
-pub fn decode(bytes: &[u8]) -> Result<String, String> {
+pub fn decode(bytes: &[u8]) -> Result<String, NotText> {
     // All of these files begin with an ASCII character. In UTF-16, one of its two bytes is zero.
     let utf_16 = match bytes {
         [0xff, 0xfe, rest @ ..] => Some((rest, u16::from_le_bytes as fn([u8; 2]) -> u16)),
@@ -18,12 +27,12 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         let (pairs, odd) = units.as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().map(|pair| from_bytes(*pair)).collect();
         let text = String::from_utf16(&units).ok().filter(|_| odd.is_empty());
-        return text.ok_or_else(|| "it begins as UTF-16 and goes on as something else".into());
+        return text.ok_or(NotText::BrokenUtf16);
     }
     let text = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
     std::str::from_utf8(text).map(str::to_owned).map_err(|error| {
         let line = 1 + text[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-        format!("line {line} holds a character that is not UTF-8")
+        NotText::NotUtf8 { line }
     })
 }
 
@@ -53,7 +62,7 @@ mod tests {
 
     #[test]
     fn other_encodings_are_refused_with_the_line() {
-        assert!(decode(b"a: 1\nb: Z\xfcrich\n").unwrap_err().contains("line 2"));
-        assert!(decode(&[0xff, 0xfe, b'a', 0, b'b']).unwrap_err().contains("UTF-16"));
+        assert!(decode(b"a: 1\nb: Z\xfcrich\n").unwrap_err().to_string().contains("line 2"));
+        assert!(decode(&[0xff, 0xfe, b'a', 0, b'b']).unwrap_err().to_string().contains("UTF-16"));
     }
 }

@@ -188,15 +188,23 @@ impl TargetArgs {
     }
 }
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum InvalidTime {
+    #[error("it is before 1970")]
+    Before1970,
+    #[error("it has no zone: add Z for UTC, or an offset such as +01:00")]
+    NoZone,
+    #[error("it is no time as in RFC 3339, such as 2026-12-24T09:41:07Z")]
+    Malformed,
+}
+
 /// Returns milliseconds since 1970.
-pub(crate) fn parse_time(text: &str) -> Result<u64, String> {
+pub(crate) fn parse_time(text: &str) -> Result<u64, InvalidTime> {
     let text = text.trim();
     match text.parse::<Timestamp>() {
-        Ok(time) => u64::try_from(time.as_millisecond()).map_err(|_| "it is before 1970".to_owned()),
-        Err(_) if text.contains(':') && text.parse::<jiff::civil::DateTime>().is_ok() => {
-            Err("it has no zone: add Z for UTC, or an offset such as +01:00".into())
-        }
-        Err(_) => Err("it is no time as in RFC 3339, such as 2026-12-24T09:41:07Z".into()),
+        Ok(time) => u64::try_from(time.as_millisecond()).map_err(|_| InvalidTime::Before1970),
+        Err(_) if text.contains(':') && text.parse::<jiff::civil::DateTime>().is_ok() => Err(InvalidTime::NoZone),
+        Err(_) => Err(InvalidTime::Malformed),
     }
 }
 
@@ -243,7 +251,11 @@ mod tests {
             ("1969-12-31T23:59:59Z", "before 1970"),
         ];
         for (text, why) in refused {
-            assert!(parse_time(text).is_err_and(|said| said.contains(why)), "{text}: {:?}", parse_time(text));
+            assert!(
+                parse_time(text).is_err_and(|said| said.to_string().contains(why)),
+                "{text}: {:?}",
+                parse_time(text)
+            );
         }
     }
 }

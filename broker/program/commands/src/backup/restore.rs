@@ -83,8 +83,17 @@ pub enum Format {
     Json,
 }
 
-pub(crate) fn parse_member(text: &str) -> Result<ExpectedMember, String> {
-    let malformed = || format!("`{text}` is not NAME=HOST:PORT or NAME=HOST:PORT,ZONE");
+/// What is wrong with a member on the command line.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidMember {
+    #[error("`{text}` is not NAME=HOST:PORT or NAME=HOST:PORT,ZONE")]
+    NoName { text: String },
+    #[error("`{text}` is not HOST:PORT")]
+    Address { text: String },
+}
+
+pub(crate) fn parse_member(text: &str) -> Result<ExpectedMember, InvalidMember> {
+    let malformed = || InvalidMember::NoName { text: text.to_owned() };
     let (name, rest) = text.split_once('=').ok_or_else(malformed)?;
     let (address, zone) = rest.split_once(',').unwrap_or((rest, ""));
     match !name.is_empty() {
@@ -93,15 +102,15 @@ pub(crate) fn parse_member(text: &str) -> Result<ExpectedMember, String> {
     }
 }
 
-fn parse_own_address(text: &str) -> Result<String, String> {
+fn parse_own_address(text: &str) -> Result<String, InvalidMember> {
     if text.is_empty() { Ok(String::new()) } else { parse_address(text) }
 }
 
-fn parse_address(text: &str) -> Result<String, String> {
+fn parse_address(text: &str) -> Result<String, InvalidMember> {
     let address = without_scheme(text);
     match host_and_port(address) {
         Some(_) => Ok(address.to_owned()),
-        None => Err(format!("`{text}` is not HOST:PORT")),
+        None => Err(InvalidMember::Address { text: text.to_owned() }),
     }
 }
 

@@ -13,35 +13,48 @@ use holdfast_server::config::text_file;
 use crate::Management;
 use crate::answers::refusal::Refusal;
 use crate::definitions::importing::Import;
-use crate::definitions::lists::Definitions;
+use crate::definitions::lists::{Definitions, InvalidDefinitions};
 
 /// The field of a form that holds the file. RabbitMQ's own page uses this name.
 const FIELD: &str = "file";
 /// How often a starting member looks whether it can import its file.
 const READY_EVERY: Duration = Duration::from_millis(250);
 
+#[derive(Debug, thiserror::Error)]
+enum UnusableFile {
+    #[error(transparent)]
+    Unreadable(#[from] std::io::Error),
+    #[error(transparent)]
+    NotText(#[from] text_file::NotText),
+    #[error(transparent)]
+    Invalid(#[from] InvalidDefinitions),
+    #[error(transparent)]
+    Interrupted(#[from] tokio::task::JoinError),
+}
+
 /// Returns the definitions in a request: the body, or the file in a form, as `curl -F file=@definitions.json` sends it.
 pub(crate) async fn sent(headers: &HeaderMap, body: Bytes) -> Result<Definitions, Refusal> {
     let kind = headers.get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
-    let Ok(boundary) = multer::parse_boundary(kind) else { return read(body).await.map_err(Refusal::bad) };
+    let unusable = |error: UnusableFile| Refusal::bad(error.to_string());
+    let Ok(boundary) = multer::parse_boundary(kind) else { return read(body).await.map_err(unusable) };
     let mut form = multer::Multipart::new(stream::iter([Ok::<Bytes, std::io::Error>(body)]), boundary);
     let malformed = |error: multer::Error| Refusal::bad(format!("the form cannot be read: {error}"));
     while let Some(field) = form.next_field().await.map_err(malformed)? {
         if field.name() == Some(FIELD) {
-            return read(field.bytes().await.map_err(malformed)?).await.map_err(Refusal::bad);
+            return read(field.bytes().await.map_err(malformed)?).await.map_err(unusable);
         }
     }
     Err(Refusal::bad(format!("the form has no field `{FIELD}` with the definitions")))
 }
 
 /// Reads definitions in UTF-8 or UTF-16. Nothing at all is an empty document, as in RabbitMQ.
-async fn read(bytes: Bytes) -> Result<Definitions, String> {
+async fn read(bytes: Bytes) -> Result<Definitions, UnusableFile> {
     let read = move || {
         let text = text_file::decode(&bytes)?;
-        Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })
+        Ok(Definitions::new(if text.is_empty() { "{}".to_owned() } else { text })?)
     };
     // That can take seconds.
-    tokio::task::spawn_blocking(read).await.map_err(|error| error.to_string())?
+    tokio::task::spawn_blocking(read).await?
 }
 
 /// Imports a file as soon as this member serves clients. What cannot be imported is logged, and the member goes on.
@@ -49,7 +62,7 @@ pub async fn load(management: Arc<Management>, file: &Path) {
     while !management.health().await.is_ok_and(|health| health.ready && health.quorum) {
         tokio::time::sleep(READY_EVERY).await;
     }
-    let found = async { read(std::fs::read(file).map_err(|error| error.to_string())?.into()).await };
+    let found = async { read(std::fs::read(file)?.into()).await };
     let definitions = match found.await {
         Ok(definitions) => definitions,
         Err(error) => {

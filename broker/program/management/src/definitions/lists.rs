@@ -24,13 +24,31 @@ pub(crate) struct Definitions {
     values: BTreeMap<String, Range<usize>>,
 }
 
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidDefinitions {
+    #[error("the definitions are no JSON object: {0}")]
+    NoObject(serde_json::Error),
+    #[error("{list}[{at}] {why}")]
+    Entry { list: String, at: usize, why: InvalidEntry },
+}
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidEntry {
+    #[error("has more than {} KiB", MOST_OBJECT_BYTES >> 10)]
+    TooLarge,
+    #[error(transparent)]
+    TooManyValues(#[from] json_size::TooManyValues),
+    #[error("cannot be read: {0}")]
+    Malformed(serde_json::Error),
+}
+
 impl Definitions {
-    pub(crate) fn new(text: String) -> Result<Self, String> {
-        let values = places_of_values(&text).map_err(|error| format!("the definitions are no JSON object: {error}"))?;
+    pub(crate) fn new(text: String) -> Result<Self, InvalidDefinitions> {
+        let values = places_of_values(&text).map_err(InvalidDefinitions::NoObject)?;
         let definitions = Self { text, values };
         for kind in definitions.keys() {
             for (at, entry) in definitions.entries(kind).enumerate() {
-                check(entry).map_err(|why| format!("{kind}[{at}] {why}"))?;
+                check(entry).map_err(|why| InvalidDefinitions::Entry { list: kind.to_owned(), at, why })?;
             }
         }
         Ok(definitions)
@@ -72,12 +90,12 @@ impl Definitions {
     }
 }
 
-fn check(entry: &str) -> Result<(), String> {
+fn check(entry: &str) -> Result<(), InvalidEntry> {
     if entry.len() > MOST_OBJECT_BYTES {
-        return Err(format!("has more than {} KiB", MOST_OBJECT_BYTES >> 10));
+        return Err(InvalidEntry::TooLarge);
     }
     json_size::check(entry.as_bytes())?;
-    serde_json::from_str::<Json>(entry).map(drop).map_err(|error| format!("cannot be read: {error}"))
+    serde_json::from_str::<Json>(entry).map(drop).map_err(InvalidEntry::Malformed)
 }
 
 fn places_of_values(text: &str) -> Result<BTreeMap<String, Range<usize>>, serde_json::Error> {
@@ -150,7 +168,7 @@ mod tests {
             (r#""text""#.to_owned(), "no JSON object"),
         ];
         for (text, why) in cases {
-            let error = Definitions::new(text).unwrap_err();
+            let error = Definitions::new(text).unwrap_err().to_string();
             assert!(error.contains(why), "{error}");
         }
     }

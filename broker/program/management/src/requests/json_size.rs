@@ -36,16 +36,21 @@ pub(crate) fn estimate(json: &[u8]) -> usize {
     bytes
 }
 
-/// Returns the [`estimate`], or the end of a sentence that says why the text must not be parsed.
-pub(crate) fn check(json: &[u8]) -> Result<usize, String> {
+/// Its text is the end of a sentence.
+#[derive(Debug, thiserror::Error)]
+#[error("has so many small values that they would take {kib} KiB of memory, and may take {most_kib}: send fewer")]
+pub(crate) struct TooManyValues {
+    kib: usize,
+    most_kib: usize,
+}
+
+/// Returns the [`estimate`], unless the text must not be parsed.
+pub(crate) fn check(json: &[u8]) -> Result<usize, TooManyValues> {
     let (bytes, most) = (estimate(json), FACTOR * json.len() + MOST_EXTRA_BYTES);
     if bytes <= most {
         return Ok(bytes);
     }
-    let (kib, most_kib) = (bytes >> 10, most >> 10);
-    Err(format!(
-        "has so many small values that they would take {kib} KiB of memory, and may take {most_kib}: send fewer"
-    ))
+    Err(TooManyValues { kib: bytes >> 10, most_kib: most >> 10 })
 }
 
 #[cfg(test)]

@@ -66,22 +66,32 @@ pub(crate) struct Chosen {
     wanted: HashMap<MessageRef, String>,
 }
 
-impl TryFrom<Vec<String>> for Chosen {
-    type Error = String;
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidIds {
+    #[error("`messages` is empty: list the ids of the messages")]
+    Empty,
+    #[error("`messages` has {count} ids, but a request takes at most {MOST}: send several")]
+    TooMany { count: usize },
+    #[error(
+        "entry {entry} of `messages` is not the id of a message: ids have {DIGITS} digits, and are in the list of the \
+         queue's messages"
+    )]
+    Malformed { entry: usize },
+}
 
-    fn try_from(ids: Vec<String>) -> Result<Self, String> {
+impl TryFrom<Vec<String>> for Chosen {
+    type Error = InvalidIds;
+
+    fn try_from(ids: Vec<String>) -> Result<Self, InvalidIds> {
         if ids.is_empty() {
-            return Err("`messages` is empty: list the ids of the messages".into());
+            return Err(InvalidIds::Empty);
         }
         if ids.len() > MOST {
-            return Err(format!("`messages` has {} ids, but a request takes at most {MOST}: send several", ids.len()));
+            return Err(InvalidIds::TooMany { count: ids.len() });
         }
         let mut wanted = HashMap::new();
         for (at, id) in ids.into_iter().enumerate() {
-            let Some(place) = place_in(&id) else {
-                let what = format!("entry {} of `messages` is not the id of a message", at + 1);
-                return Err(format!("{what}: ids have {DIGITS} digits, and are in the list of the queue's messages"));
-            };
+            let place = place_in(&id).ok_or(InvalidIds::Malformed { entry: at + 1 })?;
             wanted.insert(place, id);
         }
         Ok(Self { wanted })

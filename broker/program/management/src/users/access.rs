@@ -198,12 +198,11 @@ impl UserBody {
             (Some(password), None) if password.is_empty() => String::new(),
             (Some(password), None) => {
                 let hashed = tokio::task::spawn_blocking(move || passwords::hash(password.as_bytes())).await;
-                hashed.map_err(|_| Refusal::surprise())?.map_err(Refusal::bad)?
+                hashed.map_err(|_| Refusal::surprise())?.map_err(|error| Refusal::bad(error.to_string()))?
             }
             (None, Some(hash)) if hash.is_empty() => hash,
-            (None, Some(hash)) => {
-                passwords::imported(&hash, self.hashing_algorithm.as_deref()).map_err(Refusal::bad)?
-            }
+            (None, Some(hash)) => passwords::imported(&hash, self.hashing_algorithm.as_deref())
+                .map_err(|error| Refusal::bad(error.to_string()))?,
             (None, None) => String::new(),
         };
         Ok(NewUser { name, hash, tags: tags.into_iter().filter(|tag| !tag.is_empty()).collect() })

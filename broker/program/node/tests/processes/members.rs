@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-use holdfast_admin::AdminClient;
+use holdfast_admin::{AdminClient, CallError};
 use holdfast_server::config::TlsFiles;
 use holdfast_server::security::tls::Certificates;
 use http::Method;
@@ -192,9 +192,8 @@ impl Members {
         self.admin(member).call(Method::GET, path, None, Duration::from_secs(5)).await.ok()
     }
 
-    pub(crate) async fn post(&self, member: usize, path: &str, body: &Value) -> Result<Value, String> {
-        let answer = self.admin(member).call(Method::POST, path, Some(body), PATIENCE).await;
-        answer.map_err(|error| error.to_string())
+    pub(crate) async fn post(&self, member: usize, path: &str, body: &Value) -> Result<Value, CallError> {
+        self.admin(member).call(Method::POST, path, Some(body), PATIENCE).await
     }
 
     pub(crate) async fn put(&self, member: usize, path: &str, body: &Value) {

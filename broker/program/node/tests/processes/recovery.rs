@@ -299,7 +299,7 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
     };
     eventually("the policy on the member that will be left", knows).await;
     members.wait_for_copies().await;
-    let healthy = members.post(1, "/v1/recovery/freeze", &freeze).await.expect_err("a majority is there");
+    let healthy = members.post(1, "/v1/recovery/freeze", &freeze).await.expect_err("a majority is there").to_string();
     assert!(healthy.contains("409"), "{healthy}");
     members.lose(0);
     members.lose(2);
@@ -318,7 +318,8 @@ async fn a_member_without_a_majority_is_recovered_through_the_admin_api() {
     assert_eq!(person["onFailure"], Value::Null, "the queue's policy lets the operator go ahead");
     assert!(person["onShutdown"].as_str().is_some_and(|why| why.contains(QUEUE)), "{person}");
     let part = |hash: &Value| serde_json::json!({ "planHash": hash, "nonce": "00000000000000a7", "found": [surveyed] });
-    let other = members.post(1, "/v1/recovery/apply", &part(&"0123".into())).await.expect_err("another plan");
+    let other =
+        members.post(1, "/v1/recovery/apply", &part(&"0123".into())).await.expect_err("another plan").to_string();
     assert!(other.contains("nothing was changed"), "{other}");
     let applied = members.post(1, "/v1/recovery/apply", &part(&plan["planHash"])).await.unwrap();
     assert_eq!((&applied["epoch"], &applied["doneBefore"]), (&2.into(), &false.into()));

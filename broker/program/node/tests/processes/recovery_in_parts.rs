@@ -87,7 +87,7 @@ async fn a_member_waits_for_its_part_of_a_recovery_in_the_old_epoch() {
     // Regression: a caller that had lost the recovery's nonce and used a new one got a successful answer. The two
     // members then carried out different recoveries.
     let other = json!({ "planHash": part["planHash"], "nonce": "00000000000000c6", "found": part["found"] });
-    let refused = members.post(first, "/v1/recovery/apply", &other).await.expect_err("another recovery");
+    let refused = members.post(first, "/v1/recovery/apply", &other).await.expect_err("another recovery").to_string();
     assert!(refused.contains(NONCE), "{refused}");
     apply(&mut members, last, &part).await;
     serve_all(&members).await;
@@ -110,7 +110,7 @@ async fn an_interrupted_recovery_continues_after_members_restarted() {
     let (again, part) = plan(&members, &surveys(&members).await).await;
     assert_eq!(again["planHash"], begun["planHash"], "it is the same recovery");
     let other = json!({ "planHash": part["planHash"], "nonce": "00000000000000c6", "found": part["found"] });
-    let refused = members.post(last, "/v1/recovery/apply", &other).await.expect_err("another recovery");
+    let refused = members.post(last, "/v1/recovery/apply", &other).await.expect_err("another recovery").to_string();
     assert!(refused.contains(NONCE), "{refused}");
     apply(&mut members, last, &part).await;
     serve_all(&members).await;

@@ -87,7 +87,8 @@ async fn a_recovery_is_refused_while_every_group_has_a_majority() {
     let plan = members.post(0, "/v1/recovery/plan", &json!({ "found": found })).await.unwrap();
     assert_eq!(plan["needed"], false);
     let part = json!({ "planHash": plan["planHash"], "nonce": NONCE, "found": found });
-    let refused = members.post(0, "/v1/recovery/apply", &part).await.expect_err("nothing is to be recovered");
+    let refused =
+        members.post(0, "/v1/recovery/apply", &part).await.expect_err("nothing is to be recovered").to_string();
     assert!(refused.contains("a majority of every group is there"), "{refused}");
     for member in 0..3 {
         members.post(member, "/v1/recovery/freeze", &json!({ "seconds": 0 })).await.unwrap();

@@ -67,7 +67,7 @@ async fn put_policy<P: PolicyCalls>(
     let body: Policy = parse(&body)?;
     let bad = |error: String| Refusal::new(AdminErrorKind::BadRequest, error, "correct the policy and send it again");
     let apply_to = ApplyTo::from_name(&body.apply_to).map_err(bad)?;
-    let definition = definition_of(&body.definition).map_err(bad)?;
+    let definition = definition_of(&body.definition).map_err(|error| bad(error.to_string()))?;
     let policy = NewPolicy { pattern: body.pattern, apply_to, priority: body.priority, definition };
     admin.ask(&headers, AdminAction::PutPolicy { kind: P::KIND, vhost, name, policy }).await?;
     done()
@@ -162,20 +162,32 @@ async fn act_on_queue(
     done()
 }
 
+/// A value that no policy can have, with its name in the definition.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidValue {
+    #[error("{name} must be a whole number, not {number}")]
+    NotWhole { name: String, number: serde_json::Number },
+    #[error("{name} must be a list of texts")]
+    NotTexts { name: String },
+    #[error("{name} must be a number, a text or a list of texts")]
+    UnsupportedType { name: String },
+}
+
 /// Values in policies are numbers, strings, booleans and lists of strings.
-pub fn definition_of(body: &Map<String, Json>) -> Result<Arguments, String> {
+pub fn definition_of(body: &Map<String, Json>) -> Result<Arguments, InvalidValue> {
     let value = |name: &str, value: &Json| match value {
         Json::Bool(flag) => Ok(Value::Bool(*flag)),
         Json::String(text) => Ok(Value::string(text.as_str())),
-        Json::Number(number) => {
-            number.as_i64().map(Value::I64).ok_or_else(|| format!("{name} must be a whole number, not {number}"))
-        }
+        Json::Number(number) => number
+            .as_i64()
+            .map(Value::I64)
+            .ok_or_else(|| InvalidValue::NotWhole { name: name.to_owned(), number: number.clone() }),
         Json::Array(items) => {
             let texts = items.iter().map(|item| item.as_str().map(Value::string));
             let texts: Option<Vec<Value>> = texts.collect();
-            texts.map(Value::Array).ok_or_else(|| format!("{name} must be a list of texts"))
+            texts.map(Value::Array).ok_or_else(|| InvalidValue::NotTexts { name: name.to_owned() })
         }
-        Json::Null | Json::Object(_) => Err(format!("{name} must be a number, a text or a list of texts")),
+        Json::Null | Json::Object(_) => Err(InvalidValue::UnsupportedType { name: name.to_owned() }),
     };
     body.iter().map(|(name, json)| Ok((name.clone(), value(name, json)?))).collect::<Result<_, _>>().map(Arguments)
 }

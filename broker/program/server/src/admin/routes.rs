@@ -291,7 +291,7 @@ pub(super) async fn credentials(name: String, password: String) -> Result<UserCr
     let hashed = tokio::task::spawn_blocking(move || crate::security::passwords::hash(password.as_bytes())).await;
     match hashed {
         Ok(Ok(password_hash)) => Ok(UserCredentials { name, password_hash }),
-        Ok(Err(error)) => Err(Refusal::new(AdminErrorKind::BadRequest, error, "choose another password")),
+        Ok(Err(error)) => Err(Refusal::new(AdminErrorKind::BadRequest, error.to_string(), "choose another password")),
         Err(_) => Err(surprise()),
     }
 }

@@ -33,12 +33,12 @@ pub fn read_manifest(path: &Path, sha256: Option<&str>) -> Result<(Manifest, Vec
         Failure::new(ExitKind::Data, format!("the manifest {}: {why}", path.display()), "use another copy of it")
     };
     // Backups write UTF-8. If the file was saved in another encoding, it is converted, and has the same checksum again.
-    let bytes = text_file::decode(&bytes).map_err(damaged)?.into_bytes();
+    let bytes = text_file::decode(&bytes).map_err(|why| damaged(why.to_string()))?.into_bytes();
     let found = sha256_hex(&bytes);
     if let Some(expected) = sha256.filter(|expected| !expected.eq_ignore_ascii_case(&found)) {
         return Err(damaged(format!("its SHA-256 is {found}, and should be {expected}")));
     }
-    let manifest = Manifest::from_file(&bytes).map_err(damaged)?;
+    let manifest = Manifest::from_file(&bytes).map_err(|why| damaged(why.to_string()))?;
     Ok((manifest, bytes))
 }
 

@@ -56,7 +56,7 @@ pub fn read<F: FileSystem>(
         let mut sums = locked().clone();
         let part = describe(&member, &WhileHeld { files: hold, let_go }, &files, &places, &mut sums);
         *locked() = sums;
-        done(part.map(|part| part.to_bytes()));
+        done(part.map(|part| part.to_bytes()).map_err(|error| error.to_string()));
     };
     std::thread::Builder::new().name("hold-reader".into()).spawn(work).map(drop)
 }

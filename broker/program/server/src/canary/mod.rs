@@ -18,6 +18,7 @@ use tokio::time::{sleep, timeout};
 
 pub(crate) use self::listener::Listener;
 pub use self::login::CanaryLogin;
+use self::probe::ProbeError;
 use self::results::Outcome;
 pub use self::results::Results;
 use crate::config::canary::CanaryConfig;
@@ -52,7 +53,7 @@ impl Canary {
     }
 
     /// `awaited` always names what the probe is waiting for.
-    async fn probe(&self, awaited: &mut &'static str) -> Result<Outcome, String> {
+    async fn probe(&self, awaited: &mut &'static str) -> Result<Outcome, ProbeError> {
         let mut readiness = self.ask(ask::CanaryReadiness {}).await?;
         if readiness == CanaryReadiness::Unprepared {
             *awaited = "queue with quorum that this member leads";
@@ -66,7 +67,7 @@ impl Canary {
             return Ok(outcome);
         }
         *awaited = "connection";
-        let socket = self.listener.connect(&self.login).await.map_err(|error| error.to_string())?;
+        let socket = self.listener.connect(&self.login).await?;
         probe::run(socket, &self.login, awaited).await
     }
 
@@ -76,8 +77,8 @@ impl Canary {
         readiness.ok().and_then(Result::ok).and_then(excused).unwrap_or(Outcome::Failed(message))
     }
 
-    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, String> {
-        self.inbox.ask(None, ask).await.map_err(|_| "the member is stopping")?.map_err(|refusal| refusal.error)
+    async fn ask<A: Ask>(&self, ask: A) -> Result<A::Reply, ProbeError> {
+        self.inbox.ask(None, ask).await.map_err(|_| ProbeError::Stopping)?.map_err(ProbeError::Refused)
     }
 }
 

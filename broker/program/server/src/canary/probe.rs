@@ -4,8 +4,9 @@ use std::time::Instant;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{BasicProperties, FieldTable, Method, ShortStr};
+use holdfast_engine::admin::AdminError;
 use holdfast_queue::meta::CANARY_VHOST;
-use holdfast_shovel::client::{Client, Content, Incoming, Login};
+use holdfast_shovel::client::{Client, Content, Failure, Incoming, Login};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::listener::Socket;
@@ -14,12 +15,31 @@ use crate::clock::wall_ms;
 
 const CHANNEL: u16 = 1;
 
+/// Why a probe has failed before its time limit.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ProbeError {
+    #[error("the member is stopping")]
+    Stopping,
+    #[error("{}", .0.error)]
+    Refused(AdminError),
+    #[error(transparent)]
+    Socket(#[from] std::io::Error),
+    #[error("the broker {0}")]
+    Protocol(Failure),
+    #[error("{reply_text}")]
+    ChannelClosed { reply_text: String },
+    #[error("the broker has sent {method}")]
+    Unexpected { method: &'static str },
+    #[error("the message does not fit into a frame")]
+    TooLarge,
+}
+
 /// The caller limits the time. Without heartbeats, the client's clock can stay at 0.
 pub(super) async fn run(
     socket: Box<dyn Socket>,
     login: &CanaryLogin,
     awaited: &mut &'static str,
-) -> Result<Outcome, String> {
+) -> Result<Outcome, ProbeError> {
     let (queue, empty) = (ShortStr::truncated(&login.queue), ShortStr::from_static(""));
     let login = Login {
         credentials: login.credentials(),
@@ -52,7 +72,7 @@ pub(super) async fn run(
     let sent = Content { properties, body: Bytes::from(wall_ms().to_string()) };
     let publish = Method::BasicPublish { exchange: empty, routing_key: queue, mandatory: false, immediate: false };
     let (began, mut is_confirmed, mut is_delivered) = (Instant::now(), false, false);
-    session.client.publish(CHANNEL, &publish, &sent).map_err(|_| "the message does not fit into a frame")?;
+    session.client.publish(CHANNEL, &publish, &sent).map_err(|_| ProbeError::TooLarge)?;
     while !(is_confirmed && is_delivered) {
         *awaited = if is_confirmed { "delivery" } else { "confirm" };
         match session.next().await? {
@@ -60,7 +80,7 @@ pub(super) async fn run(
             Incoming::Method { method: Method::ConnectionBlocked { .. }, .. } => {
                 return Ok(Outcome::Blocked("a resource alarm"));
             }
-            Incoming::Method { method, .. } => return Err(format!("the broker has sent {}", method.name())),
+            Incoming::Method { method, .. } => return Err(ProbeError::Unexpected { method: method.name() }),
             // Messages of failed probes come first.
             Incoming::Message { method: Method::BasicDeliver { delivery_tag, .. }, content, .. } => {
                 session.client.send(CHANNEL, &Method::BasicAck { delivery_tag, multiple: false });
@@ -83,14 +103,14 @@ struct Session {
 }
 
 impl Session {
-    async fn next(&mut self) -> Result<Incoming, String> {
+    async fn next(&mut self) -> Result<Incoming, ProbeError> {
         loop {
-            match self.client.receive().map_err(|failure| format!("the broker {failure}"))? {
+            match self.client.receive().map_err(ProbeError::Protocol)? {
                 Some(Incoming::Method { method: Method::ChannelClose { reply_text, .. }, .. }) => {
-                    return Err(self.client.text_of(&reply_text));
+                    return Err(ProbeError::ChannelClosed { reply_text: self.client.text_of(&reply_text) });
                 }
                 Some(incoming) => return Ok(incoming),
-                None => self.exchange().await.map_err(|error| error.to_string())?,
+                None => self.exchange().await?,
             }
         }
     }

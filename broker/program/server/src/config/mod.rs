@@ -279,10 +279,16 @@ impl Listen {
     }
 }
 
-impl TryFrom<String> for Listen {
-    type Error = String;
+#[derive(Debug, thiserror::Error)]
+#[error("`{text}` is not an address to listen on; write an IP address and a port such as \"[::]:5672\", or off")]
+pub struct InvalidListen {
+    text: String,
+}
 
-    fn try_from(text: String) -> Result<Self, String> {
+impl TryFrom<String> for Listen {
+    type Error = InvalidListen;
+
+    fn try_from(text: String) -> Result<Self, InvalidListen> {
         let address = without_scheme(&text);
         // Without quotes, YAML 1.1 reads `off` as `false`.
         if ["off", "no", "false"].iter().any(|word| address.eq_ignore_ascii_case(word)) {
@@ -291,9 +297,7 @@ impl TryFrom<String> for Listen {
         let port = address.strip_prefix("*:").or(address.strip_prefix(':')).unwrap_or(address);
         match port.parse() {
             Ok(port) => Ok(Self::on_every_address(port)),
-            Err(_) => SocketAddr::from_str(address).map(Self::At).map_err(|_| {
-                format!("`{text}` is not an address to listen on; write an IP address and a port such as \"[::]:5672\", or off")
-            }),
+            Err(_) => SocketAddr::from_str(address).map(Self::At).map_err(|_| InvalidListen { text }),
         }
     }
 }
@@ -394,7 +398,8 @@ impl Config {
                 "check the path given with --config, and that this user may read the file",
             )
         })?;
-        let text = text_file::decode(&bytes).map_err(|problem| Complaint::new(problem, "save the file as UTF-8"));
+        let text =
+            text_file::decode(&bytes).map_err(|problem| Complaint::new(problem.to_string(), "save the file as UTF-8"));
         text.and_then(|text| Self::parse(&text, environment)).map_err(|complaint| complaint.of_file(path))
     }
 

@@ -16,7 +16,7 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::canary::CanaryLogin;
 use crate::security::passwords::{Door, Passwords, REFUSED_AFTER};
-use crate::security::providers::{Providers, Verdict};
+use crate::security::providers::{LoginError, Providers, Verdict};
 use crate::threads::inbox::Inbox;
 
 /// Clones share everything.
@@ -57,7 +57,7 @@ impl Authenticator {
             }
         };
         drop(attempt);
-        let outcome = outcome.map_err(|reason| LoginRefusal { reason: Some(reason) }).inspect_err(refused);
+        let outcome = outcome.map_err(|reason| LoginRefusal { reason: Some(reason.to_string()) }).inspect_err(refused);
         if outcome.is_err() {
             sleep_until(refusal_at).await;
         }
@@ -79,11 +79,13 @@ impl Authenticator {
     }
 
     /// The name is the provider's, so the attempt's stored user may be somebody else.
-    async fn admit(&self, identity: Identity) -> Result<Identity, String> {
+    async fn admit(&self, identity: Identity) -> Result<Identity, LoginError> {
         let ask = manage::AccessOf { users: Which::named(&identity.name), vhosts: Which::None };
         let Ok(Ok(mut found)) = self.inbox.ask(None, ask).await else {
-            return Err("this member cannot look up users now".into());
+            return Err(LoginError::UsersUnavailable);
         };
-        identity.admitted(found.users.pop().map(|user| UserInfo { hash: user.hash, tags: user.tags }))
+        identity
+            .admitted(found.users.pop().map(|user| UserInfo { hash: user.hash, tags: user.tags }))
+            .map_err(LoginError::NotAdmitted)
     }
 }

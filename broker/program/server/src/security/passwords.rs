@@ -151,31 +151,61 @@ impl Passwords {
     }
 }
 
+/// Why a password hash is rejected.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnusableHash {
+    #[error("not a hash: {0}")]
+    Malformed(argon2::password_hash::phc::Error),
+    #[error("not a hash: {0}")]
+    Parameters(argon2::password_hash::Error),
+    #[error(
+        "the argon2 hash has m={memory_kib} and t={passes}, but m may be at most {most_memory_kib}, and m times t at \
+         most {most_work_kib}: set the password itself, or hash it with smaller parameters"
+    )]
+    TooCostly { memory_kib: u64, passes: u64, most_memory_kib: u64, most_work_kib: u64 },
+    #[error("the hashing algorithm '{0}' is not supported")]
+    UnknownAlgorithm(String),
+    #[error("the password hash is not the base64 of {bytes} bytes")]
+    NotBase64 { bytes: usize },
+}
+
 impl Cost {
     /// Reads a hash, unless it costs more.
-    fn read(&self, hash: &str) -> Result<PasswordHash, String> {
-        let hash = PasswordHash::new(hash).map_err(|error| format!("not a hash: {error}"))?;
-        let params = Params::try_from(&hash).map_err(|error| format!("not a hash: {error}"))?;
+    fn read(&self, hash: &str) -> Result<PasswordHash, UnusableHash> {
+        let hash = PasswordHash::new(hash).map_err(UnusableHash::Malformed)?;
+        let params = Params::try_from(&hash).map_err(UnusableHash::Parameters)?;
         let (memory_kib, passes) = (u64::from(params.m_cost()), u64::from(params.t_cost()));
         if memory_kib <= self.memory_kib && memory_kib * passes <= self.work_kib {
             return Ok(hash);
         }
-        Err(format!(
-            "the argon2 hash has m={memory_kib} and t={passes}, but m may be at most {}, and m times t at most {}: \
-             set the password itself, or hash it with smaller parameters",
-            self.memory_kib, self.work_kib
-        ))
+        Err(UnusableHash::TooCostly {
+            memory_kib,
+            passes,
+            most_memory_kib: self.memory_kib,
+            most_work_kib: self.work_kib,
+        })
     }
 }
 
+/// Why a password was not hashed.
+#[derive(Debug, thiserror::Error)]
+pub enum HashingError {
+    #[error(transparent)]
+    NoSalt(#[from] std::io::Error),
+    #[error("{0}")]
+    Parameters(argon2::Error),
+    #[error("{0}")]
+    Argon2(argon2::password_hash::Error),
+}
+
 /// Hashes a password with a random salt, as a PHC string. Takes tens of milliseconds.
-pub fn hash(password: &[u8]) -> Result<String, String> {
-    let salt = crate::clock::random_u128().map_err(|error| error.to_string())?.to_be_bytes();
-    let params = Params::new(MEMORY_KIB, PASSES, 1, None).map_err(|error| error.to_string())?;
+pub fn hash(password: &[u8]) -> Result<String, HashingError> {
+    let salt = crate::clock::random_u128()?.to_be_bytes();
+    let params = Params::new(MEMORY_KIB, PASSES, 1, None).map_err(HashingError::Parameters)?;
     Argon2::new(Algorithm::Argon2id, Version::V0x13, params)
         .hash_password_with_salt(password, &salt)
         .map(|hash| hash.to_string())
-        .map_err(|error| error.to_string())
+        .map_err(HashingError::Argon2)
 }
 
 /// RabbitMQ's hashing algorithms with their names. A stored hash begins with the name.
@@ -214,17 +244,17 @@ pub fn salted_sha256(salt: [u8; RABBITMQ_SALT_BYTES], password: &[u8]) -> Vec<u8
 
 /// Returns the hash to store for a hash that was exported by RabbitMQ or Holdfast. RabbitMQ's hashes are SHA-256 unless
 /// `algorithm` says otherwise.
-pub fn imported(hash: &str, algorithm: Option<&str>) -> Result<String, String> {
+pub fn imported(hash: &str, algorithm: Option<&str>) -> Result<String, UnusableHash> {
     if hash.starts_with("$argon2") {
         return MOST_IMPORTED.read(hash).map(|_| hash.to_owned());
     }
     let algorithm = algorithm.unwrap_or(RABBITMQ_HASHES[0].1);
     let Some((salted, name)) = RABBITMQ_HASHES.iter().find(|(_, name)| *name == algorithm) else {
-        return Err(format!("the hashing algorithm '{algorithm}' is not supported"));
+        return Err(UnusableHash::UnknownAlgorithm(algorithm.to_owned()));
     };
     match STANDARD.decode(hash) {
         Ok(bytes) if bytes.len() == salted.len() => Ok(format!("{name}:{hash}")),
-        _ => Err(format!("the password hash is not the base64 of {} bytes", salted.len())),
+        _ => Err(UnusableHash::NotBase64 { bytes: salted.len() }),
     }
 }
 
@@ -284,7 +314,7 @@ mod tests {
             assert!(imported(&with(params), None).is_ok(), "{params}");
         }
         for params in ["m=65537,t=1,p=1", "m=65536,t=5,p=1", "m=4294967295,t=1,p=1", "m=8,t=4294967295,p=1"] {
-            assert!(imported(&with(params), None).unwrap_err().contains("at most 65536"), "{params}");
+            assert!(imported(&with(params), None).unwrap_err().to_string().contains("at most 65536"), "{params}");
         }
         assert!(imported(&with("m=7168,t=5,p=16777215"), None).is_err());
         assert!(!matches(&with("m=4294967295,t=4294967295,p=1"), b"guest"));

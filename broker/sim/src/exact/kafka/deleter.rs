@@ -9,17 +9,18 @@ use holdfast_kafka::messages::{
 use holdfast_kafka::records::{Builder, Compression};
 
 use super::{Client, Stop, TIMEOUT_MS, call, check, only};
+use crate::Violation;
 
 pub(super) const TOPIC: &str = "trimmed";
 
-pub(super) async fn delete_records(client: &Client) -> Result<(), String> {
+pub(super) async fn delete_records(client: &Client) -> Result<(), Violation> {
     while !client.link.is_draining() {
         let first = client.retry(async || append(client).await).await?;
         let second = client.retry(async || append(client).await).await?;
         client.retry(async || fetch(client, first).await).await?;
         client.retry(async || delete_below(client, second + 1).await).await?;
         if !client.retry(async || fetch(client, second).await).await?.batches.0.is_empty() {
-            return Err(format!("offset {second} of {TOPIC} was served after its deletion"));
+            return Err(Violation(format!("offset {second} of {TOPIC} was served after its deletion")));
         }
         client.pause(1_000_000).await;
     }

@@ -8,6 +8,7 @@ use holdfast_kafka::messages::{
 };
 
 use super::{Client, Stop, call, check, only};
+use crate::Violation;
 use crate::kafka::book::{COMMIT_TIMEOUT_US, LOG};
 
 const CLASSIC: &str = "classic";
@@ -20,7 +21,7 @@ struct Committer<'a> {
     generation: Option<i32>,
 }
 
-pub(super) async fn commit(client: &Client) -> Result<(), String> {
+pub(super) async fn commit(client: &Client) -> Result<(), Violation> {
     let mut it = Committer { client, index: client.link.id() as i32 % 2, member: String::new(), generation: None };
     while !client.link.is_draining() {
         client.retry(async || it.turn().await).await?;
@@ -111,12 +112,12 @@ impl Committer<'_> {
         check(response.groups[0].code, "OffsetFetch")?;
         let committed = &response.groups[0].topics[0].partitions[0];
         check(committed.code, "OffsetFetch")?;
-        self.client.book().check_commit(self.index, committed.offset).map_err(Stop::Broken)
+        self.client.book().check_commit(self.index, committed.offset).map_err(Stop::from)
     }
 }
 
 /// Joins and leaves a group of KIP-848 again and again. No partition may have two owners.
-pub(super) async fn own_partitions(client: &Client) -> Result<(), String> {
+pub(super) async fn own_partitions(client: &Client) -> Result<(), Violation> {
     let (link, id) = (&client.link, client.link.id());
     let release = || client.book().owners.retain(|_, owner| *owner != id);
     let beat = async |request: &ConsumerGroupHeartbeatRequest| {
@@ -143,7 +144,7 @@ pub(super) async fn own_partitions(client: &Client) -> Result<(), String> {
                 release();
                 for index in assignment.topics.iter().flat_map(|topic| &topic.partitions) {
                     if let Some(other) = client.book().owners.insert(*index, id) {
-                        return Err(format!("partition {index} was assigned while client {other} owns it"));
+                        return Err(Violation(format!("partition {index} was assigned while client {other} owns it")));
                     }
                 }
                 request.owned = Some(assignment.topics);

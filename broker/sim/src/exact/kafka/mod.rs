@@ -20,6 +20,7 @@ use holdfast_kafka::messages::{CreateTopicsRequest, NewTopic, OfTopic};
 use super::amqp::{Amqp, Stop};
 use super::board::Board;
 use super::wire::Wire;
+use crate::Violation;
 use crate::kafka::book::{Book, LOG, TABLE};
 
 const TIMEOUT_MS: i32 = 1_000;
@@ -94,7 +95,7 @@ impl Client {
         Client { link, board }
     }
 
-    pub(super) async fn live(self, part: Part) -> Result<(), String> {
+    pub(super) async fn live(self, part: Part) -> Result<(), Violation> {
         self.retry(async || self.create_topics().await).await?;
         match part {
             Part::Producer => producer::produce(&self).await,
@@ -140,12 +141,12 @@ impl Client {
         let _ = self.link.pause(self.link.range(1, most_us)).await;
     }
 
-    async fn retry<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Stop>) -> Result<T, String> {
+    async fn retry<T>(&self, mut attempt: impl AsyncFnMut() -> Result<T, Stop>) -> Result<T, Violation> {
         loop {
             self.link.connected().await;
             match attempt().await {
                 Ok(result) => return Ok(result),
-                Err(Stop::Broken(what)) => return Err(what),
+                Err(Stop::Broken(what)) => return Err(Violation(what)),
                 Err(Stop::Lost) => self.pause(BACKOFF_US).await,
             }
         }

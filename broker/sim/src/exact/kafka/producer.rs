@@ -9,6 +9,7 @@ use holdfast_kafka::messages::{InitProducerIdRequest, ProduceRequest, ToProduce}
 use holdfast_kafka::records::{Builder, Compression};
 
 use super::{Client, Stop, TIMEOUT_MS, call, check, only};
+use crate::Violation;
 use crate::kafka::book::{PARTITIONS, Record};
 
 const KEYS: u64 = 120;
@@ -39,7 +40,7 @@ struct Producer<'a> {
     open: VecDeque<Batch>,
 }
 
-pub(super) async fn produce(client: &Client) -> Result<(), String> {
+pub(super) async fn produce(client: &Client) -> Result<(), Violation> {
     client.book().producers += 1;
     let init = async || {
         let response = call!(client, InitProducerId, InitProducerIdRequest::default());
@@ -145,6 +146,6 @@ impl Producer<'_> {
     fn acknowledged(&self, batch: &Batch, first: u64) -> Result<(), Stop> {
         self.client.link.wire().confirmed += batch.records.len() as u64;
         let note = |(offset, record): (u64, &Record)| self.client.book().note(PARTITIONS[self.at], offset, *record);
-        (first..).zip(&batch.records).try_for_each(note).map_err(Stop::Broken)
+        (first..).zip(&batch.records).try_for_each(note).map_err(Stop::from)
     }
 }

@@ -5,6 +5,7 @@ use holdfast_kafka::messages::{FetchRequest, ListOffsetsRequest, ToFetch, ToList
 use holdfast_kafka::records::Unpacked;
 
 use super::{Client, DELETE_RETENTION_MS, Stop, call, check, only};
+use crate::Violation;
 use crate::kafka::book::{PARTITIONS, Partition, Record, TABLE};
 
 struct Position {
@@ -14,7 +15,7 @@ struct Position {
     read: Vec<Record>,
 }
 
-pub(super) async fn read(client: &Client) -> Result<(), String> {
+pub(super) async fn read(client: &Client) -> Result<(), Violation> {
     let at = |partition, from| Position { partition, from, next: from, read: Vec::new() };
     let mut followed = PARTITIONS.map(|it| at(it, client.book().resumed.get(&it).copied().unwrap_or_default()));
     let is_over = || client.link.is_draining() && client.book().producers == 0;
@@ -69,7 +70,7 @@ impl Position {
                     key,
                     is_tombstone: it.value.is_none(),
                 };
-                client.book().note(self.partition, offset, record).map_err(Stop::Broken)?;
+                client.book().note(self.partition, offset, record)?;
                 self.read.extend((offset >= self.next).then_some(record));
             }
             self.next = placed.offset + u64::from(batch.header.offsets());

@@ -1,6 +1,7 @@
 //! A member's hold: its files, their contents, and its expiry. These functions are slow and must not run on the core
 //! thread.
 
+mod error;
 mod streams;
 mod sums;
 
@@ -22,6 +23,7 @@ use holdfast_replica::{GroupCopy, group_key};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
+pub use error::{HoldError, StateError};
 pub use sums::KnownSums;
 
 /// The manifest's file in each hold.
@@ -129,7 +131,8 @@ pub fn release<F: HoldingFileSystem>(fs: &F, hold: &str, barrier: u64) -> io::Re
 }
 
 /// Reads a member's hold: the checksums of its files, and the state that each group has where the barrier cuts it
-/// ([`GroupCut`]). The messages of streams are not read, and a member with streams reads few of the files that are `known`.
+/// ([`GroupCut`]). The messages of streams are not read, and a member with streams reads few of the files that are
+/// `known`.
 ///
 /// # Errors
 /// Names a file that cannot be read.
@@ -139,7 +142,7 @@ pub fn describe<F: FileSystem>(
     files: &[HeldFile],
     places: &[GroupCut],
     known: &mut KnownSums,
-) -> Result<MemberPart, String> {
+) -> Result<MemberPart, HoldError> {
     let part = read_hold(name, hold, (files, known), places, Streams::Listed)?;
     // Without streams, nearly all that the files hold is read anyway.
     let has_streams = part.whole.iter().flat_map(|(_, state)| &state.queues).any(|queue| queue.stream.is_some());
@@ -162,23 +165,24 @@ fn read_hold<F: FileSystem>(
     (files, known): (&[HeldFile], &KnownSums),
     places: &[GroupCut],
     streams: Streams,
-) -> Result<MemberPart, String> {
+) -> Result<MemberPart, HoldError> {
     let mut part = MemberPart { entry: MemberEntry { name: name.into(), ..MemberEntry::default() }, whole: Vec::new() };
     for file in files {
         let known = known.of(file).map(|sum| Ok((file.length, sum)));
         let sha256 = match known.unwrap_or_else(|| sum_of(hold, &file.name, file.length)) {
             Ok((read, sum)) if read == file.length => sum,
-            Ok((read, _)) => return Err(format!("{} has {read} bytes instead of {}", file.name, file.length)),
-            Err(error) => return Err(format!("{} cannot be read: {error}", file.name)),
+            Ok((read, _)) => {
+                return Err(HoldError::Truncated { file: file.name.clone(), bytes: read, expected: file.length });
+            }
+            Err(error) => return Err(HoldError::Unreadable { file: file.name.clone(), error }),
         };
         let HeldFile { name, length, file_bytes } = file.clone();
         part.entry.files.push(FileEntry { name, length, file_bytes, sha256 });
     }
     let view = HeldView::new(hold.clone(), files.iter().cloned());
-    let (found, reader) =
-        inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(|error| format!("the log cannot be read: {error}"))?;
-    let identity = found.identity.as_ref().ok_or("there is no identity")?;
-    let identity = Identity::decode(identity).map_err(|error| error.to_string())?;
+    let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(HoldError::Journal)?;
+    let identity = found.identity.as_ref().ok_or(HoldError::NoIdentity)?;
+    let identity = Identity::decode(identity)?;
     part.entry.uuid = identity.uuid.to_string();
     part.entry.member = identity.membership.map_or(0, |own| own.member.0);
     let mut groups: BTreeMap<_, RecoveredGroup> = found.groups.into_iter().map(|group| (group.key, group)).collect();
@@ -193,7 +197,7 @@ fn read_hold<F: FileSystem>(
         };
         match state_at(group, &reader, place.index, streams, &mut |_, _| {}) {
             Ok(state) => part.whole.push((PlaceEntry::from(place), state)),
-            Err(why) => part.entry.incomplete.push(IncompleteGroup { group: place.group.0, why }),
+            Err(why) => part.entry.incomplete.push(IncompleteGroup { group: place.group.0, why: why.to_string() }),
         }
     }
     Ok(part)
@@ -223,8 +227,8 @@ fn state_at<R: EntryReader>(
     index: u64,
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
-) -> Result<StateEntry, String> {
-    state_of(&GroupCopy::read_cut(group, reader, index)?, reader, streams, visit)
+) -> Result<StateEntry, StateError> {
+    state_of(&GroupCopy::read_cut(group, reader, index).map_err(StateError::Copy)?, reader, streams, visit)
 }
 
 /// Returns the state of a group's copy in the form of the manifest, and passes each message to `visit`.
@@ -233,8 +237,8 @@ pub(crate) fn state_of<R: EntryReader>(
     reader: &R,
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
-) -> Result<StateEntry, String> {
-    let places: BTreeMap<u64, _> = copy.live_payloads()?.into_iter().collect();
+) -> Result<StateEntry, StateError> {
+    let places: BTreeMap<u64, _> = copy.live_payloads().map_err(StateError::Copy)?.into_iter().collect();
     let mut state = StateEntry { machine_sha256: hex(&Sha256::digest(copy.machine.snapshot())), queues: Vec::new() };
     let Some(machine) = copy.machine.queue() else { return Ok(state) };
     let ids: Vec<QueueId> = machine.queues().map(|(id, _)| id).collect();
@@ -245,7 +249,7 @@ pub(crate) fn state_of<R: EntryReader>(
             let queue = streams::listed(queue, stream);
             if streams == Streams::Read {
                 let read = streams::read(stream, &places, reader, &mut |message| visit(&queue, message));
-                read.map_err(|why| format!("stream '{name}' in vhost '{vhost}': {why}"))?;
+                read.map_err(|why| StateError::Stream { vhost: vhost.into(), name: name.into(), why })?;
             }
             state.queues.push(queue);
             continue;
@@ -254,13 +258,13 @@ pub(crate) fn state_of<R: EntryReader>(
         let messages = machine.messages(id).unwrap_or_default();
         // Read an entry only once, even if it contains several messages.
         let entries = || messages.chunk_by(|(one, _), (next, _)| one.index == next.index);
-        let place_of = |index: u64| places.get(&index).copied().ok_or_else(|| format!("message {index} is not there"));
-        let read =
-            entries().map(|of_entry| place_of(of_entry[0].0.index)).collect::<Result<Vec<Location>, String>>()?;
+        let place_of = |index: u64| places.get(&index).copied().ok_or(StateError::MissingMessage { index });
+        let read = entries().map(|of_entry| place_of(of_entry[0].0.index)).collect::<Result<Vec<Location>, _>>()?;
         for (of_entry, payload) in entries().zip(reader.read_all(&read)) {
-            let payload = payload.map_err(|error| error.to_string())?;
+            let payload = payload?;
             for (at, size) in of_entry {
-                let message = message_at(&payload, at.sub).map_err(|error| format!("message {}: {error}", at.index))?;
+                let message = message_at(&payload, at.sub)
+                    .map_err(|error| StateError::MalformedMessage { index: at.index, error })?;
                 sum.update(at.index.to_le_bytes());
                 sum.update(at.sub.to_le_bytes());
                 sum.update(Sha256::digest(message.to_bytes()));
@@ -285,17 +289,16 @@ pub fn contents<F: FileSystem>(
     member: &MemberEntry,
     hold: &F,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
-) -> Result<(), String> {
+) -> Result<(), HoldError> {
     let view = HeldView::new(hold.clone(), member.files.iter().map(FileEntry::held));
-    let (found, reader) =
-        inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(|error| format!("the log cannot be read: {error}"))?;
+    let (found, reader) = inspect_with_reader(&view, Scrutiny::AsAtStart).map_err(HoldError::Journal)?;
     let mut groups: BTreeMap<_, RecoveredGroup> = found.groups.into_iter().map(|group| (group.key, group)).collect();
     for group in manifest.groups.iter().filter(|group| group.holders.contains(&member.name)) {
         let place = group.place.place()?;
         let recovered = groups.remove(&group_key(place.group, place.incarnation));
-        let recovered = recovered.ok_or_else(|| format!("group {} is not there", place.group))?;
+        let recovered = recovered.ok_or(HoldError::MissingGroup(place.group))?;
         state_at(recovered, &reader, place.index, Streams::Read, visit)
-            .map_err(|why| format!("group {}: {why}", place.group))?;
+            .map_err(|why| HoldError::Group { group: place.group, why })?;
     }
     Ok(())
 }
@@ -345,14 +348,14 @@ pub fn verify<F: FileSystem>(manifest: &Manifest, member: &MemberEntry, hold: &F
     let mut problem = |of: &str, what: String| problems.push(Problem { of: of.to_owned(), what });
     let held = |group: &&holdfast_manifests::manifest::GroupEntry| group.holders.contains(&member.name);
     let groups: Vec<_> = manifest.groups.iter().filter(held).collect();
-    let places: Result<Vec<GroupCut>, String> = groups.iter().map(|group| group.place.place()).collect();
+    let places: Result<Vec<GroupCut>, _> = groups.iter().map(|group| group.place.place()).collect();
     let files: Vec<HeldFile> = member.files.iter().map(FileEntry::held).collect();
     let read =
         |places: Vec<GroupCut>| read_hold(&member.name, hold, (&files, &KnownSums::default()), &places, Streams::Read);
-    let part = match places.and_then(read) {
+    let part = match places.map_err(HoldError::Nonce).and_then(read) {
         Ok(part) => part,
         Err(why) => {
-            problem(&member.name, why);
+            problem(&member.name, why.to_string());
             return problems;
         }
     };

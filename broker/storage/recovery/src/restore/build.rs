@@ -160,7 +160,7 @@ impl<T: FileSystem> Builder<'_, T> {
             if self.done.contains(&group.place.group) {
                 continue;
             }
-            let place = group.place.place().map_err(RestoreError::Backup)?;
+            let place = group.place.place()?;
             let recovered = groups.remove(&group_key(place.group, place.incarnation));
             let copy = recovered
                 .ok_or_else(|| "it is not there".to_owned())
@@ -192,7 +192,7 @@ impl<T: FileSystem> Builder<'_, T> {
         reader: &R,
     ) -> Result<(), RestoreError> {
         let unreadable = |why: String| RestoreError::Backup(format!("{} cannot be read: {why}", queues_of(&[group])));
-        let place = group.place.place().map_err(RestoreError::Backup)?;
+        let place = group.place.place()?;
         let incarnation = restored_incarnation(place.incarnation, self.new.nonce);
         match &mut copy.machine {
             AnyMachine::Meta(_) => self.refound(&mut copy)?,
@@ -248,7 +248,7 @@ impl<T: FileSystem> Builder<'_, T> {
         self.restored.missing = missing.flat_map(|missing| missing.queues.iter().cloned()).collect();
         let dropped = refounded.dropped.into_iter().map(|(vhost, name)| format!("{vhost}/{name}"));
         self.restored.dropped = dropped.collect();
-        let place = self.manifest.groups[0].place.place().map_err(RestoreError::Backup)?;
+        let place = self.manifest.groups[0].place.place()?;
         let identity = new.identity(self.founder, restored_incarnation(place.incarnation, new.nonce));
         self.put(0, Op::Identity(identity.encode().into()))
     }

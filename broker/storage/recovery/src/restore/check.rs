@@ -32,7 +32,7 @@ pub fn check<T: FileSystem>(
         let mut metadata = None;
         let kept = || manifest.groups.iter().filter(|group| !abandoned.contains(&group.place.group));
         for group in kept() {
-            let place = group.place.place()?;
+            let place = group.place.place().map_err(|error| error.to_string())?;
             let name = format!("group {}", place.group);
             let key = group_key(place.group, restored_incarnation(place.incarnation, new.nonce));
             let recovered = groups.remove(&key).ok_or_else(|| format!("{name} is not there"))?;
@@ -118,7 +118,9 @@ fn check_metadata(
 fn check_place(meta: &MetaMachine, new: &NewCluster, group: &GroupEntry) -> Result<(), String> {
     let id = GroupId(group.place.group);
     let incarnation = meta.group(id).map(|info| info.incarnation);
-    if incarnation != Some(restored_incarnation(group.place.place()?.incarnation, new.nonce)) {
+    if incarnation
+        != Some(restored_incarnation(group.place.place().map_err(|error| error.to_string())?.incarnation, new.nonce))
+    {
         return Err(format!("the metadata have group {id} in the incarnation {incarnation:?}"));
     }
     for queue in group.state.queues.iter().filter(|queue| queue.messages > 0) {

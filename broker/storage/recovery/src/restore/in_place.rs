@@ -66,7 +66,7 @@ impl<F: FileSystem> OpenCopy<F> {
 
     /// Takes a group out of the copy, in its state at the cut, and checks that state against the manifest.
     fn take(&mut self, group: &GroupEntry) -> Result<GroupCopy<AnyMachine>, RestoreError> {
-        let place = group.place.place().map_err(RestoreError::Backup)?;
+        let place = group.place.place()?;
         let recovered = self.groups.remove(&group_key(place.group, place.incarnation));
         let copy = recovered
             .ok_or_else(|| "it is not there".to_owned())
@@ -171,7 +171,7 @@ pub fn some_queues(manifest: &Manifest) -> String {
 
 /// Checks that a copy of a group has the state that the manifest lists.
 fn is_as_listed<R: EntryReader>(copy: &GroupCopy<AnyMachine>, reader: &R, expected: &StateEntry) -> Result<(), String> {
-    let found = state_of(copy, reader, Streams::Listed, &mut |_, _| {})?;
+    let found = state_of(copy, reader, Streams::Listed, &mut |_, _| {}).map_err(|error| error.to_string())?;
     if let Some((expected, found)) = expected.queues.iter().zip(&found.queues).find(|(a, b)| a != b) {
         return Err(format!("queue '{}' in vhost '{}': {}", expected.name, expected.vhost, differs(expected, found)));
     }

@@ -31,6 +31,7 @@ mod from_archive;
 mod in_place;
 
 use holdfast_manifests::identity::MemberUuid;
+use holdfast_manifests::manifest::InvalidNonce;
 use holdfast_manifests::manifest::Manifest;
 use holdfast_queue::meta::{ExpectedMember, NewUser};
 
@@ -78,6 +79,12 @@ pub enum RestoreError {
     /// A defect of this program: the new journal differs from the manifest.
     #[error("the restored journal is not what the manifest says, and is not used: {0}")]
     Differs(String),
+}
+
+impl From<InvalidNonce> for RestoreError {
+    fn from(error: InvalidNonce) -> Self {
+        Self::Backup(error.to_string())
+    }
 }
 
 /// A text names at most this many queues or files. Of the others, it gives only the number.
@@ -128,7 +135,7 @@ pub fn usable(manifest: &Manifest) -> Result<(), RestoreError> {
         return refused("it lists a group twice");
     }
     match manifest.groups.iter().find_map(|group| group.place.place().err()) {
-        Some(why) => refused(&why),
+        Some(why) => refused(&why.to_string()),
         None => Ok(()),
     }
 }

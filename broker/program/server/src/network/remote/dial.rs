@@ -3,6 +3,7 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::sync::Arc;
 use std::time::Duration;
 
 use holdfast_shovel::guard::{Guard, Standing};
@@ -24,8 +25,19 @@ pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin + Send> Socket for T {}
 
+/// Why a name was not resolved. All who wait for the name get a clone.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum LookupError {
+    #[error("{waiting} other names wait for an answer")]
+    Busy { waiting: usize },
+    #[error(transparent)]
+    System(#[from] Arc<io::Error>),
+    #[error("the resolver has failed")]
+    ResolverGone,
+}
+
 pub(super) trait Network {
-    async fn resolve(&self, name: &str) -> Result<Vec<IpAddr>, String>;
+    async fn resolve(&self, name: &str) -> Result<Vec<IpAddr>, LookupError>;
     async fn connect(&self, address: SocketAddr) -> io::Result<Box<dyn Socket>>;
 }
 
@@ -64,7 +76,7 @@ async fn resolve(network: &impl Network, uri: &Uri, deadline: Instant) -> Result
     let why = match timeout_at(deadline, network.resolve(host)).await {
         Ok(Ok(addresses)) if !addresses.is_empty() => return Ok(addresses),
         Ok(Ok(_)) => "it has no address".into(),
-        Ok(Err(why)) => why,
+        Ok(Err(why)) => why.to_string(),
         Err(_) => "no answer in time".into(),
     };
     Err(Trouble {
@@ -136,9 +148,12 @@ mod tests {
     }
 
     impl Network for Fake {
-        async fn resolve(&self, _: &str) -> Result<Vec<IpAddr>, String> {
+        async fn resolve(&self, _: &str) -> Result<Vec<IpAddr>, LookupError> {
             let Some(answer) = self.answers.borrow_mut().pop() else { return std::future::pending().await };
-            answer.split_whitespace().map(|address| address.parse().map_err(|_| answer.to_owned())).collect()
+            answer
+                .split_whitespace()
+                .map(|address| address.parse().map_err(|_| Arc::new(io::Error::other(answer)).into()))
+                .collect()
         }
 
         async fn connect(&self, address: SocketAddr) -> io::Result<Box<dyn Socket>> {

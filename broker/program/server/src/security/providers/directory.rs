@@ -12,9 +12,9 @@ use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
-use super::ldap::{Failure, Server, guarded};
+use super::ldap::{Failure, Outage, Rejection, Server, guarded};
 use super::status::ProviderStatus;
-use super::{RETRY_AFTER, TIME_LIMIT, within};
+use super::{RETRY_AFTER, TIME_LIMIT, TimedOut, within};
 
 const AT_A_TIME: usize = 8;
 const MAX_WAITING: usize = 1024;
@@ -43,6 +43,44 @@ struct Remembered {
     until: Instant,
 }
 
+/// Why a login or a probe has failed.
+#[derive(Debug, thiserror::Error)]
+pub enum DirectoryError {
+    #[error("the password is not UTF-8")]
+    PasswordNotUtf8,
+    #[error("the password is empty, or contains a NUL")]
+    PasswordEmptyOrNul,
+    #[error("the name or the password has more than {MAX_CREDENTIAL_BYTES} bytes")]
+    CredentialsTooLong,
+    #[error("too many logins are waiting")]
+    Busy,
+    #[error(transparent)]
+    TimedOut(#[from] TimedOut),
+    #[error("{}", listed(.0))]
+    AllDown(Vec<ServerDown>),
+    /// The server has failed after its first response.
+    #[error(transparent)]
+    Down(#[from] ServerDown),
+    #[error(transparent)]
+    Rejected(#[from] Rejection),
+    #[error("{0}")]
+    NoIdentity(String),
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("{url}: {why}")]
+pub struct ServerDown {
+    url: String,
+    why: Outage,
+}
+
+/// Sorted, so that the text does not depend on which server was tried first.
+fn listed(servers: &[ServerDown]) -> String {
+    let mut texts: Vec<String> = servers.iter().map(ToString::to_string).collect();
+    texts.sort();
+    texts.join("; ")
+}
+
 impl Directory {
     pub fn new(settings: Settings, secret: u128, status: ProviderStatus) -> Self {
         Self {
@@ -59,26 +97,26 @@ impl Directory {
 
     pub async fn watch(self: Arc<Self>) {
         loop {
-            let problem = self.probe().await.err();
+            let problem = self.probe().await.err().map(|error| error.to_string());
             let pause = if problem.is_some() { RETRY_AFTER } else { PROBE_EVERY };
             self.status.report(Source::Ldap.name(), problem);
             sleep(pause).await;
         }
     }
 
-    async fn probe(&self) -> Result<(), String> {
+    async fn probe(&self) -> Result<(), DirectoryError> {
         let (at, mut server) = self.connect().await?;
-        self.ask(at, TIME_LIMIT, server.probe()).await?
+        Ok(self.ask(at, TIME_LIMIT, server.probe()).await??)
     }
 
-    pub async fn log_in(self: Arc<Self>, name: String, password: Bytes) -> Result<Identity, String> {
-        let password = str::from_utf8(&password).map_err(|_| "LDAP: the password is not UTF-8")?;
+    pub async fn log_in(self: Arc<Self>, name: String, password: Bytes) -> Result<Identity, DirectoryError> {
+        let password = str::from_utf8(&password).map_err(|_| DirectoryError::PasswordNotUtf8)?;
         // Some servers end a password at its first NUL.
         if password.is_empty() || password.contains('\0') {
-            return Err("LDAP: the password is empty, or contains a NUL".into());
+            return Err(DirectoryError::PasswordEmptyOrNul);
         }
         if name.len().max(password.len()) > MAX_CREDENTIAL_BYTES {
-            return Err(format!("LDAP: the name or the password has more than {MAX_CREDENTIAL_BYTES} bytes"));
+            return Err(DirectoryError::CredentialsTooLong);
         }
         let key: [u8; 32] = Sha256::digest(format!("{}\0{password}\0{name}", self.secret)).into();
         let recall =
@@ -86,7 +124,7 @@ impl Directory {
         if let Some(identity) = recall() {
             return Ok(identity);
         }
-        let _place = self.waiting.try_acquire().map_err(|_| "LDAP: too many logins are waiting")?;
+        let _place = self.waiting.try_acquire().map_err(|_| DirectoryError::Busy)?;
         let check = async {
             let _turn = self.turns.acquire().await;
             match recall() {
@@ -94,17 +132,17 @@ impl Directory {
                 None => self.check(&name, password).await.inspect(|identity| self.remember(key, identity.clone())),
             }
         };
-        within(TIME_LIMIT, check).await.map_err(|why| format!("LDAP: {why}"))
+        within(TIME_LIMIT, check).await
     }
 
     /// The password goes to one server only, since each wrong attempt counts towards a lockout.
-    async fn check(&self, name: &str, password: &str) -> Result<Identity, String> {
+    async fn check(&self, name: &str, password: &str) -> Result<Identity, DirectoryError> {
         let (at, mut server) = self.connect().await?;
         let account = self.ask(at, FAILOVER_AFTER * 2, server.log_in(name, password)).await??;
-        self.groups.identity(&account.name, &account.groups)
+        self.groups.identity(&account.name, &account.groups).map_err(DirectoryError::NoIdentity)
     }
 
-    async fn connect(&self) -> Result<(usize, Server<'_>), String> {
+    async fn connect(&self) -> Result<(usize, Server<'_>), DirectoryError> {
         let (urls, first) = (&self.settings.urls, self.preferred.load(Ordering::Relaxed));
         let limit = if urls.len() > 1 { FAILOVER_AFTER } else { TIME_LIMIT };
         let mut problems = Vec::new();
@@ -115,8 +153,7 @@ impl Directory {
                 Err(problem) => problems.push(problem),
             }
         }
-        problems.sort();
-        Err(problems.join("; "))
+        Err(DirectoryError::AllDown(problems))
     }
 
     /// The outer error is the server's failure, after which the next one is preferred. The inner one is its refusal.
@@ -125,7 +162,7 @@ impl Directory {
         at: usize,
         limit: Duration,
         work: impl Future<Output = Result<T, Failure>>,
-    ) -> Result<Result<T, String>, String> {
+    ) -> Result<Result<T, Rejection>, ServerDown> {
         let judged = async {
             match guarded(work).await {
                 Ok(result) => Ok(Ok(result)),
@@ -135,7 +172,7 @@ impl Directory {
         };
         within(limit, Box::pin(judged)).await.map_err(|why| {
             self.preferred.store(at + 1, Ordering::Relaxed);
-            format!("{}: {why}", self.settings.urls[at])
+            ServerDown { url: self.settings.urls[at].clone(), why }
         })
     }
 

@@ -14,7 +14,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::{sleep, timeout};
 
 use super::status::ProviderStatus;
-use super::{RETRY_AFTER, TIME_LIMIT, files, https};
+use super::{LoginError, RETRY_AFTER, TIME_LIMIT, files, https};
 use crate::clock::wall_ms;
 
 const FETCH_EVERY: Duration = Duration::from_secs(600);
@@ -49,6 +49,25 @@ pub(super) struct Discovery {
     pub token_endpoint: String,
 }
 
+/// Why an issuer's keys or endpoints are not up to date.
+#[derive(Debug, thiserror::Error)]
+enum RefreshError {
+    #[error(transparent)]
+    File(#[from] files::FileError),
+    #[error(transparent)]
+    Request(#[from] https::RequestError),
+    #[error("{url} is not an OpenID configuration")]
+    NotOpenId { url: String },
+    #[error("{url} names the issuer {named}: `url` must be the same")]
+    WrongIssuer { url: String, named: String },
+    #[error("{origin} {why}")]
+    NoKeySet { origin: String, why: String },
+    #[error("its key set has no signing key with {}", KeySet::SUPPORTED)]
+    NoSigningKey,
+    #[error("{file} has no field `issuer`")]
+    NoIssuer { file: PathBuf },
+}
+
 impl Issuer {
     pub fn new(settings: settings::Issuer, data_dir: &Path, status: ProviderStatus) -> Self {
         let scopes = (settings.rights == RightsFrom::Scopes).then(|| ScopeRules {
@@ -75,7 +94,7 @@ impl Issuer {
     }
 
     fn with(settings: settings::Issuer, rules: TokenRules, file: PathBuf, status: ProviderStatus) -> Self {
-        let known = files::text(&file).and_then(|text| KeySet::parse(&text)).unwrap_or_default();
+        let known = files::text(&file).ok().and_then(|text| KeySet::parse(&text).ok()).unwrap_or_default();
         Self {
             settings,
             discovery: watch::Sender::new(None),
@@ -99,7 +118,7 @@ impl Issuer {
     }
 
     /// `token` was parsed from `password`.
-    pub async fn verify(&self, token: Token<'_>, password: &[u8], url: &str) -> Result<Identity, String> {
+    pub async fn verify(&self, token: Token<'_>, password: &[u8], url: &str) -> Result<Identity, LoginError> {
         // A parsed token can be much larger than its text, so it is not kept while the login waits.
         let verify = |token: Token<'_>| token.verify(url, &self.keys.borrow(), &self.rules, wall_ms());
         let mut outcome = verify(token);
@@ -107,8 +126,8 @@ impl Issuer {
             outcome = Token::parse(password).map_or(outcome, verify);
         }
         outcome.map_err(|error| match (error, self.status.problem_of(self.rules.source.name())) {
-            (TokenError::UnknownKey(why), Some(problem)) => format!("{why}; {problem}"),
-            (error, _) => error.into_reason(),
+            (TokenError::UnknownKey(why), Some(problem)) => LoginError::StaleKeys { why, problem },
+            (error, _) => LoginError::InvalidToken { why: error.into_reason() },
         })
     }
 
@@ -144,34 +163,33 @@ impl Issuer {
         }
     }
 
-    async fn refresh(&self) -> Result<(), String> {
+    async fn refresh(&self) -> Result<(), RefreshError> {
         match (&self.settings.keys_file, &self.settings.jwks_url) {
             (Some(path), _) => self.adopt(&files::text(path)?, &path.display().to_string())?,
             (None, Some(url)) => self.fetch(url).await?,
             (None, None) => self.fetch(&self.discover().await?.jwks_uri).await?,
         }
         if self.keys.borrow().is_empty() {
-            return Err(format!("its key set has no signing key with {}", KeySet::SUPPORTED));
+            return Err(RefreshError::NoSigningKey);
         }
         if self.settings.needs_discovery() && self.discovery.borrow().is_none() {
             self.discover().await?;
         }
-        self.url().map(drop).ok_or_else(|| format!("{} has no field `issuer`", self.file.display()))
+        self.url().map(drop).ok_or_else(|| RefreshError::NoIssuer { file: self.file.clone() })
     }
 
-    async fn discover(&self) -> Result<Discovery, String> {
+    async fn discover(&self) -> Result<Discovery, RefreshError> {
         let url = format!("{}/.well-known/openid-configuration", self.settings.url.trim_end_matches('/'));
         let text = https::get(&url, self.settings.ca_file.as_deref()).await?;
-        let found: Discovery =
-            serde_json::from_str(&text).map_err(|_| format!("{url} is not an OpenID configuration"))?;
+        let found: Discovery = serde_json::from_str(&text).map_err(|_| RefreshError::NotOpenId { url: url.clone() })?;
         if found.issuer != self.settings.url {
-            return Err(format!("{url} names the issuer {}: `url` must be the same", excerpt(&found.issuer.into())));
+            return Err(RefreshError::WrongIssuer { url, named: excerpt(&found.issuer.into()) });
         }
         self.discovery.send_replace(Some(found.clone()));
         Ok(found)
     }
 
-    async fn fetch(&self, url: &str) -> Result<(), String> {
+    async fn fetch(&self, url: &str) -> Result<(), RefreshError> {
         let (text, file) = (https::get(url, self.settings.ca_file.as_deref()).await?, self.file.clone());
         self.adopt(&text, url)?;
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || save(&file, &text)).await {
@@ -180,8 +198,9 @@ impl Issuer {
         Ok(())
     }
 
-    fn adopt(&self, text: &str, origin: &str) -> Result<(), String> {
-        self.keys.send_replace(Arc::new(KeySet::parse(text).map_err(|why| format!("{origin} {why}"))?));
+    fn adopt(&self, text: &str, origin: &str) -> Result<(), RefreshError> {
+        let keys = KeySet::parse(text).map_err(|why| RefreshError::NoKeySet { origin: origin.to_owned(), why })?;
+        self.keys.send_replace(Arc::new(keys));
         Ok(())
     }
 }

@@ -8,7 +8,7 @@ use holdfast_admin::authentication::{Ldap as Settings, LdapSearch, USERNAME};
 use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, dn_escape, ldap_escape};
 use tokio::task::JoinSet;
 
-use super::files;
+use super::{TimedOut, files};
 
 const INVALID_CREDENTIALS: u32 = 49;
 const MEMBER_OF: &str = "memberOf";
@@ -18,18 +18,53 @@ const ANY_ENTRY: &str = "(objectClass=*)";
 
 pub(super) enum Failure {
     /// Another server may do better.
-    Unavailable(String),
+    Unavailable(Outage),
     /// Every server would say the same.
-    Refused(String),
+    Refused(Rejection),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Outage {
+    #[error("the server has closed the connection, or does not speak LDAP")]
+    Closed,
+    #[error("its response is malformed")]
+    Malformed,
+    #[error("{}", quoted(.0))]
+    Request(Box<LdapError>),
+    #[error("cannot search {base:?}: {}", quoted(.error))]
+    Search { base: String, error: Box<LdapError> },
+    #[error(transparent)]
+    TimedOut(#[from] TimedOut),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Rejection {
+    #[error(transparent)]
+    File(files::FileError),
+    #[error("the directory rejects the credentials of {dn:?}{said}")]
+    Credentials { dn: String, said: String },
+    #[error("{dn:?} has no readable attribute {attribute} with this name")]
+    NoName { dn: String, attribute: String },
+    #[error("{count} entries below {base} have this {attribute}")]
+    NotOneEntry { count: usize, base: String, attribute: String },
+}
+
+/// The error may contain text from the server.
+fn quoted(error: &LdapError) -> String {
+    excerpt(&error.to_string().into())
+}
+
+impl From<files::FileError> for Failure {
+    fn from(error: files::FileError) -> Self {
+        Self::Refused(Rejection::File(error))
+    }
 }
 
 impl From<LdapError> for Failure {
     fn from(error: LdapError) -> Self {
         Self::Unavailable(match error {
-            LdapError::ResultRecv { .. } | LdapError::OpSend { .. } | LdapError::EndOfStream => {
-                "the server has closed the connection, or does not speak LDAP".to_owned()
-            }
-            error => excerpt(&error.to_string().into()),
+            LdapError::ResultRecv { .. } | LdapError::OpSend { .. } | LdapError::EndOfStream => Outage::Closed,
+            error => Outage::Request(error.into()),
         })
     }
 }
@@ -49,13 +84,13 @@ pub(super) struct Server<'a> {
 
 /// `ldap3` panics on some malformed responses.
 pub(super) async fn guarded<T>(work: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
-    AssertUnwindSafe(work).catch_unwind().await.map_err(|_| Failure::Unavailable("its response is malformed".into()))?
+    AssertUnwindSafe(work).catch_unwind().await.map_err(|_| Failure::Unavailable(Outage::Malformed))?
 }
 
 impl<'a> Server<'a> {
     /// Returns once the server has responded to a request.
     pub async fn connect(settings: &'a Settings, url: &str) -> Result<Self, Failure> {
-        let tls = files::tls(settings.ca_file.as_deref()).map_err(Failure::Refused)?;
+        let tls = files::tls(settings.ca_file.as_deref())?;
         let options = LdapConnSettings::new().set_config(tls).set_starttls(!settings.insecure);
         let (connection, ldap) = LdapConnAsync::with_settings(options, url).await?;
         let mut driver = JoinSet::new();
@@ -73,7 +108,7 @@ impl<'a> Server<'a> {
         else {
             return Ok(false);
         };
-        let [name, password] = [name, password].map(|path| files::line(path).map_err(Failure::Refused));
+        let [name, password] = [name, password].map(|path| files::line(path));
         self.bind(&name?, &password?).await.map(|()| true)
     }
 
@@ -83,7 +118,7 @@ impl<'a> Server<'a> {
             // Active Directory says here whether the account is locked or expired.
             let said =
                 if result.text.is_empty() { String::new() } else { format!(": {}", excerpt(&result.text.into())) };
-            return Err(Failure::Refused(format!("the directory rejects the credentials of {dn:?}{said}")));
+            return Err(Failure::Refused(Rejection::Credentials { dn: dn.to_owned(), said }));
         }
         Ok(result.success().map(drop)?)
     }
@@ -102,7 +137,7 @@ impl<'a> Server<'a> {
         };
         // Directories ignore case and some spaces, so the client's spelling would give one account many names.
         let spelled = values(attribute).into_iter().find(|it| it.to_lowercase() == name.trim().to_lowercase());
-        let unreadable = || Failure::Refused(format!("{dn:?} has no readable attribute {attribute} with this name"));
+        let unreadable = || Failure::Refused(Rejection::NoName { dn: dn.clone(), attribute: attribute.to_owned() });
         let name = spelled.ok_or_else(unreadable)?;
         let groups = match &settings.group_search {
             Some(search) if search.attribute.eq_ignore_ascii_case("memberUid") => self.find(search, &name).await?,
@@ -123,7 +158,11 @@ impl<'a> Server<'a> {
         };
         match &self.find(search, name).await?[..] {
             [only] => Ok(only.clone()),
-            all => Err(Failure::Refused(format!("{} entries below {base} have this {attribute}", all.len()))),
+            all => Err(Failure::Refused(Rejection::NotOneEntry {
+                count: all.len(),
+                base: base.clone(),
+                attribute: attribute.clone(),
+            })),
         }
     }
 
@@ -150,9 +189,8 @@ impl<'a> Server<'a> {
     ) -> Result<Vec<SearchEntry>, Failure> {
         let wanted: Vec<String> = wanted.iter().map(|it| (*it).to_owned()).collect();
         let found = self.ldap.search(base, scope, filter, wanted).await?.success();
-        let (entries, _) = found.map_err(|error| {
-            Failure::Unavailable(format!("cannot search {base:?}: {}", excerpt(&error.to_string().into())))
-        })?;
+        let (entries, _) = found
+            .map_err(|error| Failure::Unavailable(Outage::Search { base: base.to_owned(), error: error.into() }))?;
         Ok(entries.into_iter().map(SearchEntry::construct).collect())
     }
 }

@@ -25,7 +25,7 @@ use holdfast_admin::authentication::Authentication;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
-use directory::Directory;
+use directory::{Directory, DirectoryError};
 use issuer::Issuer;
 use status::ProviderStatus;
 
@@ -44,11 +44,44 @@ pub struct Providers {
 }
 
 pub(super) enum Verdict {
-    Decided(Result<Identity, String>),
+    Decided(Result<Identity, LoginError>),
     /// The stored user's hash decides. `hint` is for the log, in case that fails.
     NotTheirs {
         hint: Option<String>,
     },
+}
+
+/// Why a login through a provider has failed. The texts are for the log.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum LoginError {
+    #[error("the token is larger than {} KiB", MAX_TOKEN_BYTES >> 10)]
+    TokenTooLarge,
+    #[error("too many tokens are waiting to be verified")]
+    TooManyTokens,
+    #[error("{why}")]
+    InvalidToken { why: String },
+    /// The token's key is unknown, and the issuer's status may explain that.
+    #[error("{why}; {problem}")]
+    StaleKeys { why: String, problem: String },
+    #[error("LDAP: {0}")]
+    Ldap(DirectoryError),
+    #[error("this member cannot look up users now")]
+    UsersUnavailable,
+    #[error("{0}")]
+    NotAdmitted(String),
+    #[error(transparent)]
+    Interrupted(#[from] Interrupted),
+}
+
+/// A task on the providers' runtime has panicked, or was cancelled.
+#[derive(Debug, thiserror::Error)]
+#[error("the check has failed: {0}")]
+pub struct Interrupted(tokio::task::JoinError);
+
+#[derive(Debug, thiserror::Error)]
+#[error("no response within {} s", .limit.as_secs())]
+pub struct TimedOut {
+    limit: Duration,
 }
 
 impl Providers {
@@ -81,7 +114,7 @@ impl Providers {
             match self.verify_in_turn(token).await {
                 Ok(None) => {}
                 Ok(Some(verdict)) => return verdict,
-                Err(why) => return Verdict::NotTheirs { hint: Some(why) },
+                Err(why) => return Verdict::NotTheirs { hint: Some(why.to_string()) },
             }
         }
         if attempt.name.is_empty() {
@@ -90,7 +123,11 @@ impl Providers {
         }
         let has_password = attempt.stored.as_ref().is_some_and(|user| !user.hash.is_empty());
         match self.directory.clone().filter(|_| !has_password) {
-            Some(directory) => Verdict::Decided(self.run(directory.log_in(attempt.name.clone(), password)).await),
+            Some(directory) => {
+                let name = attempt.name.clone();
+                let login = async move { directory.log_in(name, password).await.map_err(LoginError::Ldap) };
+                Verdict::Decided(self.run(login).await)
+            }
             None if !has_password && !self.issuers.is_empty() => {
                 let hint = "the password is not a signed JWT, and no stored user of this name has a password";
                 Verdict::NotTheirs { hint: Some(hint.into()) }
@@ -99,12 +136,12 @@ impl Providers {
         }
     }
 
-    async fn verify_in_turn(self: &Arc<Self>, password: Bytes) -> Result<Option<Verdict>, String> {
+    async fn verify_in_turn(self: &Arc<Self>, password: Bytes) -> Result<Option<Verdict>, LoginError> {
         if password.len() > MAX_TOKEN_BYTES {
-            return Err(format!("the token is larger than {} KiB", MAX_TOKEN_BYTES >> 10));
+            return Err(LoginError::TokenTooLarge);
         }
         let room = self.backlog.clone().try_acquire_many_owned(password.len().max(2048) as u32);
-        let (room, providers) = (room.map_err(|_| "too many tokens are waiting to be verified")?, self.clone());
+        let (room, providers) = (room.map_err(|_| LoginError::TooManyTokens)?, self.clone());
         let work = async move {
             let _room = room;
             Ok(providers.verify(&password).await)
@@ -125,14 +162,14 @@ impl Providers {
         Some(Verdict::Decided(issuer.verify(token, password, &url).await))
     }
 
-    async fn run<T: Send + 'static>(
+    async fn run<T: Send + 'static, E: From<Interrupted> + Send + 'static>(
         &self,
-        work: impl Future<Output = Result<T, String>> + Send + 'static,
-    ) -> Result<T, String> {
-        self.runtime.spawn(work).await.map_err(|error| format!("the check has failed: {error}"))?
+        work: impl Future<Output = Result<T, E>> + Send + 'static,
+    ) -> Result<T, E> {
+        self.runtime.spawn(work).await.map_err(Interrupted)?
     }
 }
 
-async fn within<T>(limit: Duration, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
-    tokio::time::timeout(limit, work).await.map_err(|_| format!("no response within {} s", limit.as_secs()))?
+async fn within<T, E: From<TimedOut>>(limit: Duration, work: impl Future<Output = Result<T, E>>) -> Result<T, E> {
+    tokio::time::timeout(limit, work).await.map_err(|_| TimedOut { limit })?
 }

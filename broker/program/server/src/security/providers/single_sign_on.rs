@@ -14,7 +14,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use super::issuer::{Discovery, Issuer};
-use super::{Providers, files, https};
+use super::{Interrupted, Providers, files, https};
 use crate::clock::random_u128;
 
 /// A button on the login page.
@@ -47,6 +47,31 @@ pub struct Tokens {
     expires_in: Option<Value>,
 }
 
+/// Why a step of the flow has failed. The texts are for the log.
+#[derive(Debug, thiserror::Error)]
+pub enum SignOnError {
+    #[error("there is no such issuer")]
+    UnknownIssuer,
+    #[error("the issuer has no client for the console")]
+    NoClient,
+    #[error("the issuer is unavailable")]
+    Unavailable,
+    #[error("the issuer has no authorization endpoint with HTTPS")]
+    NoEndpoint,
+    #[error("too many logins are waiting for the issuer")]
+    Busy,
+    #[error("the issuer has sent no access token")]
+    NoAccessToken,
+    #[error(transparent)]
+    NoRandomness(std::io::Error),
+    #[error(transparent)]
+    ClientSecret(#[from] files::FileError),
+    #[error(transparent)]
+    Request(https::RequestError),
+    #[error(transparent)]
+    Interrupted(#[from] Interrupted),
+}
+
 impl Providers {
     pub fn has_issuers(&self) -> bool {
         self.issuers.iter().any(|issuer| !issuer.settings.url.is_empty())
@@ -62,10 +87,10 @@ impl Providers {
     }
 
     /// The issuer checks `redirect_uri` against those of the client.
-    pub async fn authorization(&self, issuer: &str, redirect_uri: &str) -> Result<Authorization, String> {
+    pub async fn authorization(&self, issuer: &str, redirect_uri: &str) -> Result<Authorization, SignOnError> {
         let (_, client, Discovery { authorization_endpoint: endpoint, .. }) = self.console_of(issuer).await?;
-        url_with_scheme("https", &endpoint).ok_or("the issuer has no authorization endpoint with HTTPS")?;
-        let random = || random_u128().map(|it| format!("{it:032x}")).map_err(|error| error.to_string());
+        url_with_scheme("https", &endpoint).ok_or(SignOnError::NoEndpoint)?;
+        let random = || random_u128().map(|it| format!("{it:032x}")).map_err(SignOnError::NoRandomness);
         let (state, verifier) = (random()?, random()? + &random()?);
         let challenge = URL_SAFE_NO_PAD.encode(Sha256::digest(&verifier));
         let scope = if client.scopes.is_empty() { "openid profile".to_owned() } else { client.scopes.join(" ") };
@@ -83,7 +108,7 @@ impl Providers {
         Ok(Authorization { url, state, verifier })
     }
 
-    pub async fn redeem(&self, issuer: &str, grant: &Grant) -> Result<Tokens, String> {
+    pub async fn redeem(&self, issuer: &str, grant: &Grant) -> Result<Tokens, SignOnError> {
         let (issuer, client, discovery) = self.console_of(issuer).await?;
         let mut fields: Vec<(&str, &str)> = match grant {
             Grant::Code { code, verifier, redirect_uri } => vec![
@@ -109,19 +134,21 @@ impl Providers {
         }
         let (body, issuer) = (form(&fields), issuer.clone());
         let work = async move {
-            let _turn = issuer.exchanges.try_acquire().map_err(|_| "too many logins are waiting for the issuer")?;
-            https::send(&discovery.token_endpoint, issuer.settings.ca_file.as_deref(), head, body).await
+            let _turn = issuer.exchanges.try_acquire().map_err(|_| SignOnError::Busy)?;
+            https::send(&discovery.token_endpoint, issuer.settings.ca_file.as_deref(), head, body)
+                .await
+                .map_err(SignOnError::Request)
         };
-        serde_json::from_str(&self.run(work).await?).map_err(|_| "the issuer has sent no access token".to_owned())
+        serde_json::from_str(&self.run(work).await?).map_err(|_| SignOnError::NoAccessToken)
     }
 
-    async fn console_of(&self, url: &str) -> Result<(&Arc<Issuer>, &ConsoleClient, Discovery), String> {
-        let issuer = self.issuers.iter().find(|issuer| issuer.settings.url == url).ok_or("there is no such issuer")?;
-        let client = issuer.settings.console.as_ref().ok_or("the issuer has no client for the console")?;
+    async fn console_of(&self, url: &str) -> Result<(&Arc<Issuer>, &ConsoleClient, Discovery), SignOnError> {
+        let issuer = self.issuers.iter().find(|issuer| issuer.settings.url == url).ok_or(SignOnError::UnknownIssuer)?;
+        let client = issuer.settings.console.as_ref().ok_or(SignOnError::NoClient)?;
         if issuer.discovery.borrow().is_none() {
             issuer.refreshed().await;
         }
-        let discovery = issuer.discovery.borrow().clone().ok_or("the issuer is unavailable")?;
+        let discovery = issuer.discovery.borrow().clone().ok_or(SignOnError::Unavailable)?;
         Ok((issuer, client, discovery))
     }
 }

@@ -1,0 +1,44 @@
+//! Why a hold, or a group in it, cannot be read.
+
+use std::io;
+
+use holdfast_journal::{JournalError, ReadError};
+use holdfast_manifests::identity::IdentityError;
+use holdfast_manifests::manifest::InvalidNonce;
+use holdfast_queue::codec::DecodeError;
+use holdfast_queue::ids::GroupId;
+
+#[derive(Debug, thiserror::Error)]
+pub enum HoldError {
+    #[error("{file} has {bytes} bytes instead of {expected}")]
+    Truncated { file: String, bytes: u64, expected: u64 },
+    #[error("{file} cannot be read: {error}")]
+    Unreadable { file: String, error: io::Error },
+    #[error("the log cannot be read: {0}")]
+    Journal(JournalError),
+    #[error("there is no identity")]
+    NoIdentity,
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Nonce(#[from] InvalidNonce),
+    #[error("group {0} is not there")]
+    MissingGroup(GroupId),
+    #[error("group {group}: {why}")]
+    Group { group: GroupId, why: StateError },
+}
+
+/// Why a group's state cannot be computed from its copy.
+#[derive(Debug, thiserror::Error)]
+pub enum StateError {
+    #[error("{0}")]
+    Copy(String),
+    #[error("message {index} is not there")]
+    MissingMessage { index: u64 },
+    #[error(transparent)]
+    UnreadableMessage(#[from] ReadError),
+    #[error("message {index}: {error}")]
+    MalformedMessage { index: u64, error: DecodeError },
+    #[error("stream '{name}' in vhost '{vhost}': {why}")]
+    Stream { vhost: String, name: String, why: String },
+}
