@@ -50,6 +50,12 @@ S3_CASES := archive archive-outage standby failback
 # The browser tests of `make test`. They open every page of the console.
 MAIN_PAGES := test_console.LogIn test_console.Pages
 
+RUN_CLIENTS = $(CACHE)/python/bin/python tests/clients/run --broker $(or $(BROKER),$(BIN)/holdfast-broker)
+# The cases of `make test-clients`. They need only Python clients.
+MAIN_CLIENTS := $(addprefix kafka.,librdkafka logins failover.Failover.test_confluent_kafka) stomp \
+  $(addprefix mqtt.,mqtt_cases mqtt_users exactly_once moves lost_retained backups) $(addprefix mixed.,crossing single failover) \
+  $(addprefix amqp1.,proton_cases failover.DeadMember.test_proton) links.shovels.Backlog
+
 # The columns of the tables that `make test` runs. The others each need a second cluster, or kill members.
 MAIN_PROMISES := guards indirect survival.RestoreVhost survival.Move survival.Shovel survival.Policy
 
@@ -87,15 +93,11 @@ install-clients: ## make install, and the Python clients of Kafka, MQTT, STOMP a
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/amqp1 tests/authentication tests/compat tests/console tests/dialects tests/kafka tests/links tests/promises benches
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/authentication tests/clients tests/compat tests/console benches
 	MYPYPATH=$(BENCH_PATH) $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --disable-error-code import-untyped --no-incremental benches/measure
-	cd tests/amqp1 && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/authentication && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
-	cd tests/dialects && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
-	cd tests/links && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
-	cd tests/kafka && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
-	cd tests/promises && MYPYPATH=../compat:../links $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run *.py
+	cd tests/clients && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run harness cases
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
 	cd tests/compat && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental compare cases && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental start-programs
 	$(CACHE)/python/bin/mypy --strict --scripts-are-modules --no-incremental --disable-error-code import-untyped docs/site/hooks.py tests/manual/references tests/manual/tutorials tests/chart docs/site/reference tests/single-member tests/monitoring/argo-cd
@@ -169,44 +171,41 @@ test-fleet: ## the operator's memory and health checks with 500 clusters and 5,0
 	cargo test --locked --workspace --test mock_api -- --ignored --nocapture hundreds_of_clusters
 
 .PHONY: test-clients
-test-clients: install-clients ## the cases of test-kafka, test-dialects, test-amqp1 and test-links that need only Python clients; BROKER=program
+test-clients: install-clients ## the cases of test-kafka, test-dialects, test-amqp1 and test-links that need only Python clients, or CASE="stomp mqtt.moves"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python tests/kafka/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) librdkafka logins failover.Failover.test_confluent_kafka
-	$(CACHE)/python/bin/python tests/dialects/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) stomp_cases mqtt_cases mqtt_users exactly_once moves lost_retained crossing single backups failover
-	$(CACHE)/python/bin/python tests/amqp1/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) proton_cases failover.DeadMember.test_proton
-	$(CACHE)/python/bin/python tests/links/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) --rabbitmq 4.2 shovels.Backlog
+	$(RUN_CLIENTS) --rabbitmq 4.2 $(or $(CASE),$(MAIN_CLIENTS))
 
 .PHONY: test-promises
 test-promises: install-clients ## the tables of guards and survival: all, or CASE="guards.Write survival.Move.test_MqttSession"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python tests/promises/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(patsubst main,$(MAIN_PROMISES),$(CASE))
+	$(RUN_CLIENTS) --in promises $(patsubst main,$(MAIN_PROMISES),$(CASE))
 
 .PHONY: test-dialects
 test-dialects: ## real STOMP and MQTT clients, a browser, Spring and HAProxy: all, or CASE="mqtt_cases transports"; BROKER=program
 	.ci/install dialects
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python tests/dialects/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
+	$(RUN_CLIENTS) --in stomp --in mqtt --in mixed $(CASE)
 
 .PHONY: test-links
 test-links: ## shovels, federation and migration with real RabbitMQ at the other end: all, or CASE="shovels migration.Moving"; RABBITMQ=3.13 or 4.2; KEEP=1 keeps RabbitMQ running for the next time; BROKER=program, FLAGS=--help
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	$(CACHE)/python/bin/python tests/links/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(RABBITMQ:%=--rabbitmq %) $(if $(KEEP),--keep) $(FLAGS) $(CASE)
+	$(RUN_CLIENTS) --in links $(RABBITMQ:%=--rabbitmq %) $(if $(KEEP),--keep) $(FLAGS) $(CASE)
 
 .PHONY: kafka-client
 kafka-client:
-	tests/kafka/install python
+	tests/clients/install python
 
 .PHONY: test-kafka
 test-kafka: ## real Kafka clients and tools: all, or CASE="librdkafka jvm"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	tests/kafka/install python java node go kcat
-	$(CACHE)/python/bin/python tests/kafka/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
+	tests/clients/install kafka
+	$(RUN_CLIENTS) --in kafka $(CASE)
 
 .PHONY: test-amqp1
 test-amqp1: ## real AMQP 1.0 and JMS clients (needs Java 17, Maven, Go and Node): all, or CASE="libraries failover"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
-	tests/amqp1/install $(CACHE)
-	$(CACHE)/python/bin/python tests/amqp1/run --broker $(or $(BROKER),$(BIN)/holdfast-broker) $(CASE)
+	tests/clients/install amqp1
+	$(RUN_CLIENTS) --in amqp1 $(CASE)
 
 .PHONY: test-lifecycle
 test-lifecycle: ## an upgrade, kills, a rolling restart and a switchover with clients of all protocols, after `make previous PREVIOUS=720532a3`; BROKER=program
@@ -455,7 +454,7 @@ drill: ## the fault list against real processes (as root): all, or FAULT=n, RUNS
 
 # `make bench-SUITE PARTS=PART` is an alias of `make bench PARTS=SUITE.PART`.
 BENCH_ALIASES := $(addprefix bench-,peers streams kafka queues scale features archive links restart memory)
-BENCH_PATH := benches:benches/modules:tests/links:tests/compat
+BENCH_PATH := benches:benches/modules:tests/clients:tests/compat
 BENCH_PARTS = $(or $(PARTS),load)
 $(BENCH_ALIASES): BENCH_PARTS = $(or $(addprefix $(@:bench-%=%).,$(PARTS)),$(@:bench-%=%))
 SUITES = $(basename $(BENCH_PARTS))

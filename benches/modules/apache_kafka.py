@@ -79,7 +79,7 @@ class Run:
 
 def install() -> str:
     """Returns Kafka's version."""
-    subprocess.run([programs.GENERATORS.parents[1] / "tests/kafka/install", "java"], check=True)
+    subprocess.run([programs.GENERATORS.parents[1] / "tests/clients/install", "kafka-java"], check=True)
     source, built = programs.GENERATORS / "KafkaTools.java", programs.BUILT / "KafkaTools.class"
     if not built.exists() or built.stat().st_mtime < source.stat().st_mtime:
         subprocess.run(["javac", "-J-XX:TieredStopAtLevel=1", "-proc:none", "-cp", CLASS_PATH, "-d", built.parent, source], check=True)

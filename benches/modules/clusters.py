@@ -15,8 +15,8 @@ from pathlib import Path
 
 import programs
 import servers
-from brokers import certificates, until
 from clients import DECLARERS, Channel
+from harness.brokers import certificates, until
 from pika import spec
 from programs import process
 

@@ -11,8 +11,8 @@ from pathlib import Path
 
 import servers
 import yaml
-from brokers import certificates
 from clusters import Cluster, Peer, is_healthy, wait_for
+from harness.brokers import certificates
 from meters import process_seconds
 from programs import process
 

@@ -11,13 +11,13 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-import brokers
 import meters
-from brokers import Broker, Holdfast, new_holdfast, until
 from clients import Channel, Publisher, declare_all, ticking
 from figures import report
+from harness import brokers
+from harness.brokers import Broker, Holdfast, new_holdfast, until
+from harness.relay import Relay
 from pika import spec
-from relay import Relay
 from suite import Given, Option, Suite
 
 BODY_BYTES = 1024
@@ -40,11 +40,13 @@ class Distant(Relay):
                     destination.sendall(piece[1])
                 destination.shutdown(socket.SHUT_WR)
 
-        threading.Thread(target=deliver, daemon=True).start()
+        delivering = threading.Thread(target=deliver, daemon=True)
+        delivering.start()
         with contextlib.suppress(OSError):
             while received := source.recv(1 << 18):
                 line.put((time.monotonic() + ROUND_TRIP_S / 2, received))
         line.put((0, b""))
+        delivering.join()
 
 
 def address(broker: Broker, member: int = 0) -> str:

@@ -14,9 +14,9 @@ from pathlib import Path
 import clusters
 import meters
 import programs
-from brokers import until
 from clusters import MEMBERS, Cluster
 from figures import ratios, report
+from harness.brokers import until
 from members import Members
 from suite import Given, Option, Suite, one_of
 

@@ -12,10 +12,10 @@ import clusters
 import members
 import pika
 import readers
-from brokers import until
 from clients import PATIENCE_S, Channel, Publisher, message, probing
 from clusters import MEMBERS, Cluster
 from figures import ratios, report
+from harness.brokers import until
 from members import Members
 from meters import bytes_from_disk, metric, resident_mib
 from pika import spec

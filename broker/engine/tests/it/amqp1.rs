@@ -1,4 +1,4 @@
-//! AMQP 1.0, frame by frame. `tests/amqp1` has the cases with real clients.
+//! AMQP 1.0, frame by frame. `tests/clients` has the cases with real clients.
 
 use std::time::Duration;
 

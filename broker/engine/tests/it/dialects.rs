@@ -1,4 +1,4 @@
-//! STOMP and MQTT, byte by byte. `tests/dialects` has the cases with real clients.
+//! STOMP and MQTT, byte by byte. `tests/clients` has the cases with real clients.
 
 use std::time::Duration;
 

@@ -14,7 +14,7 @@ use crate::brokers::Brokers;
 use crate::kubernetes::{self, Kubernetes, cached_program};
 use crate::{install, pika};
 
-const SCRIPT: &str = "tests/kafka/service.py";
+const SCRIPT: &str = "tests/clients/cases/kafka/service.py";
 const CLUSTER: &str = "log";
 const TOPIC: &str = "orders";
 const PARTITIONS: u32 = 3;
@@ -62,9 +62,9 @@ async fn adoption(shop: &Kubernetes) -> Result<()> {
     for (name, key) in [("address", "bootstrapServers"), ("username", "username"), ("password", "password")] {
         given[name] = json!(shop.secret(&secret, key).await?);
     }
-    let libraries = format!("PYTHONPATH={}", cached_program("kafka/python").display());
+    let libraries = format!("PYTHONPATH={}", cached_program("clients/python").display());
     let python = pika::python().display().to_string();
-    let script = [libraries.as_str(), &python, "tests/kafka/adoption.py"];
+    let script = [libraries.as_str(), &python, "tests/clients/cases/kafka/adoption.py"];
     kubernetes::run("env", &script, Some(&given.to_string())).await?;
 
     let topic = json!({ "cluster": { "name": CLUSTER }, "name": "adopted", "partitions": 3 });
@@ -119,7 +119,7 @@ impl Clients {
             "topic": TOPIC, "partitions": PARTITIONS, "config": config,
         });
         let mut command = Command::new(pika::python());
-        command.arg(SCRIPT).env("PYTHONPATH", cached_program("kafka/python"));
+        command.arg(SCRIPT).env("PYTHONPATH", cached_program("clients/python"));
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true).spawn()?;
         let (mut input, output) = process.stdin.take().zip(process.stdout.take()).context("the pipes")?;
         input.write_all(format!("{settings}\n").as_bytes()).await?;

@@ -1,4 +1,4 @@
-//! `migrate` between two clusters of Holdfast, and the dry run behind its report. `tests/links` has a real RabbitMQ.
+//! `migrate` between two clusters of Holdfast, and the dry run behind its report. `tests/clients` has a real RabbitMQ.
 
 use serde_json::{Value, json};
 

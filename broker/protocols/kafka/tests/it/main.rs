@@ -1,4 +1,4 @@
-//! Kafka's protocol without a cluster. The simulator's profile `kafka` and tests/kafka cover the rest.
+//! Kafka's protocol without a cluster. The simulator's profile `kafka` and tests/clients cover the rest.
 
 mod batches;
 mod groups;

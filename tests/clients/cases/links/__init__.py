@@ -1,0 +1,3 @@
+"""Shovels, federation and migration, with a real RabbitMQ at the other end."""
+
+MODULES = ["definitions", "shovels", "federation", "migration"]

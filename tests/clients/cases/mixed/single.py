@@ -1,0 +1,53 @@
+"""A single member with RabbitMQ's configuration files."""
+
+import subprocess
+import tempfile
+from pathlib import Path
+
+import servers
+from cases.mixed.transports import CONNECT, exchange
+from harness import HOST, brokers
+from harness.brokers import until
+from harness.dialects import Case
+
+SETTINGS = """
+default_vhost = iot
+mqtt.listeners.tcp.default = {mqtt}
+mqtt.vhost = iot
+mqtt.exchange = amq.topic
+web_mqtt.tcp.port = {webMqtt}
+web_mqtt.ws_path = /
+stomp.listeners.tcp.1 = 127.0.0.1:{stomp}
+"""
+
+
+class Configured(Case):
+    def setUp(self) -> None:
+        self.host = "iot"
+        self.ports = {name: servers.free_port() for name in ("mqtt", "webMqtt", "stomp")}
+
+    def port(self, listener: str, at: int = 0) -> int:
+        return self.ports[listener]
+
+    def start(self, *lines: str) -> None:
+        folder = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "rabbitmq.conf").write_text(SETTINGS.format(**self.ports) + "\n".join(lines))
+        (folder / "plugins").write_text("[rabbitmq_web_mqtt,rabbitmq_stomp].")
+        files = {"RABBITMQ_CONFIG_FILE": "rabbitmq.conf", "RABBITMQ_ENABLED_PLUGINS_FILE": "plugins", "HOLDFAST_KAFKA_PORT": "0"}
+        ports = [f"--{name}port={servers.free_port()}" for name in ("", "management-", "metrics-", "admin-")]
+        command, log = [brokers.RUN.program, "single", "--data-dir=data", f"--listen={HOST}", *ports], folder / "log"
+        with log.open("w") as output:
+            self.addCleanup(self.enterContext(subprocess.Popen(command, cwd=folder, env=files, stdout=output, stderr=output)).kill)
+        until("the member", lambda: "Server startup complete" in log.read_text())
+        self.assertNotIn("no effect", log.read_text())
+
+    def test_anonymous_clients_can_be_rejected(self) -> None:
+        self.start("mqtt.allow_anonymous = false", "mqtt.max_session_expiry_interval_seconds = 0")
+        self.assertEqual([self.mqtt(user="").code, self.mqtt("c", expiry=99, listener="webMqtt").code], [0x86, 0])
+        self.assertFalse(self.mqtt("c", expiry=99).is_resumed)
+        self.assertRegex(exchange(self.port("stomp"), CONNECT.encode()), b"^CONNECTED")
+
+    def test_anonymous_clients_can_have_another_user(self) -> None:
+        self.start("default_user = u", "default_pass = p", "mqtt.default_user = u", "mqtt.default_pass = p")
+        self.assertEqual(self.mqtt(user="").code, 0)
+        self.assertRegex(exchange(self.port("stomp"), CONNECT.encode()), b"^ERROR")

@@ -1,0 +1,222 @@
+"""The table of guards. Each class here is a column, and each protocol a row.
+
+A cell tries every way that its protocol has to the guard. It also tries each without the restriction, so that a refusal for
+any other reason cannot pass.
+"""
+
+import dataclasses
+import unittest
+import uuid
+from collections.abc import Callable
+from typing import Any
+
+from cases.promises.protocols import ALL, Client, Kafka, Mqtt
+from cases.promises.tenant import Login, Tenant, audited_cluster
+from harness.relay import Relay
+from harness.table import column
+
+Way = Callable[[Any], Any]
+# Istio's sidecar forwards other hosts' connections from this address, so it does not count as localhost.
+REMOTE = "127.0.0.6"
+
+
+class Guard(unittest.TestCase):
+    def prepare(self) -> None:
+        """Makes the virtual host that `Client` describes."""
+        self.cluster = audited_cluster()
+        self.tenant = Tenant.create(self.cluster)
+        self.addCleanup(self.tenant.delete)
+        with self.cluster.channel(self.tenant.vhost) as channel:
+            channel.confirm_delivery()
+            for name, kind in ("q", "quorum"), ("other", "quorum"), ("log", "stream"):
+                channel.queue_declare(name, durable=True, arguments={"x-queue-type": kind})
+                channel.basic_publish("", name, b"m")
+            channel.queue_bind("q", "amq.topic", "#")
+
+    def allowed(self, client: Client, way: Way = lambda _: None) -> None:
+        with client:
+            way(client)
+
+    def refused(self, client: Client, way: Way = lambda _: None) -> None:
+        """The client learns of the refusal, and no message is added or removed."""
+        before = [self.tenant.ready(it) for it in (client.queue, "log")]
+        with self.assertRaises(client.refusals):
+            self.allowed(client, way)
+        self.assertEqual([self.tenant.ready(it) for it in (client.queue, "log")], before)
+
+    def denied(self, client: Client, way: Way = lambda _: None) -> None:
+        """The same, with an audit record. The user must be a new one."""
+        self.refused(client, way)
+        self.tenant.audited(user=client.login.user, outcome="denied")
+
+    def from_another_host(self, login: Login) -> Login:
+        return dataclasses.replace(login, ports={name: self.enterContext(Relay(port, source=REMOTE)).port for name, port in login.ports.items()})
+
+
+class EachWay(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways(type(self).__name__):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        raise NotImplementedError
+
+
+@column(ALL)
+class Password(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.denied(protocol(dataclasses.replace(login, password="wrong")))
+        self.allowed(protocol(login))
+
+
+@column(ALL)
+class Loopback(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.allowed(protocol(self.from_another_host(login)))
+        self.cluster.api("PUT", "global-parameters", "loopback_users", body={"value": [login.user]})
+        self.denied(protocol(self.from_another_host(login)))
+        self.allowed(protocol(login))
+
+
+@column(ALL)
+class Vhost(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        self.allowed(protocol(login))
+        self.cluster.api("DELETE", "permissions", login.vhost, login.user)
+        self.denied(protocol(login))
+
+
+class Permission(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.denied(protocol(self.tenant.user(**{type(self).__name__.lower(): "^$"})), way)
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+@column(ALL)
+class Write(Permission):
+    pass
+
+
+@column(ALL)
+class Read(Permission):
+    pass
+
+
+@column(ALL)
+class Configure(Permission):
+    pass
+
+
+class TopicPermission(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        """The dot in the user's name is text."""
+        login = self.tenant.user(f"ann.{uuid.uuid4().hex[:8]}")
+        self.tenant.limit_topics(login.user, r"^(own|{username})\.")
+        self.denied(protocol(login, topic=(login.user.replace(".", "y"), "a")), way)
+        self.allowed(protocol(login, topic=(login.user, "a")), way)
+
+
+@column(ALL)
+class TopicWrite(TopicPermission):
+    pass
+
+
+@column(ALL)
+class TopicRead(TopicPermission):
+    pass
+
+
+@column(ALL)
+class InternalQueues(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        """The user may do everything with ordinary queues, but has only its own topics."""
+        self.prepare()
+        login = self.tenant.user()
+        self.tenant.limit_topics(login.user, r"^own\.")
+        self.allowed(Mqtt(login), Mqtt.retain)
+        self.allowed(Kafka(login), Kafka.commit)
+        self.tenant.put("exchanges", "later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "direct"}})
+        for way in protocol.ways("InternalQueues"):
+            for queue, allows in ("amq.mqtt.retained", []), ("amq.kafka.groups", []), ("amq.delayed.later", ["browse", "purge"]):
+                with self.subTest(way.__name__, queue=queue):
+                    self.assertIsNotNone(self.tenant.ready(queue))
+                    (self.allowed if way.__name__ in allows else self.refused)(protocol(login, queue), way)
+            self.allowed(protocol(login), way)
+
+
+class Revocation(Guard):
+    """It reaches a connection that is open, on another member."""
+
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        with protocol(self.tenant.user()) as client:
+            client.publish()
+            self.revoke(client.login.user)
+            self.assertRaises(client.refusals, client.publish)
+
+    def revoke(self, user: str) -> None:
+        raise NotImplementedError
+
+
+@column(ALL)
+class Revoked(Revocation):
+    def revoke(self, user: str) -> None:
+        self.tenant.permit(user, write="^$")
+
+
+@column(ALL)
+class DeletedUser(Revocation):
+    def revoke(self, user: str) -> None:
+        """Somebody else gets the name."""
+        self.cluster.api("DELETE", "users", user)
+        self.cluster.api("PUT", "users", user, body={"password": "another", "tags": "management"})
+        self.tenant.permit(user)
+
+
+@column(ALL)
+class MaxConnections(Guard):
+    def cell(self, protocol: type[Client]) -> None:
+        self.prepare()
+        login = self.tenant.user()
+        for limit in ("user-limits", login.user, "max-connections"), ("vhost-limits", login.vhost, "max-connections"):
+            self.cluster.api("PUT", *limit, body={"value": 0})
+            self.assertRaises(protocol.refusals, self.allowed, protocol(login))
+            self.cluster.api("PUT", *limit, body={"value": 10})
+            self.allowed(protocol(login))
+
+
+@column(ALL)
+class MaxQueues(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.put("vhost-limits", "max-queues", {"value": 3})
+        self.refused(protocol(self.tenant.user()), way)
+        self.assertEqual(len(self.tenant.get("queues")), 3)
+        self.tenant.put("vhost-limits", "max-queues", {"value": 10})
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+@column(ALL)
+class FullQueue(EachWay):
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.declare("full", {"x-max-length": 0, "x-overflow": "reject-publish"})
+        self.tenant.bind("full", "amq.topic", "full")
+        self.refused(protocol(self.tenant.user(), "full", ("full",)), way)
+        self.allowed(protocol(self.tenant.user()), way)
+
+
+@column(ALL)
+class Audit(EachWay):
+    """Changes are recorded. The other columns check the records of refusals."""
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login = self.tenant.user()
+        self.allowed(protocol(login), way)
+        self.tenant.audited(user=login.user, vhost=login.vhost, outcome="success")

@@ -1,0 +1,80 @@
+"""The management API."""
+
+from pathlib import Path
+from typing import Any, ClassVar
+
+from cases.promises.protocols.client import Client, RefusedError, way
+from harness import HOST, brokers
+
+
+class Http(Client):
+    lacks: ClassVar = {"MaxConnections": "as in RabbitMQ, requests are no connections"}
+
+    def ask(self, method: str, path: str, **body: Any) -> Any:
+        """`V` in the path stands for the virtual host."""
+        login = self.login
+        member = brokers.Broker("member", [], [f"{HOST}:{login.ports['management']}"], Path())
+        parts = [login.vhost if it == "V" else it for it in path.split("/")]
+        status, content = member.ask(method, *parts, body=body or None, login=f"{login.user}:{login.password}")
+        if status in (400, 401):
+            raise RefusedError(content)
+        assert status < 300, (status, content)
+        return content
+
+    def connect(self) -> None:
+        self.ask("GET", "queues/V")
+
+    def send(self, key: str, **headers: Any) -> None:
+        self.ask("POST", "exchanges/V/amq.topic/publish", routing_key=key, payload="m", payload_encoding="string", properties={"headers": headers})
+
+    @way("Write", "TopicWrite", "FullQueue")
+    def publish(self) -> None:
+        self.send(self.key)
+
+    @way("TopicWrite")
+    def cc(self) -> None:
+        self.send("own.a", CC=[self.key])
+
+    @way("Write", "TopicWrite", "FullQueue")
+    def move_in(self) -> None:
+        self.ask("POST", "holdfast/queues/V/other/move", to_exchange="amq.topic", routing_key=self.key)
+
+    @way("Read", "InternalQueues")
+    def move_out(self) -> None:
+        self.ask("POST", f"holdfast/queues/V/{self.queue}/move", to_queue="other")
+
+    @way("Write", "Read", "TopicRead", "InternalQueues")
+    def bind(self) -> None:
+        self.ask("POST", f"bindings/V/e/amq.topic/q/{self.queue}", routing_key=self.key)
+
+    @way("Read", "InternalQueues")
+    def get(self) -> None:
+        self.ask("POST", f"queues/V/{self.queue}/get", count=1, ackmode="ack_requeue_true", encoding="auto")
+
+    @way("Read", "InternalQueues", "Audit")
+    def browse(self) -> None:
+        self.ask("GET", f"holdfast/queues/V/{self.queue}/messages")
+
+    @way("Read")
+    def browse_stream(self) -> None:
+        self.ask("GET", "holdfast/streams/V/log/messages")
+
+    @way("Read", "InternalQueues")
+    def purge(self) -> None:
+        self.ask("DELETE", f"queues/V/{self.queue}/contents")
+
+    @way("Configure", "MaxQueues", "Audit")
+    def declare(self) -> None:
+        self.ask("PUT", "queues/V/new", durable=True)
+
+    @way("Configure", "Write", "MaxQueues")
+    def super_stream(self) -> None:
+        self.ask("PUT", "stream/super-streams/V/parts", partitions=1)
+
+    @way("Configure")
+    def trim(self) -> None:
+        self.ask("POST", "holdfast/streams/V/log/trim", before=1)
+
+    @way("Configure", "InternalQueues", "Audit")
+    def delete(self) -> None:
+        self.ask("DELETE", f"queues/V/{self.queue}")

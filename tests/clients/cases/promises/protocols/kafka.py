@@ -1,0 +1,146 @@
+"""Kafka, with librdkafka."""
+
+import contextlib
+from typing import Any, ClassVar
+
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewTopic, OffsetSpec
+
+from cases.promises.protocols.client import Client, RefusedError, way
+from harness import HOST, TIMEOUT
+from harness.brokers import until
+
+
+def done(futures: dict[Any, Any]) -> Any:
+    (future,) = futures.values()
+    return future.result(TIMEOUT)
+
+
+def check(error: Any) -> None:
+    assert not error or "TIMED_OUT" not in error.name(), error
+    if error:
+        raise KafkaException(error)
+
+
+class Kafka(Client):
+    refusals = (KafkaException, RefusedError)
+    lacks: ClassVar = {
+        "TopicWrite": "Kafka's topics are streams, and pass no topic exchange",
+        "TopicRead": "Kafka's topics are streams, and pass no topic exchange",
+        "FullQueue": "a stream drops its oldest records instead",
+    }
+
+    def settings(self) -> dict[str, Any]:
+        return {
+            "bootstrap.servers": f"{HOST}:{self.login.ports['kafka']}",
+            "security.protocol": "SASL_PLAINTEXT",
+            "sasl.mechanism": "PLAIN",
+            "sasl.username": f"{self.login.vhost}:{self.login.user}",
+            "sasl.password": self.login.password,
+            "log_level": 0,
+        }
+
+    def connect(self) -> None:
+        self.errors: list[Any] = []
+        self.producer = Producer(self.settings() | {"error_cb": self.errors.append, "enable.idempotence": True})
+        self.ending.callback(delattr, self, "producer")
+        until("the login", self.has_logged_in, TIMEOUT)
+
+    def poll(self) -> None:
+        """librdkafka repeats a refused login for ever, and only reports it on the side."""
+        self.producer.poll(0.05)
+        if refused := [it for it in self.errors if it.code() == KafkaError._AUTHENTICATION]:
+            raise RefusedError(refused)
+
+    def has_logged_in(self) -> bool:
+        with contextlib.suppress(KafkaException):
+            return bool(self.producer.list_topics(timeout=1))
+        self.poll()
+        # At a limit, the broker closes the connection, as Kafka does.
+        if closed := [it for it in self.errors if it.code() == KafkaError._TRANSPORT]:
+            raise RefusedError(closed)
+        return False
+
+    def admin(self) -> Any:
+        admin = AdminClient(self.settings())
+        # This also keeps it alive until the end.
+        self.ending.callback(admin.poll, 0)
+        return admin
+
+    def consumer(self) -> Any:
+        consumer = Consumer(self.settings() | {"group.id": "group", "enable.auto.commit": False, "enable.partition.eof": True})
+        self.ending.callback(consumer.close)
+        return consumer
+
+    def produce(self, topic: str, **record: Any) -> None:
+        reports: list[Any] = []
+        self.producer.produce(topic, **record, on_delivery=lambda error, _: reports.append(error))
+
+        def is_reported() -> bool:
+            self.poll()
+            return bool(reports)
+
+        until("the delivery report", is_reported, TIMEOUT)
+        check(reports[0])
+
+    def to_the_end(self, consumer: Any) -> list[Any]:
+        records = []
+        while not (record := consumer.poll(TIMEOUT)).error():
+            records.append(record)
+        check(record.error().code() != KafkaError._PARTITION_EOF and record.error())
+        return records
+
+    @way("Write")
+    def publish(self) -> None:
+        self.produce("log", value="m")
+
+    @way("Read")
+    def fetch(self, offset: int = 0) -> list[Any]:
+        consumer = self.consumer()
+        consumer.assign([TopicPartition("log", 0, offset)])
+        return self.to_the_end(consumer)
+
+    def records(self) -> list[Any]:
+        return self.fetch(OFFSET_BEGINNING)
+
+    @way("Read")
+    def join_group(self) -> None:
+        consumer = self.consumer()
+        consumer.subscribe(["log"])
+        self.to_the_end(consumer)
+
+    @way("Read")
+    def commit(self, offset: int = 0) -> None:
+        check(self.consumer().commit(offsets=[TopicPartition("log", 0, offset)], asynchronous=False)[0].error)
+
+    @way("Read")
+    def committed(self) -> int:
+        (partition,) = self.consumer().committed([TopicPartition("log", 0)], TIMEOUT)
+        check(partition.error)
+        return int(partition.offset)
+
+    def list_offsets(self) -> None:
+        done(self.admin().list_offsets({TopicPartition("log", 0): OffsetSpec.latest()}))
+
+    def describe_configs(self) -> Any:
+        return done(self.admin().describe_configs([ConfigResource("topic", "log")]))
+
+    def delete_group(self) -> None:
+        done(self.admin().delete_consumer_groups(["group"]))
+
+    @way("Configure", "MaxQueues", "Audit")
+    def create_topic(self, name: str = "new", config: dict[str, str] | None = None) -> None:
+        done(self.admin().create_topics([NewTopic(name, 1, config=config or {})]))
+
+    @way("Configure", "Audit")
+    def alter_configs(self) -> None:
+        entry = ConfigEntry("retention.ms", "60000", incremental_operation=AlterConfigOpType.SET)
+        done(self.admin().incremental_alter_configs([ConfigResource("topic", "log", incremental_configs=[entry])]))
+
+    @way("Configure", "Audit")
+    def delete_records(self) -> None:
+        done(self.admin().delete_records([TopicPartition("log", 0, 1)]))
+
+    @way("Configure", "InternalQueues", "Audit")
+    def delete_topic(self) -> None:
+        done(self.admin().delete_topics(["log" if self.queue == "q" else self.queue]))

@@ -1,0 +1,333 @@
+"""The rows of the table of survival: each kind of stored state, written and read by a real client."""
+
+import abc
+import socket
+import struct
+import uuid
+from typing import Any, ClassVar
+
+from proton import Message, ulong
+
+from cases.promises.protocols import Amqp, Amqp1, Kafka, Mqtt, Stomp
+from cases.promises.tenant import Tenant
+from harness import HOST, TIMEOUT
+from harness.brokers import until
+from harness.dialects import properties
+
+NO_MESSAGES = {"Move": "it is no message", "Shovel": "it is no message"}
+OF_A_STREAM = {"Move": "a stream's messages stay", "RestoreVhost": "streams are restored only into a new cluster"}
+
+
+def same(found: object, expected: object) -> None:
+    assert found == expected, f"{found} instead of {expected}"
+
+
+class State(abc.ABC):
+    # The columns that cannot exist for this state, each with the reason.
+    lacks: ClassVar[dict[str, str]] = {}
+    # Where it is stored.
+    queue = "q"
+    # Whether that queue is the broker's own, so that the limits of a policy must not apply.
+    ignores_limits = False
+    # What a shovel needs besides its source. By default, it sends to a queue of the same name.
+    shovel: ClassVar[dict[str, Any]] = {}
+
+    def __init__(self, tenant: Tenant, *, is_recovered: bool = False) -> None:
+        """A state that `is_recovered` has returned from the past, and its clients have moved on."""
+        self.tenant, self.login, self.is_recovered = tenant, tenant.login(), is_recovered
+
+    def prepare(self) -> None:
+        """Creates the place for the state, also at a shovel's destination."""
+        self.tenant.declare("q")
+
+    @abc.abstractmethod
+    def fill(self) -> None: ...
+
+    @abc.abstractmethod
+    def check(self) -> None: ...
+
+
+class AmqpMessages(State):
+    PROPERTIES: ClassVar[dict[str, Any]] = {"message_id": "id", "timestamp": 1_700_000_000, "content_type": "text/plain"}
+
+    def fill(self) -> None:
+        self.tenant.cluster.publish(self.login.vhost, "q", "abc", headers={"n": 7}, **self.PROPERTIES)
+
+    def check(self) -> None:
+        taken = self.tenant.cluster.take(self.login.vhost, "q", 3)
+        same([(it.body, it.properties.headers["n"]) for it in taken], [(b"a", 7), (b"b", 7), (b"c", 7)])
+        same({name: getattr(taken[0].properties, name) for name in self.PROPERTIES}, self.PROPERTIES)
+        same(self.tenant.ready("q"), 0)
+
+
+class AmqpDelayed(State):
+    queue, ignores_limits = "amq.delayed.later", True
+    lacks: ClassVar = dict.fromkeys(["Move", "Shovel"], "nobody may consume delayed messages")
+
+    def fill(self) -> None:
+        self.tenant.put("exchanges", "later", {"type": "x-delayed-message", "durable": True, "arguments": {"x-delayed-type": "fanout"}})
+        self.tenant.bind("q", "later", "")
+        self.tenant.cluster.publish(self.login.vhost, "", "abc", "later", headers={"x-delay": 3_600_000})
+
+    def check(self) -> None:
+        until("the delayed messages", lambda: self.tenant.get("queues", self.queue).get("messages") == 3, TIMEOUT)
+
+
+class AmqpStreamOffset(State):
+    queue = "log"
+    lacks: ClassVar = NO_MESSAGES | OF_A_STREAM
+
+    def take(self) -> bytes:
+        with Amqp(self.login) as client:
+            got: list[Any] = []
+            arguments = {"x-stream-offset": "first", "x-stream-automatic-offset-tracking": True}
+            client.channel.basic_qos(prefetch_count=1)
+            client.channel.basic_consume("log", lambda *it: got.append(it), consumer_tag="billing", arguments=arguments)
+            until("a message", lambda: client.connection.process_data_events(0.1) or got, TIMEOUT)
+            client.channel.basic_ack(got[0][1].delivery_tag)
+            # Cancelling would make pika reject the next message, which counts as read too.
+            client.channel.queue_declare("log", passive=True)
+            until("the next one", lambda: client.connection.process_data_events(0.1) or got[1:], TIMEOUT)
+            return bytes(got[0][-1])
+
+    def fill(self) -> None:
+        self.tenant.declare("log", {"x-queue-type": "stream"})
+        self.tenant.cluster.publish(self.login.vhost, "log", "abc")
+        same(self.take(), b"a")
+
+    def check(self) -> None:
+        same(self.take(), b"b")
+
+
+class Amqp1Messages(State):
+    FIELDS: ClassVar = {"body": {"list": [1, 2.5]}, "id": uuid.UUID(int=7), "group_id": "g", "creation_time": 1_700_000_000.125, "properties": {"n": ulong(7)}}
+
+    def fill(self) -> None:
+        with Amqp1(self.login) as client:
+            client.connection.create_sender("/queues/q").send(Message(durable=True, **self.FIELDS))
+
+    def check(self) -> None:
+        with Amqp1(self.login) as client:
+            message = client.connection.create_receiver("/queues/q").receive()
+        same(repr({name: getattr(message, name) for name in self.FIELDS}), repr(self.FIELDS))
+
+
+class KafkaRecords(State):
+    queue = "log#0"
+    lacks: ClassVar = OF_A_STREAM
+    shovel: ClassVar = {"dest-exchange": "log.by-key", "src-consumer-args": {"x-stream-offset": "first"}}
+    RECORDS = ((b"text", b"a"), (b"\xff\0", b"b"), (None, b"c"), (b"text", None))
+
+    def prepare(self) -> None:
+        with Kafka(self.login) as client:
+            client.create_topic("log", {"retention.ms": "-1"})
+
+    def fill(self) -> None:
+        with Kafka(self.login) as client:
+            for key, value in self.RECORDS:
+                client.produce("log", key=key, value=value, headers=[("CC", b"v")], timestamp=1_700_000_000_123)
+
+    def check(self) -> None:
+        until("the records", lambda: (self.tenant.ready(self.queue) or 0) >= len(self.RECORDS), TIMEOUT)
+        with Kafka(self.login) as client:
+            found = [(it.key(), it.value(), dict(it.headers())["CC"], it.timestamp()[1]) for it in client.records()]
+            same(found, [(*it, b"v", 1_700_000_000_123) for it in self.RECORDS])
+            same(client.describe_configs()["retention.ms"].value, "-1")
+
+
+class KafkaGroups(KafkaRecords):
+    queue, ignores_limits = "amq.kafka.groups", True
+    lacks: ClassVar = OF_A_STREAM | NO_MESSAGES
+
+    def fill(self) -> None:
+        super().fill()
+        with Kafka(self.login) as client:
+            client.commit(2)
+
+    def check(self) -> None:
+        with Kafka(self.login) as client:
+            same(client.committed(), 2)
+
+
+class KafkaProducers(KafkaRecords):
+    """The sequence numbers of idempotent producers. No client repeats a batch on request, so this one writes its own."""
+
+    lacks: ClassVar = OF_A_STREAM | NO_MESSAGES
+
+    def offset_of(self, sequence: int) -> int:
+        checked, crc = struct.pack(">hiqqqhii", 0, 0, 1, 1, 4711, 0, sequence, 1) + b"\x0e\0\0\0\1\2m\0", 0xFFFFFFFF
+        for byte in checked:
+            crc ^= byte
+            for _ in range(8):
+                crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+        batch = struct.pack(">qiibI", 0, len(checked) + 9, -1, 2, crc ^ 0xFFFFFFFF) + checked
+        login = f"\0{self.login.vhost}:{self.login.user}\0{self.login.password}".encode()
+        handshake = struct.pack(">hhihh5s", 17, 1, 1, -1, 5, b"PLAIN")
+        authenticate = struct.pack(">hhihi", 36, 0, 2, -1, len(login)) + login
+        produce = struct.pack(">hhihhhiih3siii", 0, 7, 3, -1, -1, -1, 30_000, 1, 3, b"log", 1, 0, len(batch)) + batch
+        with socket.create_connection((HOST, self.login.ports["kafka"]), TIMEOUT) as link, link.makefile("rb") as responses:
+            for request in handshake, authenticate, produce:
+                link.sendall(len(request).to_bytes(4) + request)
+                response = responses.read(int.from_bytes(responses.read(4)))
+        code, offset = struct.unpack_from(">hq", response, 21)
+        same(code, 0)
+        return int(offset)
+
+    def fill(self) -> None:
+        same([self.offset_of(0), self.offset_of(1)], [0, 1])
+
+    def check(self) -> None:
+        same(self.offset_of(1), 1)
+        assert self.offset_of(2) > 1
+
+
+class MqttSession(State):
+    queue = "mqtt-subscription-deviceqos1"
+    shovel: ClassVar = {"dest-exchange": "amq.topic"}
+    MESSAGES = (("t/v1.2", "a"), ("t/b", "b"))
+    topics = "t/#"
+
+    def prepare(self) -> None:
+        with Mqtt(self.login) as device:
+            device.connect("device", expiry=3600)
+            device.subscribe(self.topics)
+
+    def fill(self) -> None:
+        with Mqtt(self.login) as client:
+            for topic, body in self.MESSAGES:
+                client.send(topic, body)
+
+    def check(self) -> None:
+        with Mqtt(self.login) as device:
+            device.connect("device", expiry=3600)
+            same(device.received(2), list(self.MESSAGES))
+            device.send("t/new", "new")
+            same(device.received(1), [("t/new", "new")])
+
+
+class MqttShared(MqttSession):
+    queue, topics = "mqtt-shared-group/t/#", "$share/group/t/#"
+
+
+class MqttRetained(State):
+    queue, ignores_limits = "amq.mqtt.retained", True
+    lacks: ClassVar = {"Shovel": "nobody may consume retained messages"}
+
+    def fill(self) -> None:
+        with Mqtt(self.login) as client:
+            for topic, body in ("t/a", "old"), ("t/a", "new"), ("t/b", "cleared"), ("t/b", ""), ("t/v1.2", "other"):
+                client.send(topic, body, retain=True)
+
+    def check(self) -> None:
+        with Mqtt(self.login) as client:
+            client.subscribe("t/#")
+            same(client.received(2), [("t/a", "new"), ("t/v1.2", "other")])
+
+
+class MqttWill(State):
+    lacks: ClassVar = NO_MESSAGES | dict.fromkeys(["Restore", "RestoreVhost", "Failover"], "a copy must not report devices as gone")
+
+    def fill(self) -> None:
+        self.tenant.bind("q", "amq.topic", "gone")
+        with Mqtt(self.login) as device:
+            will = {"topic": "gone", "payload": "will", "qos": 1, "properties": properties("WILLMESSAGE", WillDelayInterval=3600)}
+            device.connect("device", expiry=3600, will=will)
+            device.paho.socket().shutdown(socket.SHUT_RDWR)
+            same(device.codes.get(timeout=TIMEOUT), None)
+
+    def check(self) -> None:
+        same(self.tenant.ready("q"), 0)
+        with Mqtt(self.login) as device:
+            # A clean start ends the session, and so the delay.
+            device.connect("device")
+        same(self.tenant.cluster.take(self.login.vhost, "q", 1)[0].body, b"will")
+
+
+class MqttPacketIds(State):
+    """A QoS 2 exchange that is open. No client leaves one on request, so this one writes its own packets."""
+
+    lacks: ClassVar = NO_MESSAGES
+
+    def publish(self, body: bytes, flags: int = 0) -> None:
+        texts = "meter", f"{self.login.vhost}:{self.login.user}", self.login.password
+        connect = b"\0\4MQTT\4\xc0\0\0" + b"".join(len(it).to_bytes(2) + it.encode() for it in texts)
+        with socket.create_connection((HOST, self.login.ports["mqtt"]), TIMEOUT) as link, link.makefile("rb") as responses:
+            link.sendall(bytes([0x10, len(connect)]) + connect)
+            same(responses.read(4)[3], 0)
+            link.sendall(bytes([0x34 | flags, 5 + len(body)]) + b"\0\1t\0\7" + body)
+            same(responses.read(4), b"\x50\2\0\7")
+
+    def fill(self) -> None:
+        self.tenant.bind("q", "amq.topic", "t")
+        self.publish(b"open")
+
+    def check(self) -> None:
+        if self.is_recovered:
+            self.publish(b"new")
+        else:
+            self.publish(b"open", flags=8)
+        same(self.tenant.ready("q"), 1 + self.is_recovered)
+
+
+class StompSubscription(State):
+    queue = "durable"
+
+    def prepare(self) -> None:
+        with Stomp(self.login) as client:
+            client.subscribe_durably()
+
+    def fill(self) -> None:
+        with Stomp(self.login) as client:
+            for body in "ab":
+                client.do("send", f"/topic/{client.key}", body, desk="a:1", persistent="true")
+
+    def check(self) -> None:
+        with Stomp(self.login) as client:
+            client.subscribe_durably()
+            frames = [client.messages.get(timeout=TIMEOUT) for _ in "ab"]
+        same([(it.body, it.headers["desk"]) for it in frames], [("a", "a:1"), ("b", "a:1")])
+
+
+class ShovelBacklog(State):
+    """What a shovel from an exchange has collected while its destination is missing."""
+
+    lacks: ClassVar = dict.fromkeys(["Move", "Shovel"], "its own shovel moves it")
+
+    def fill(self) -> None:
+        uri = f"amqp:///{self.login.vhost}"
+        shovel = {"src-uri": uri, "src-exchange": "amq.fanout", "dest-uri": uri, "dest-queue": "missing", "dest-predeclared": True}
+        self.tenant.cluster.set_parameter("shovel", self.login.vhost, "s", shovel)
+        until("the binding", lambda: self.tenant.get("exchanges", "amq.fanout", "bindings", "source"), TIMEOUT)
+        self.tenant.cluster.publish(self.login.vhost, "", "abc", "amq.fanout")
+
+    def check(self) -> None:
+        (queue,) = (it["name"] for it in self.tenant.get("queues") if it["name"].startswith("amq.gen-shovel"))
+        # Under the original's name, a copy would be deleted with the original's shovel.
+        same(queue.endswith("-restored"), self.login.vhost.startswith("copy-of-"))
+        same([it.body for it in self.tenant.cluster.take(self.login.vhost, queue, 3)], [b"a", b"b", b"c"])
+
+
+class HttpDefinitions(State):
+    """A restriction that went missing would open what was closed."""
+
+    lacks: ClassVar = NO_MESSAGES
+
+    def fill(self) -> None:
+        self.tenant.user("limited", configure="^$")
+        self.tenant.limit_topics("limited", r"^own\.")
+        self.tenant.put("vhost-limits", "max-queues", {"value": 9})
+        self.tenant.put("policies", "short", {"pattern": "^short", "definition": {"max-length": 5}})
+
+    def check(self) -> None:
+        same(self.tenant.get("permissions", "limited")["configure"], "^$")
+        same(self.tenant.get("policies", "short")["definition"], {"max-length": 5})
+        same([it["write"] for it in self.tenant.get("topic-permissions", "limited")], [r"^own\."])
+        same([it["value"] for it in self.tenant.get("vhost-limits")], [{"max-queues": 9}])
+
+
+ALL: tuple[type[State], ...] = (
+    *(AmqpMessages, AmqpDelayed, AmqpStreamOffset, Amqp1Messages),
+    *(KafkaRecords, KafkaGroups, KafkaProducers),
+    *(MqttSession, MqttShared, MqttRetained, MqttWill, MqttPacketIds),
+    *(StompSubscription, ShovelBacklog, HttpDefinitions),
+)

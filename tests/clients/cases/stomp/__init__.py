@@ -1,0 +1,3 @@
+"""STOMP with stomp.py."""
+
+MODULES = ["stomp_cases"]

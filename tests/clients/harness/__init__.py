@@ -1,0 +1,15 @@
+"""What the cases of all protocols share.
+
+brokers   starts Holdfast and RabbitMQ; their ports, management API and logs; `until`, which waits
+relay     a TCP relay that balances or cuts connections
+dialects  blocking MQTT and STOMP clients, and members with all their listeners
+table     tests as the cells of a table
+"""
+
+import servers
+
+HOST = "127.0.0.1"
+# Seconds that a client waits for one response. `brokers.PATIENCE` is longer, since it must outlast a failover.
+TIMEOUT = 30
+# Where `install` puts the Python clients.
+LIBRARIES = [str(servers.CACHE / name / "python") for name in ("clients", "amqp1")]
