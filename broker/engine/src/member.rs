@@ -18,6 +18,8 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::requests::AdminState;
 use crate::clients::Clients;
+use crate::clients::caller::Caller;
+use crate::clients::endpoint::Endpoint;
 use crate::cluster::Cluster;
 use crate::cluster::hosts::Hosts;
 use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
@@ -152,20 +154,13 @@ impl Member {
         }
         match input {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {
-                self.clients.connections.client_connected(
-                    conn,
-                    peer,
-                    tls_subject,
-                    plain_port,
-                    &self.cluster,
-                    &mut self.cx,
-                );
-                if self.stopping() {
-                    self.clients.connections.close_client(conn, "broker shutting down", &self.cx);
-                }
+                let endpoint = Endpoint::new(Caller::Network, peer, plain_port, &self.cx);
+                self.clients.connections.client_connected(conn, endpoint, tls_subject, &self.cluster, &mut self.cx);
+                listeners::close_if_stopping(self, conn);
             }
-            Input::ClientAuthenticated { conn, identity } => {
-                self.clients.connections.client_authenticated(conn, identity)
+            Input::InsideConnected { conn, client } => {
+                self.clients.connections.connect_inside(conn, *client, &self.cluster, &mut self.cx);
+                listeners::close_if_stopping(self, conn);
             }
             Input::ClientSocket { conn, details } => self.clients.connections.client_socket(conn, details),
             Input::ListenerConnected { conn, client } => listeners::connected(self, conn, *client),

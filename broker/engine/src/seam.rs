@@ -17,6 +17,7 @@ pub(crate) mod audit;
 pub(crate) mod certificates;
 pub(crate) mod dialects;
 pub(crate) mod holds;
+pub(crate) mod inside;
 pub(crate) mod kafka;
 pub(crate) mod listeners;
 pub(crate) mod reading;
@@ -83,8 +84,8 @@ pub enum Input {
         /// Whether the connection is not encrypted.
         plain_port: bool,
     },
-    /// The driver has authenticated this client already. Its credentials are ignored.
-    ClientAuthenticated { conn: ConnId, identity: Identity },
+    /// As `ClientConnected`, from the member's own process.
+    InsideConnected { conn: ConnId, client: Box<inside::InsideClient> },
     /// As `ClientConnected`, on a listener for another protocol.
     ListenerConnected { conn: ConnId, client: Box<ListenerClient> },
     /// More about a client's connection, only for reports. The driver may leave this out.
@@ -147,6 +148,8 @@ pub enum Output {
     /// Stop reading from a client, or continue. The member pauses clients that publish faster than the cluster accepts
     /// messages.
     ClientPause { conn: ConnId, paused: bool },
+    /// For the management API: which messages the next `ClientSend`s deliver.
+    ClientPositions { conn: ConnId, positions: Vec<holdfast_session::TaggedPosition> },
 
     /// Keep a connection to this `host:port` open until [`Output::Undial`]. After it breaks, dial again at once, and
     /// later with a back-off of 50 ms to 1 s. Report each new connection as [`Input::LinkUp`].

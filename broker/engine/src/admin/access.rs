@@ -1,6 +1,7 @@
 //! Carries out the requests of the management API.
 
 use bytes::Bytes;
+use holdfast_access::{Gate, Resource};
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::{BootId, SessionId};
@@ -17,7 +18,6 @@ use crate::admin::{
     ManagementAction, ManagementReply, PermissionRecord, Vhosts,
 };
 use crate::api::refused;
-
 use crate::cluster::Cluster;
 use crate::cluster::admin_requests::link_command;
 use crate::cluster::gateway::Gateway;
@@ -93,8 +93,11 @@ impl Member {
             ManagementAction::AccessOf { users, vhosts } => {
                 return now(ManagementReply::Access(self.cluster.access_of(&users, &vhosts)));
             }
-            ManagementAction::May { user, vhost, permission, name } => {
-                let may = self.cluster.metadata().is_some_and(|meta| user.may(meta, &vhost, permission, &name));
+            ManagementAction::May { user, vhost, operation, name } => {
+                let may = self
+                    .cluster
+                    .metadata()
+                    .is_some_and(|meta| Gate::new(meta, &user, &vhost).allows(operation, Resource::Name(&name)));
                 return now(ManagementReply::May(may));
             }
             ManagementAction::Exchanges { vhosts, counted: true } => {

@@ -1,6 +1,6 @@
 //! Reports of users, virtual hosts and permissions.
 
-use holdfast_access::{Identity, LoopbackUsers};
+use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
 use holdfast_queue::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
 
 use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport, Which};
@@ -11,7 +11,11 @@ impl Cluster {
         let Some(meta) = self.metadata() else { return Caller::default() };
         let vhosts = vhosts.among(meta.user_vhosts().map(|(name, _)| name));
         let known = vhosts.into_iter().filter(|name| *name != CANARY_VHOST && meta.vhost(name).is_some());
-        Caller { vhosts: known.map(|vhost| (vhost.to_owned(), user.may_enter(meta, vhost))).collect() }
+        Caller {
+            vhosts: known
+                .map(|vhost| (vhost.to_owned(), Gate::new(meta, user, vhost).allows(Operation::Enter, Resource::Vhost)))
+                .collect(),
+        }
     }
 
     pub(super) fn access_report(&self) -> AccessReport {

@@ -2,12 +2,12 @@
 //! [`AdminReply`]; only this file knows which reply belongs to which action. What a request does is described
 //! at its action.
 
-use holdfast_access::Identity;
+use holdfast_access::{Identity, Operation};
 use holdfast_admin_types::LostProgress;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::in_place;
-use holdfast_queue::meta::{Binding, Component, Destination, LinkParameter, ParameterName, Permission, PolicyKind};
+use holdfast_queue::meta::{Binding, Component, Destination, LinkParameter, ParameterName, PolicyKind};
 use holdfast_queue::queue::LostBatch;
 
 use crate::admin::{self, AdminAction, AdminError, AdminErrorKind, AdminReply, ManagementAction, ManagementReply};
@@ -128,7 +128,7 @@ pub mod manage {
         Caller { user: Identity, vhosts: Which } -> admin::Caller: ManagementReply::Caller(caller) => caller;
         Access -> admin::AccessReport: ManagementReply::Access(report) => report;
         AccessOf { users: Which, vhosts: Which } -> admin::AccessReport: ManagementReply::Access(report) => report;
-        May { user: Identity, vhost: String, permission: Permission, name: String } -> bool:
+        May { user: Identity, vhost: String, operation: Operation, name: String } -> bool:
             ManagementReply::May(may) => may;
         CopyMetadata -> Box<admin::MetadataCopy>: ManagementReply::Metadata(copy) => copy;
         GlobalParameters -> admin::GlobalParametersReport: ManagementReply::GlobalParameters(report) => report;

@@ -3,13 +3,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::ids::{ConsumerId, MemberId, QueueId, SessionId};
-use holdfast_queue::meta::{MetaMachine, Permission, Placement, QueueOperation, Vhost};
+use holdfast_queue::meta::{MetaMachine, Placement, Vhost};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
-use crate::admin::access::denied;
 use crate::admin::last_known::{Answers, LastKnown};
 use crate::admin::requests::AdminState;
 use crate::admin::{
@@ -232,11 +231,9 @@ impl Member {
             let error = format!("there is no queue '{name}' in vhost '{vhost}'");
             return Err(refused(AdminErrorKind::NotFound, error, ""));
         };
-        if user.is_admin_certificate() || !user.may(meta, vhost, Permission::Read, name) {
-            let error = format!("read access to queue '{name}' in vhost '{vhost}' refused for user '{}'", user.name);
-            return Err(denied(error));
-        }
-        user.check_internal_queue(meta, vhost, QueueOperation::Browse, name).map_err(|refusal| denied(refusal.text))?;
+        // The holder of a certificate administers the cluster, and reads no messages.
+        let user = if user.is_admin_certificate() { &Identity::default() } else { user };
+        Gate::new(meta, user, vhost).admit(Operation::Browse, Resource::Queue(name))?;
         if meta.is_stream(queue) {
             let error = format!("'{name}' in vhost '{vhost}' is a stream");
             return Err(refused(AdminErrorKind::BadRequest, error, "its messages are below /api/holdfast/streams"));

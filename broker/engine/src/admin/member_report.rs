@@ -13,7 +13,6 @@ use crate::admin::{
     MemberFigures, MoveReport, MoveState, OwnQueue, QueueFigures, QueueUsage, Rate, RepairReport, ZoneRisk,
 };
 use crate::amqp::arguments::arguments_of;
-use crate::clients::INTERNAL_PEER;
 use crate::clients::ack_timeouts::AckTimeout;
 use crate::clients::endpoint::Endpoint;
 use crate::clients::sessions::{Channel, Client};
@@ -99,7 +98,7 @@ impl Member {
                 }
                 let is_wanted = |client: &Client| {
                     let has_consumer = |queue| client.channels.values().any(|channel| consumes(channel, queue));
-                    client.session.is_open() && client.endpoint.peer != INTERNAL_PEER && only.is_none_or(has_consumer)
+                    client.session.is_open() && client.endpoint.caller.is_listed() && only.is_none_or(has_consumer)
                 };
                 let sessions = self.clients.connections.all().filter(|(_, client)| is_wanted(client));
                 let others =
@@ -253,7 +252,7 @@ impl Member {
             write_us: self.cluster.write_time(&self.cx).as_micros() as u64,
             slowest_write_us: slowest_write.as_micros() as u64,
             still_ms: (self.cx.still_ms.per_1000_s(self.cx.wall_ms) / 1000).min(1000),
-            connections: self.clients.connections.endpoints().filter(|(_, it)| it.peer != INTERNAL_PEER).count() as u64,
+            connections: self.clients.connections.endpoints().filter(|(_, it)| it.caller.is_listed()).count() as u64,
             dead_letters: self.leaders.dead_letters_waiting(&self.cluster),
             streams: Some(self.cluster.stream_room()),
         };

@@ -5,7 +5,6 @@ use holdfast_queue::queue::Meter;
 use holdfast_session::ChannelId;
 
 use crate::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
-use crate::clients::INTERNAL_PEER;
 use crate::clients::sessions::Client;
 use crate::clients::traffic::{Deliveries, Publishes, QueueDeliveries};
 use crate::member::Member;
@@ -91,7 +90,7 @@ impl Member {
         self.clients
             .connections
             .all()
-            .filter(move |(_, client)| client.endpoint.vhost == vhost && client.endpoint.peer != INTERNAL_PEER)
+            .filter(move |(_, client)| client.endpoint.vhost == vhost && client.endpoint.caller.is_listed())
     }
 
     /// Returns the name of a queue, unless it is deleted or in another virtual host.

@@ -1,7 +1,6 @@
 //! Trims a stream, and moves or deletes a stored offset. The stream's own group makes the change.
 
-use holdfast_access::Identity;
-use holdfast_queue::meta::Permission;
+use holdfast_access::{Identity, Operation};
 use holdfast_queue::queue::{QueueCommand, QueueReply, StreamStart};
 
 use crate::api::{AdminError, AdminErrorKind, AdminReply, ManagementReply, StreamChange, refused};
@@ -20,7 +19,7 @@ impl Member {
     ) -> Result<(), AdminError> {
         let is_trim = matches!(change, StreamChange::Trim { .. });
         let StreamId { group, queue } =
-            self.led_stream(names, if is_trim { Permission::Configure } else { Permission::Read })?;
+            self.led_stream(names, if is_trim { Operation::Alter } else { Operation::Consume })?;
         let command = match change {
             StreamChange::Trim { before } => {
                 QueueCommand::Trim { queue, before: StreamStart::Offset { offset: before } }

@@ -1,7 +1,6 @@
 //! Checks a request for the messages of a stream.
 
-use holdfast_access::Identity;
-use holdfast_queue::meta::Permission;
+use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::queue::StreamStart;
 
 use crate::api::{AdminError, AdminErrorKind, refused};
@@ -17,7 +16,7 @@ impl Member {
         names: (&str, &str, &Identity),
         wanted: (StreamStart, u64),
     ) -> Result<(), AdminError> {
-        let stream = self.led_stream(names, Permission::Read)?;
+        let stream = self.led_stream(names, Operation::Browse)?;
         self.clients.streams.read_page(request, stream, wanted, &mut self.cluster, &mut self.cx);
         Ok(())
     }
@@ -26,7 +25,7 @@ impl Member {
     pub(super) fn led_stream(
         &self,
         (vhost, name, user): (&str, &str, &Identity),
-        permission: Permission,
+        operation: Operation,
     ) -> Result<StreamId, AdminError> {
         let found = self.cluster.metadata().and_then(|meta| {
             let queue = *meta.vhost(vhost)?.queues.get(name)?;
@@ -39,11 +38,7 @@ impl Member {
                 "",
             ));
         };
-        if !user.may(meta, vhost, permission, name) {
-            let wish = permission.name();
-            let error = format!("{wish} access to queue '{name}' in vhost '{vhost}' refused for user '{}'", user.name);
-            return Err(refused(AdminErrorKind::Denied, error, ""));
-        }
+        Gate::new(meta, user, vhost).admit(operation, Resource::Queue(name))?;
         self.cluster.need_leader(meta, stream.queue)?;
         Ok(stream)
     }

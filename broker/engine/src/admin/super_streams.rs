@@ -3,33 +3,18 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_kafka::topics::settings;
-use holdfast_queue::Machine;
-use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Codec;
-use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, Permission, TopicCommand, TopicSettings};
+use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
+use holdfast_queue::{Machine, MachineVersion};
 
-use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, denied, missing, streams_too_new};
+use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-
-fn need(
-    meta: &MetaMachine,
-    user: &Identity,
-    vhost: &str,
-    permission: Permission,
-    name: &str,
-) -> Result<(), AdminError> {
-    if user.may(meta, vhost, permission, name) {
-        return Ok(());
-    }
-    let wish = permission.name();
-    Err(denied(format!("{wish} access to '{name}' in vhost '{vhost}' refused for user '{}'", user.name)))
-}
 
 pub(super) fn set_topic_config(
     meta: Option<&MetaMachine>,
@@ -64,8 +49,9 @@ impl Cluster {
         cx: &mut Cx,
     ) -> Result<MetaCommand, AdminError> {
         let meta = self.metadata_with_streams()?;
+        let gate = Gate::new(meta, user, &new.vhost);
         // First, so that the answer tells others nothing about what exists.
-        need(meta, user, &new.vhost, Permission::Configure, &new.name)?;
+        gate.admit(Operation::Declare, Resource::Name(&new.name))?;
         meta.check_super_stream(&new).map_err(refusal_of_metadata)?;
         // Each partition gets a copy of the arguments.
         if new.arguments.to_bytes().len() * new.count() > MOST_ARGUMENTS_BYTES * 8 {
@@ -74,10 +60,10 @@ impl Cluster {
                 MOST_ARGUMENTS_BYTES * 8
             )));
         }
-        let exchanges = new.exchanges().map(|(name, _)| (name, Permission::Read));
-        for (name, to_bind) in exchanges.chain(new.streams().map(|(_, name)| (name, Permission::Write))) {
-            need(meta, user, &new.vhost, Permission::Configure, &name)?;
-            need(meta, user, &new.vhost, to_bind, &name)?;
+        let exchanges = new.exchanges().map(|(name, _)| (name, Operation::RouteFrom));
+        for (name, to_bind) in exchanges.chain(new.streams().map(|(_, name)| (name, Operation::BindTo))) {
+            gate.admit(Operation::Declare, Resource::Name(&name))?;
+            gate.admit(to_bind, Resource::Name(&name))?;
         }
         if let Some(why) = cx.config.budgets.queues.reached_after(meta, new.count() as u64 - 1) {
             let error = format!("there is no room for {} partitions", new.count());
@@ -96,13 +82,17 @@ impl Cluster {
         name: &str,
     ) -> Result<MetaCommand, AdminError> {
         let meta = self.metadata_with_streams()?;
-        need(meta, user, &vhost, Permission::Configure, name)?;
+        let gate = Gate::new(meta, user, &vhost);
+        gate.admit(Operation::Delete, Resource::Name(name))?;
         if !meta.is_super_stream(&vhost, name) {
             return Err(missing(format!("there is no super stream '{name}' in vhost '{vhost}'")));
         }
         let (exchanges, partitions) = (meta.exchanges_of_super_stream(&vhost, name), meta.partitions_of(&vhost, name));
         let streams = partitions.iter().filter_map(|id| Some(&meta.queue(*id)?.name));
-        exchanges.iter().chain(streams).try_for_each(|name| need(meta, user, &vhost, Permission::Configure, name))?;
+        exchanges
+            .iter()
+            .chain(streams)
+            .try_for_each(|name| gate.admit(Operation::Delete, Resource::Name(name)).map(drop))?;
         Ok(MetaCommand::DeleteSuperStream { vhost, exchanges, partitions })
     }
 }

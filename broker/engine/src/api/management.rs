@@ -1,12 +1,12 @@
 //! The requests of the management API as types. The node maps them to RabbitMQ's paths and JSON.
 
-use holdfast_access::{Identity, LoopbackUsers};
+use holdfast_access::{Identity, LoopbackUsers, Operation};
 use holdfast_queue::Machine;
 use holdfast_queue::arguments::Arguments;
 use holdfast_queue::ids::{BootId, MessageRef, QueueId};
 use holdfast_queue::meta::{
     Binding, Component, Destination, ExchangeInfo, Limits, LinkCommand, LinkParameter, MetaMachine, NewSuperStream,
-    NewUser, ParameterName, Permission, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost, VhostDetails,
+    NewUser, ParameterName, QueueInfo, StreamRules, TopicPermission, TopicSettings, Vhost, VhostDetails,
 };
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
@@ -31,11 +31,11 @@ pub enum ManagementAction {
         users: Which,
         vhosts: Which,
     },
-    /// Returns whether a user has a permission for the queue or exchange of this name, which need not exist.
+    /// Returns whether a user has an operation's permission for the queue or exchange of this name, which need not exist.
     May {
         user: Identity,
         vhost: String,
-        permission: Permission,
+        operation: Operation,
         name: String,
     },
     /// Creates a virtual host. Has no effect if a virtual host of this name exists.

@@ -272,3 +272,9 @@ pub enum CanaryReadiness {
     Unprepared,
     Ready,
 }
+
+impl From<Box<holdfast_access::Denial>> for AdminError {
+    fn from(denial: Box<holdfast_access::Denial>) -> Self {
+        refused(AdminErrorKind::Denied, denial.to_string(), "")
+    }
+}

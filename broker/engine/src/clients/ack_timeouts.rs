@@ -138,9 +138,9 @@ impl Client {
 impl Consumers {
     /// Sets the time limit of a consumer.
     pub(super) fn set_timeout(&mut self, id: &ConsumerId, connections: &mut Connections, cluster: &Cluster) {
+        let is_of_link = connections.endpoint(place_of(id).0).is_some_and(|it| it.caller.is_link());
         let Some(consumer) = connections.consumer_mut(id, cluster).filter(|consumer| !consumer.no_ack) else { return };
         // A link keeps its messages while its destination refuses them. Returning them would use up their delivery limit.
-        let is_of_link = place_of(id).0.is_inner();
         let limit_ms = if is_of_link { 0 } else { cluster.timeout_ms(consumer.queue, consumer.own_timeout_ms) };
         consumer.timeout.get_or_insert_default().limit_ms = limit_ms;
         match limit_ms {

@@ -1,5 +1,6 @@
 //! What clients do that belongs in the audit log. Only the gateway records it, so replicas and restarts repeat nothing.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
@@ -10,9 +11,9 @@ use holdfast_session::mqtt::{Connect, MqttCall};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::arguments_of;
+use crate::clients::Connections;
 use crate::clients::endpoint::Endpoint;
 use crate::clients::queue_limits::leads_to_lasting;
-use crate::clients::{Connections, INTERNAL_PEER};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
@@ -29,12 +30,19 @@ struct Attempt {
 pub(crate) struct Audit {
     calls: BTreeMap<(ConnId, ChannelId), Attempt>,
     finished: Vec<AuditRecord>,
+    /// What the gate has denied in this round. A request that has a record of its own replaces the gate's, since it can
+    /// say more, such as both ends of a binding.
+    denials: RefCell<Vec<AuditRecord>>,
 }
 
 impl Endpoint {
     /// The beginning of a record, unless the audit log is below `level`. The management API records its own requests.
     pub(crate) fn audit(&self, level: AuditLevel, action: &'static str, cx: &Cx) -> Option<AuditRecord> {
-        (cx.config.audit >= level && self.peer != INTERNAL_PEER).then(|| AuditRecord {
+        if cx.config.audit >= level { self.audit_record(action) } else { None }
+    }
+
+    pub(super) fn audit_record(&self, action: &'static str) -> Option<AuditRecord> {
+        self.caller.is_listed().then(|| AuditRecord {
             user: self.identity.name.clone(),
             source: self.identity.source.name().to_owned(),
             address: self.peer.clone(),
@@ -67,6 +75,14 @@ impl Audit {
         self.finished.extend(record.map(|record| AuditRecord { outcome, detail: detail.to_owned(), ..record }));
     }
 
+    pub(super) fn denied(&self, record: AuditRecord) {
+        self.denials.borrow_mut().push(record);
+    }
+
+    fn replace_denial(&mut self, by: &AuditRecord) {
+        self.denials.get_mut().pop_if(|last| last.address == by.address);
+    }
+
     pub(super) fn call_began(
         &mut self,
         place: (ConnId, ChannelId),
@@ -88,6 +104,9 @@ impl Audit {
             Reply::Failed(_) => AuditOutcome::Failed,
             _ => AuditOutcome::Success,
         };
+        if outcome == AuditOutcome::Denied {
+            self.replace_denial(&record);
+        }
         if is_wanted || outcome == AuditOutcome::Denied {
             self.finish(record, outcome);
         }
@@ -112,6 +131,7 @@ impl Audit {
     pub(super) fn publish_refused(&mut self, by: &Endpoint, exchange: &ShortStr, refusal: &Refusal, cx: &Cx) {
         let record = by.audit(AuditLevel::Changes, "publish", cx).filter(|_| refusal.code == ReplyCode::AccessRefused);
         let record = record.map(|record| AuditRecord { object: exchange.to_string(), ..record });
+        record.iter().for_each(|record| self.replace_denial(record));
         self.record(record, AuditOutcome::Denied, &refusal.text);
     }
 
@@ -121,6 +141,7 @@ impl Audit {
     }
 
     pub(crate) fn flush(&mut self, cx: &mut Cx) {
+        self.finished.append(self.denials.get_mut());
         cx.outputs.extend(self.finished.drain(..).map(|record| Output::Audit(Box::new(record))));
     }
 }

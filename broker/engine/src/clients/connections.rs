@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use holdfast_session::ChannelId;
+
 use crate::clients::audit::Audit;
 use crate::clients::connected::Connected;
 use crate::clients::dismissal::Dismissal;
 use crate::clients::endpoint::Endpoint;
 use crate::clients::flow::Flow;
 use crate::clients::sessionless::Sessionless;
-use crate::clients::sessions::Client;
+use crate::clients::sessions::{Channel, Client};
 use crate::clients::use_sums::UseSums;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -55,6 +57,10 @@ impl Connections {
             Some(client) => Some(&mut client.endpoint),
             None => Some(&mut self.sessionless.get_mut(conn)?.endpoint),
         }
+    }
+
+    pub(super) fn channel_mut(&mut self, conn: ConnId, channel: ChannelId) -> Option<&mut Channel> {
+        self.connected.get_mut(&conn)?.channels.get_mut(&channel).map(Box::as_mut)
     }
 
     pub(crate) fn endpoints(&self) -> impl Iterator<Item = (ConnId, &Endpoint)> {

@@ -11,7 +11,7 @@ use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId};
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{Delivery, Outcome, QueueCommand, QueueEffect, Span};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_session::ChannelId;
+use holdfast_session::{ChannelId, QueuePosition};
 
 use crate::amqp::messages::detached;
 use crate::clients::ack_timeouts::{AckTimeout, Holders};
@@ -261,7 +261,7 @@ impl Consumers {
         let Some(client) = connections.connected.get_mut(&conn) else { return };
         client.time_delivery(&delivery, cx.now);
         let content = if wants_marks { client.with_mark(content, &delivery, cluster, cx) } else { content };
-        let content = client.to_keep(channel, delivery.size, client.with_place(content, delivery.message));
+        let content = client.to_keep(channel, delivery.size, content);
         client.session.set_time(cx.now.0);
         let converted = session_delivery(&delivery, content, client, cluster);
         client.session.deliver(channel, delivery.consumer.number, converted);
@@ -644,12 +644,19 @@ pub(crate) fn session_delivery(
     holdfast_session::Delivery {
         queue: delivery.queue.0,
         number: delivery.number,
+        position: to
+            .session
+            .needs()
+            .positions
+            .then_some(QueuePosition { index: delivery.message.index, sub: delivery.message.sub }),
         redelivered: delivery.redelivered(),
         exchange: ShortStr::new(content.exchange).unwrap_or_default(),
         routing_key: ShortStr::new(content.routing_key).unwrap_or_default(),
         properties: match delivery.delivery_count {
             0 => content.properties,
-            _ if delivery.was_only_released && to.session.has_links() => with_delivery_count(content.properties, 0),
+            _ if delivery.was_only_released && to.session.needs().uncounted_releases => {
+                with_delivery_count(content.properties, 0)
+            }
             count => with_delivery_count(content.properties, count),
         },
         body: content.body,

@@ -21,6 +21,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::clients::Clients;
+use crate::clients::gate::PermittedQueue;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::dead_letters::{count_of, wait_for_room};
@@ -34,16 +35,14 @@ const DELETE_WITHIN: Duration = Duration::from_secs(10);
 const LAND_WITHIN: Duration = Duration::from_secs(5);
 
 impl PendingDelete {
-    pub(super) fn new(
-        name: &str,
-        queue: QueueId,
-        group: GroupId,
-        if_unused: bool,
-        if_empty: bool,
-        (metadata, now): (u64, Instant),
-    ) -> Box<Self> {
-        let (name, until) = (name.to_owned(), now + LAND_WITHIN);
-        Box::new(Self { name, queue, group, if_unused, if_empty, metadata, until })
+    /// A delete without conditions.
+    pub(super) fn of(
+        PermittedQueue { name, queue, group, .. }: PermittedQueue<'_>,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> Self {
+        let (name, metadata, until) = (name.to_owned(), cluster.meta_applied, cx.now + LAND_WITHIN);
+        Self { name, queue, group, if_unused: false, if_empty: false, metadata, until }
     }
 }
 

@@ -204,6 +204,7 @@ impl Connections {
         self.flow.delivered((message.properties.len() + message.body.len()) as u64, budgets);
         replies.answers += 1;
         let delivery = Delivery {
+            position: None,
             // No queue has the number 0, so settlements of these deliveries have no effect.
             queue: 0,
             number: replies.answers,
@@ -257,8 +258,9 @@ impl Publishers {
             return answered;
         }
         let headers = publish.properties.headers().ok().flatten();
-        let headers =
-            headers.filter(|_| connections.connected.get(&conn).is_none_or(|client| !client.moves_messages()));
+        let headers = headers.filter(|_| {
+            connections.connected.get(&conn).is_none_or(|client| !client.endpoint.caller.moving().is_some())
+        });
         let copies = headers.and_then(|headers| Copies::of(&headers).ok()).unwrap_or_default();
         for address in ReplyAddress::among(b"", publish.routing_key.as_bytes(), &copies.keys) {
             if !may_reach(conn, &address, connections, cluster) {

@@ -67,7 +67,7 @@ impl Clients {
         // A client that has sent its own close gets the answer, if the groups take its last commands in time.
         let is_done = |it: &Client| it.session.is_open() && (is_over || (it.reads_queues() && !it.has_unsettled()));
         // A link closes its own sessions, once it has acknowledged at its source what its destination has confirmed.
-        let is_done = |it: &Client| is_done(it) && (is_superseded || !it.is_inner());
+        let is_done = |it: &Client| is_done(it) && (is_superseded || !it.endpoint.caller.is_link());
         close_those(|client| is_late || is_done(client), &why, cx, &mut self.connections);
     }
 

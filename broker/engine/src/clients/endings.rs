@@ -229,7 +229,7 @@ impl Connections {
         if let Some(client) = self.connected.get_mut(&conn) {
             let channel = publish.channel;
             self.audit.publish_refused(&client.endpoint, &publish.exchange, &refusal, cx);
-            if publish.confirm && client.session.has_links() {
+            if publish.confirm && client.session.needs().individual_results {
                 if let Some(open) = client.channels.get_mut(&channel) {
                     open.publishes.begin(0);
                 }

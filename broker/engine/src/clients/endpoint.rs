@@ -5,6 +5,7 @@ use std::sync::Arc;
 use holdfast_access::Identity;
 use holdfast_queue::meta::{AccessEra, MetaMachine};
 
+use crate::clients::caller::Caller;
 use crate::clients::traffic::Traffic;
 use crate::cx::Cx;
 use crate::figures::SocketDetails;
@@ -12,6 +13,8 @@ use crate::seam::{ConnId, Output, PasswordToken};
 
 #[derive(Debug, Default)]
 pub(crate) struct Endpoint {
+    pub(crate) caller: Caller,
+    /// Its address, as lists and logs show it.
     pub(crate) peer: String,
     /// The name that lists and the audit log show.
     pub(crate) protocol: &'static str,
@@ -38,8 +41,8 @@ pub(crate) struct Endpoint {
 }
 
 impl Endpoint {
-    pub(super) fn new(peer: String, plain_port: bool, protocol: &'static str, cx: &Cx) -> Self {
-        Self { peer, protocol, plain_port, connected_ms: cx.wall_ms, ..Self::default() }
+    pub(crate) fn new(caller: Caller, peer: String, plain_port: bool, cx: &Cx) -> Self {
+        Self { caller, peer, protocol: "AMQP 0-9-1", plain_port, connected_ms: cx.wall_ms, ..Self::default() }
     }
 
     pub(super) fn has_lost_user(&self, meta: &MetaMachine) -> bool {

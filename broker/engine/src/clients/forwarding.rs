@@ -141,7 +141,8 @@ impl Client {
     /// Called when the client has logged in.
     pub(super) fn note_forwarder(&mut self) {
         let property = self.session.client_properties().and_then(|properties| properties.get(CAPABILITY));
-        self.forwarder = (property == Some(FieldValue::Bool(true)) && !self.session.has_links()).then(Box::default);
+        self.forwarder =
+            (property == Some(FieldValue::Bool(true)) && self.session.has_own_channels()).then(Box::default);
     }
 
     /// Adds a mark to the message if its consumer has asked for that.

@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use holdfast_access::Identity;
 
+use crate::clients::caller::Caller;
+use crate::clients::endpoint::Endpoint;
 use crate::clients::sessions::Client;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::seam::inside::{InsideClient, Purpose};
 use crate::seam::{ConnId, Output};
 
 /// The ids of inner sessions begin here. A driver counts from the bottom, and never gets so far.
@@ -38,16 +41,12 @@ impl ConnId {
         self.0.checked_sub(FIRST)
     }
 
-    pub(crate) fn is_inner(self) -> bool {
+    fn is_inner(self) -> bool {
         self.0 >= FIRST
     }
 }
 
 impl Client {
-    pub(crate) fn is_inner(&self) -> bool {
-        ConnId(self.id.conn).is_inner()
-    }
-
     /// Makes the session that of its principal. Returns false if it has none, and must log in as any client does.
     pub(super) fn log_in_as_principal(&mut self) -> bool {
         let (identity, is_trusted) = match &self.principal {
@@ -76,15 +75,22 @@ impl Connections {
         cx: &mut Cx,
     ) {
         let peer = format!("link:{}", conn.0 - FIRST);
-        self.client_connected(conn, peer, None, true, cluster, cx);
+        self.client_connected(conn, Endpoint::new(Caller::Link { backlog_queue }, peer, true, cx), None, cluster, cx);
         if let Some(client) = self.connected.get_mut(&conn) {
-            (client.principal, client.backlog_queue) = (principal, backlog_queue);
+            client.principal = principal;
         }
     }
 
-    pub(crate) fn client_authenticated(&mut self, conn: ConnId, identity: Identity) {
+    pub(crate) fn connect_inside(&mut self, conn: ConnId, inside: InsideClient, cluster: &Cluster, cx: &mut Cx) {
+        let InsideClient { identity, purpose } = inside;
+        let needs_positions = purpose != Purpose::Canary;
+        let endpoint = Endpoint::new(Caller::Inside(purpose), InsideClient::SHOWN_AS.to_owned(), true, cx);
+        self.client_connected(conn, endpoint, None, cluster, cx);
         if let Some(client) = self.connected.get_mut(&conn) {
             client.principal = Some(Principal::Caller(identity.into()));
+            if needs_positions {
+                client.session.report_positions();
+            }
         }
     }
 

@@ -1,13 +1,14 @@
 //! What AMQP 1.0 links ask of the metadata.
 
-use holdfast_amqp_codec::{FieldTable, ReplyCode, ShortStr};
+use holdfast_access::{Operation, Resource};
+use holdfast_amqp_codec::{FieldTable, ShortStr};
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{Destination, Permission, QueueType};
+use holdfast_queue::meta::{Destination, QueueType};
 use holdfast_session::dialect::links::{Bound, Declaration, LinkCall, QueueFacts};
 use holdfast_session::{Call, Refusal, Reply};
 
 use crate::amqp::arguments::{refusal_of, table_of};
-use crate::clients::calls::Caller;
+use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;
 use crate::protocol::groups::group_of;
 
@@ -30,13 +31,12 @@ pub(super) fn declare_if_missing(call: Call, vhost: &str, cluster: &Cluster) -> 
     }
 }
 
-pub(super) fn reply_to(call: LinkCall, caller: &Caller, cluster: &Cluster) -> Result<Reply, Refusal> {
-    let meta = cluster.metadata().ok_or_else(|| Refusal::new(ReplyCode::InternalError, "the metadata is not here"))?;
-    let vhost = &caller.vhost;
+pub(super) fn reply_to(call: LinkCall, gate: ClientGate<'_>, cluster: &Cluster) -> Result<Reply, Refusal> {
+    let (vhost, meta) = (gate.vhost(), gate.meta);
     Ok(match call {
         LinkCall::EnsureQueue(_) | LinkCall::EnsureDeclared(_) => Reply::Done,
         LinkCall::CheckExchange(name) => {
-            cluster.check(caller, Permission::Write, "exchange", name.as_str())?;
+            gate.admit(Operation::Publish, Resource::Exchange(name.as_str()))?;
             if !name.is_empty() {
                 meta.exchange(vhost, name.as_str()).map_err(refusal_of)?;
             }
@@ -49,7 +49,7 @@ pub(super) fn reply_to(call: LinkCall, caller: &Caller, cluster: &Cluster) -> Re
             let name = destination.to_string();
             let destination = if is_queue { Destination::Queue { name } } else { Destination::Exchange { name } };
             let all = meta.vhost(vhost).and_then(|it| it.bindings.get(&destination)).into_iter().flatten();
-            let visible = all.filter(|it| caller.identity.may(meta, vhost, Permission::Read, &it.source));
+            let visible = all.filter(|it| gate.allows(Operation::Browse, Resource::Exchange(&it.source)));
             let bound = visible.filter_map(|it| {
                 let (source, key) = (ShortStr::truncated(&it.source), ShortStr::new(it.routing_key.clone()).ok()?);
                 Some(Bound { source, key, arguments: table_of(&it.arguments) })

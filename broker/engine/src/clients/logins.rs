@@ -4,16 +4,18 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
-use holdfast_access::{Identity, LoginAttempt, LoginRefusal, LoopbackUsers, Source};
+use holdfast_access::{
+    Denial, Gate, Identity, Lack, LoginAttempt, LoginRefusal, LoopbackUsers, Operation, Resource, Source,
+};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_queue::Machine;
 use holdfast_queue::time::Instant;
-use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Credentials, Mechanism, Refusal};
 
+use crate::clients::Connections;
 use crate::clients::refused_log_ins::RefusedLogIns;
 use crate::clients::sessionless::Notice;
 use crate::clients::sessions::Client;
-use crate::clients::{Connections, INTERNAL_PEER};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
@@ -64,7 +66,7 @@ impl Logins {
         let stored = cluster.metadata().and_then(|meta| meta.user(&name));
         let uncertified = stored.filter(|_| credentials.mechanism == Mechanism::External);
         let uncertified = uncertified.and_then(|user| cx.config.certificate_users.refusal(&name, user));
-        let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| !conn.is_inner());
+        let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| !endpoint.caller.is_link());
         let wrong_host =
             restricted.and_then(|users| users.refusal(&name, endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip)));
         let needs_no_password = match credentials.mechanism {
@@ -136,41 +138,46 @@ impl Logins {
         if let Some(why) = cluster.why_closed() {
             return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
         }
-        if cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::AMQP_1)
-            && connections.connected.get(&conn).is_some_and(|client| client.session.has_links())
+        if let Some(required) = connections.connected.get(&conn).and_then(|client| client.requirement)
+            && cluster.metadata().is_some_and(|meta| meta.version() < required.version)
         {
-            let why = "AMQP 1.0 is available once all members run this release";
-            return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
+            let refusal = Refusal::new(ReplyCode::ConnectionForced, required.refusal);
+            return connections.vhost_opened(conn, Err(refusal), cx);
         }
         let most = cx.config.budgets.connections;
         // Connections that have not logged in do not count. The node closes them when it needs their room.
-        let is_full = !conn.is_inner() && connections.len() > most && connections.entered >= most;
+        let is_full = connections.len() > most && connections.entered >= most;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let user = &endpoint.identity;
         let result = match cluster.metadata() {
-            _ if is_full => Err(format!("connection refused: node connection limit ({most}) is reached")),
+            _ if is_full && !endpoint.caller.is_link() => {
+                Err(format!("connection refused: node connection limit ({most}) is reached"))
+            }
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
-            Some(meta) if endpoint.has_lost_user(meta) || !user.may_enter(meta, vhost) => {
-                Err(format!("access to vhost '{vhost}' refused for user '{}'", user.name))
+            Some(meta) if endpoint.has_lost_user(meta) => {
+                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: Lack::Vhost }.to_string())
             }
-            Some(meta) => {
-                // The user is still the same, and the virtual host may be younger than the login.
-                endpoint.login_era = meta.access_era();
-                Ok(())
-            }
+            Some(meta) => match Gate::new(meta, user, vhost).admit(Operation::Enter, Resource::Vhost) {
+                Err(denial) => Err(denial.to_string()),
+                Ok(_) => {
+                    // The user is still the same, and the virtual host may be younger than the login.
+                    endpoint.login_era = meta.access_era();
+                    Ok(())
+                }
+            },
             None => Err("this member is not part of a cluster yet".to_owned()),
         };
         let is_impersonator = cluster.metadata().is_some_and(|meta| user.has_tag(meta, "impersonator"));
         endpoint.vhost = vhost.to_owned();
-        if !conn.is_inner() && !std::mem::replace(&mut endpoint.has_entered, true) {
+        if !endpoint.caller.is_link() && !std::mem::replace(&mut endpoint.has_entered, true) {
             connections.entered += 1;
         }
         if let Some(client) = connections.connected.get_mut(&conn) {
             client.note_forwarder();
-            if client.forwarder.is_some() || client.moves_messages() {
+            if client.forwarder.is_some() || client.endpoint.caller.moving().is_some() {
                 client.session.deliver_origins();
             }
-            if is_impersonator || client.moves_messages_of_others() {
+            if is_impersonator || client.endpoint.caller.moving().is_some_and(|it| it.takes_any_user_id) {
                 client.session.allow_impersonation();
             }
         }
@@ -184,7 +191,7 @@ impl Connections {
     fn logged_in(&mut self, conn: ConnId, ok: bool, cx: &mut Cx) {
         let Some(endpoint) = self.endpoint_mut(conn) else { return };
         endpoint.login = None;
-        cx.metrics.logins_accepted += u64::from(ok && endpoint.peer != INTERNAL_PEER);
+        cx.metrics.logins_accepted += u64::from(ok && endpoint.caller.is_listed());
         let Some(client) = self.connected.get_mut(&conn) else {
             return self.sessionless.notify(conn, Notice::Authenticated(ok));
         };

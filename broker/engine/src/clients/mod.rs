@@ -40,6 +40,7 @@ pub(crate) mod ack_timeouts;
 mod agenda;
 mod audit;
 pub(crate) mod busiest;
+pub(crate) mod caller;
 mod calls;
 mod closed_queues;
 mod connected;
@@ -52,9 +53,11 @@ pub(crate) mod direct_replies;
 mod dismissal;
 mod endings;
 pub(crate) mod endpoint;
+mod exchanges;
 mod firehose;
 pub(crate) mod flow;
 pub(crate) mod forwarding;
+mod gate;
 mod grants;
 mod hang_ups;
 mod held;
@@ -66,10 +69,10 @@ mod logins;
 pub(crate) mod moves;
 mod mqtt;
 mod pacing;
-pub(crate) mod places;
 pub(crate) mod plain_text;
 pub(crate) mod publishing;
 pub(crate) mod queue_limits;
+mod queues;
 pub(crate) mod refused_log_ins;
 pub(crate) mod requests;
 mod sequences;
@@ -104,6 +107,3 @@ pub(crate) struct Clients {
     deletions: deletions::Deletions,
     hang_ups: hang_ups::HangUps,
 }
-
-/// The address of the management API's own connections. Lists of clients do not show them.
-pub const INTERNAL_PEER: &str = "management";

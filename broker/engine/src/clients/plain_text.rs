@@ -9,11 +9,12 @@ use crate::cluster::Cluster;
 /// While this global parameter is `true`, such bodies are delivered without their encoding.
 pub const PLAIN_TEXT_PARAMETER: &str = "amqp1_plain_text";
 
-/// Whoever passes messages on gets them unchanged. MQTT always converts them by itself.
+/// Whoever passes messages on gets them unchanged.
 pub(super) fn with_plain_text(message: Message, to: &Client, cluster: &Cluster) -> Message {
     let Some(body) = plain_text(&message.body) else { return message };
-    let is_wanted = !(to.session.has_links() || to.is_mqtt || to.forwarder.is_some() || to.moves_messages())
-        && cluster.metadata().and_then(|meta| meta.global_parameter(PLAIN_TEXT_PARAMETER)) == Some("true");
+    let is_wanted =
+        !(to.session.needs().encoded_strings || to.forwarder.is_some() || to.endpoint.caller.moving().is_some())
+            && cluster.metadata().and_then(|meta| meta.global_parameter(PLAIN_TEXT_PARAMETER)) == Some("true");
     match is_wanted.then(|| text_properties(&message.properties)).flatten() {
         Some(properties) => Message { properties, body, ..message },
         None => message,

@@ -5,10 +5,11 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::collections::VecDeque;
 
-use holdfast_amqp_codec::{Properties, ReplyCode, ShortStr};
+use holdfast_access::{Operation, Resource};
+use holdfast_amqp_codec::{Properties, ReplyCode};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{InternalQueue, MetaMachine, Permission, TOPICS_EXCHANGE};
+use holdfast_queue::meta::InternalQueue;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::mqtt::Mark;
@@ -21,8 +22,8 @@ use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached, property_of};
 use crate::clients::closed_queues::Closures;
 use crate::clients::copies::Target;
 use crate::clients::direct_replies::{Answered, AskedReply, OfferedReplies, check_reply_names};
-use crate::clients::endpoint::Endpoint;
 use crate::clients::firehose::Event;
+use crate::clients::gate::{ClientGate, route};
 use crate::clients::moves::target_of_move;
 use crate::clients::mqtt::stored_mark;
 use crate::clients::traffic::Exchanges;
@@ -61,7 +62,8 @@ pub(super) struct Outgoing {
     channel: ChannelId,
     seq: u64,
     confirm: bool,
-    is_dialect: bool,
+    /// See [`holdfast_session::Needs::prompt_confirms`].
+    is_prompt: bool,
     size: usize,
     pub(super) message: Message,
     /// Present if a link brings the message from a Holdfast queue.
@@ -84,7 +86,9 @@ impl Publishers {
         let from = connections.take_mark(conn, &mut publish, cluster);
         let mut targets = std::mem::take(&mut self.routed);
         targets.clear();
-        let routed = self.route(conn, &publish, from.as_ref(), &mut targets, connections, cluster);
+        let gate = connections.gate(conn, cluster, cx);
+        let routed =
+            gate.and_then(|gate| self.route(gate, &publish, from.as_ref(), &mut targets, connections, cluster));
         match routed {
             Ok(properties) => {
                 if let Some(mut outgoing) =
@@ -92,7 +96,13 @@ impl Publishers {
                 {
                     outgoing.from = from;
                     for (target, mut copy) in targets.iter().zip(std::iter::repeat_n(outgoing, targets.len())) {
-                        if copy.is_dialect && connections.confirms_without(conn, target, cluster) {
+                        let is_skipped = copy.is_prompt && is_remote_and_transient(target, cluster);
+                        #[cfg(feature = "mutants")]
+                        let is_skipped = is_skipped
+                            || is_planted(Mutant::ReceiptTooEarly)
+                                && !copy.is_prompt
+                                && connections.connected.get(&conn).is_some_and(|it| !it.session.has_own_channels());
+                        if is_skipped {
                             // The copy still counts as unconfirmed bytes, but under a number that no publish has.
                             connections.offer_answered(conn, copy.channel, copy.seq, false, cx);
                             (copy.seq, copy.confirm) = (u64::MAX, false);
@@ -109,18 +119,17 @@ impl Publishers {
     /// Finds the target queues. Returns the properties with which the message is stored.
     pub(super) fn route(
         &self,
-        conn: ConnId,
+        gate: ClientGate<'_>,
         publish: &Publish,
         from: Option<&Provenance>,
         targets: &mut Vec<Target>,
         connections: &Connections,
         cluster: &Cluster,
     ) -> Result<Properties, Refusal> {
-        let gone = || Refusal::new(ReplyCode::InternalError, "the metadata is not here");
-        let client = connections.connected.get(&conn).ok_or_else(gone)?;
-        let meta = cluster.metadata().ok_or_else(gone)?;
-        if let Some(queue) = client.moves_into() {
-            targets.extend(target_of_move(&queue, publish.routing_key.as_bytes(), &client.endpoint, meta)?);
+        let ClientGate { client, meta, .. } = gate;
+        let conn = ConnId(client.id.conn);
+        if let Some(queue) = client.endpoint.caller.moving().and_then(|it| it.into.as_deref()) {
+            targets.extend(target_of_move(queue, publish.routing_key.as_bytes(), gate)?);
             return Ok(publish.properties.clone());
         }
         let vhost = client.endpoint.vhost.as_str();
@@ -128,15 +137,10 @@ impl Publishers {
         // exchange.
         let absent = || refusal_of(RouteError::NoSuchExchange, vhost, &publish.exchange.to_string());
         let exchange = publish.exchange.as_text().ok_or_else(absent)?;
-        if !client.endpoint.identity.may(meta, vhost, Permission::Write, exchange) {
-            let text = format!(
-                "write access to exchange '{exchange}' in vhost '{vhost}' refused for user '{}'",
-                client.endpoint.identity.name
-            );
-            return Err(Refusal::new(ReplyCode::AccessRefused, text));
-        }
-        let check_key = |key: &[u8]| check_routing_key(&client.endpoint, exchange, key, meta);
-        check_key(publish.routing_key.as_bytes())?;
+        // Topic permissions apply to every key that routes: the routing key, and those in `CC` and `BCC`.
+        let check_key = |key: &[u8]| gate.admit(Operation::Publish, Resource::RoutingKey { exchange, key }).map(drop);
+        let permit =
+            gate.admit(Operation::Publish, Resource::RoutingKey { exchange, key: publish.routing_key.as_bytes() })?;
         if meta.version() < MachineVersion::QUEUE_LIMITS && publish.properties.expiration().is_some() {
             let text =
                 "expiration: not all members of the cluster support message TTL yet; publish again after the upgrade";
@@ -145,14 +149,14 @@ impl Publishers {
         let headers = if publish.properties.has_headers() { publish.properties.headers().ok().flatten() } else { None };
         // A moved message has one destination. Its copies were made when it was published. The same holds for what
         // a link sends to a queue.
-        let is_moved = client.moves_messages() || (client.forwarder.is_some() && exchange.is_empty());
+        let is_moved = client.endpoint.caller.moving().is_some() || (client.forwarder.is_some() && exchange.is_empty());
         let copies = headers.as_ref().filter(|_| !is_moved).map(Copies::of);
         // A Kafka record may have a text in `CC`. That routes nothing, and must not block the link that carries it.
         let copies = copies.filter(|it| it.is_ok() || client.forwarder.is_none()).transpose()?.unwrap_or_default();
         check_reply_names(publish, &copies)?;
         copies.keys.iter().try_for_each(|key| check_key(key))?;
         if exchange.is_empty() {
-            check_copies_to_sessions(&client.endpoint, publish, &copies, meta)?;
+            check_copies_to_sessions(publish, &copies, gate)?;
         }
         let key = [&publish.routing_key.as_bytes()[..]];
         let keys = match copies.keys.is_empty() {
@@ -174,7 +178,7 @@ impl Publishers {
             by_broker: false,
         };
         let mut found = self.found.take();
-        meta.router().route(&publication, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
+        route(permit, &publication, meta, &mut found).map_err(|error| refusal_of(error, vhost, exchange))?;
         // A delayed message keeps its `BCC` header, because the keys in it are needed again after the delay.
         // For the same reason, a moved one loses its `CC` header.
         let is_delayed = || found.iter().any(|queue| meta.delayed_exchange(*queue).is_some());
@@ -259,7 +263,7 @@ impl Publishers {
         }
         client.unconfirmed_bytes += size * parts;
         client.unfinished += parts as u64;
-        let is_dialect = client.session.dialect().is_some();
+        let is_prompt = client.session.needs().prompt_confirms;
         connections.count_published(size * parts, cx);
         let Publish { seq, confirm, .. } = publish;
         let mut message = Message {
@@ -273,7 +277,7 @@ impl Publishers {
         }
         connections.block_publisher(conn, cluster);
         let mark = publish.mark.and_then(|mark| stored_mark(&mark, cluster.metadata()?));
-        Some(Outgoing { conn, channel, seq, is_dialect, confirm, size, message, from: None, mark })
+        Some(Outgoing { conn, channel, seq, is_prompt, confirm, size, message, from: None, mark })
     }
 
     /// Refuses a publish if its queues require more copies than are possible now.
@@ -289,7 +293,9 @@ impl Publishers {
         let mut targets = Vec::new();
         // Ignore refusals of [`Publishers::route`], because the metadata may be old. The publish waits until they are
         // fresh.
-        let _ = self.route(conn, publish, None, &mut targets, connections, cluster);
+        if let Ok(gate) = connections.gate(conn, cluster, cx) {
+            let _ = self.route(gate.unrecorded(), publish, None, &mut targets, connections, cluster);
+        }
         commands.too_few_copies(&targets, cluster, cx).is_some_and(|text| refuse(conn, publish, text, connections, cx))
     }
 }
@@ -419,6 +425,11 @@ impl Connections {
     }
 }
 
+/// A queue that may refuse the message is always waited for.
+fn is_remote_and_transient(target: &Target, cluster: &Cluster) -> bool {
+    !target.may_refuse && cluster.transient_owner(target.group).is_some_and(|owner| owner != cluster.me())
+}
+
 /// Confirms a message that no queue gets. Returns it to the client or drops it, unless it was sent as a direct
 /// reply.
 fn end_without_queue(conn: ConnId, publish: &Publish, is_answer: bool, connections: &mut Connections, cx: &mut Cx) {
@@ -469,38 +480,14 @@ fn refuse(conn: ConnId, publish: &Publish, text: String, connections: &mut Conne
     true
 }
 
-/// Topic permissions apply to every key that routes: the routing key, and those in `CC` and `BCC`.
-fn check_routing_key(by: &Endpoint, exchange: &str, key: &[u8], meta: &MetaMachine) -> Result<(), Refusal> {
-    if by.identity.may_use_topic(meta, &by.vhost, Permission::Write, exchange, key) {
-        return Ok(());
-    }
-    let key = ShortStr::truncated(&String::from_utf8_lossy(key));
-    Err(topic_refused("write", &key, exchange, &by.vhost, &by.identity.name))
-}
-
 /// An MQTT client takes a message's routing key for its topic, also if a `CC` header has named the session's queue. So
 /// that needs the same permissions as a publish to the topic.
-fn check_copies_to_sessions(
-    by: &Endpoint,
-    publish: &Publish,
-    copies: &Copies,
-    meta: &MetaMachine,
-) -> Result<(), Refusal> {
+fn check_copies_to_sessions(publish: &Publish, copies: &Copies, gate: ClientGate<'_>) -> Result<(), Refusal> {
     let mut queues = copies.keys.iter().filter_map(|key| std::str::from_utf8(key).ok());
     if !queues.any(|name| InternalQueue::named(name) == Some(InternalQueue::MqttSession)) {
         return Ok(());
     }
-    if !by.identity.may(meta, &by.vhost, Permission::Write, TOPICS_EXCHANGE) {
-        return Err(topic_refused("write", &publish.routing_key, TOPICS_EXCHANGE, &by.vhost, &by.identity.name));
-    }
-    check_routing_key(by, TOPICS_EXCHANGE, publish.routing_key.as_bytes(), meta)
-}
-
-/// The refusal of a routing key that the user's topic permissions do not allow.
-pub(crate) fn topic_refused(wish: &str, key: &ShortStr, exchange: &str, vhost: &str, user: &str) -> Refusal {
-    let text =
-        format!("{wish} access to topic '{key}' in exchange '{exchange}' in vhost '{vhost}' refused for user '{user}'");
-    Refusal::new(ReplyCode::AccessRefused, text)
+    gate.admit(Operation::Publish, Resource::Topic(publish.routing_key.as_bytes())).map(drop)
 }
 
 fn refusal_of(error: RouteError, vhost: &str, exchange: &str) -> Refusal {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use bytes::Bytes;
 use holdfast_session::Refusal;
 
+use crate::clients::caller::Caller;
 use crate::clients::endpoint::Endpoint;
 use crate::clients::use_sums::UseSums;
 use crate::cx::Cx;
@@ -68,7 +69,8 @@ impl Sessionless {
         protocol: &'static str,
         cx: &mut Cx,
     ) {
-        let endpoint = Endpoint::new(peer, plain_port, protocol, cx);
+        let mut endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
+        endpoint.protocol = protocol;
         self.all.insert(conn, RawConnection { conn, endpoint, phase: Phase::LoggingIn });
         cx.metrics.connections_opened += 1;
     }
@@ -108,7 +110,7 @@ impl Sessionless {
             _ => {}
         }
         let channels = raw.is_open().then_some(0);
-        self.sums.count(conn, &mut raw.endpoint, channels);
+        self.sums.count(&mut raw.endpoint, channels);
         self.notices.push_back((conn, notice));
     }
 
@@ -124,7 +126,7 @@ impl Sessionless {
 
     pub(super) fn closed(&mut self, conn: ConnId, cx: &mut Cx) {
         if let Some(mut raw) = self.all.remove(&conn) {
-            self.sums.count(conn, &mut raw.endpoint, None);
+            self.sums.count(&mut raw.endpoint, None);
             cx.metrics.connections_closed += 1;
             self.notices.push_back((conn, Notice::Closed));
         }

@@ -3,13 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
-
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::ids::{ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
 use holdfast_queue::time::Instant;
 use holdfast_session::{Call, ChannelId, Config, Connection, LostReason, Mechanism, Refusal, Reply, Request, Settle};
 
 use crate::clients::consuming::{BACKLOG_BYTES, Consumer};
+use crate::clients::dialects::Requirement;
 use crate::clients::direct_replies::ReplyConsumer;
 use crate::clients::endpoint::Endpoint;
 use crate::clients::flow::Answers;
@@ -19,7 +19,7 @@ use crate::clients::inner::{Principal, hand_out};
 use crate::clients::shared_prefetch::Sharing;
 use crate::clients::traffic::ChannelTraffic;
 use crate::clients::transactions::Commit;
-use crate::clients::{Clients, Connections, INTERNAL_PEER};
+use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::certificates::CertifiedUser;
@@ -105,8 +105,6 @@ pub(crate) struct Client {
 
     /// Present for an inner session that needs no password.
     pub(super) principal: Option<Principal>,
-    /// For the source of a shovel: the internal queue that is its own.
-    pub(super) backlog_queue: Option<String>,
 
     answers: Answers,
     pub(crate) unconfirmed_bytes: usize,
@@ -132,7 +130,8 @@ pub(crate) struct Client {
     /// Whether the client has closed the connection. The answer waits for all channels.
     pub(crate) closing: bool,
     pub(crate) has_exclusive_queues: bool,
-    pub(super) is_mqtt: bool,
+    /// Present if the cluster may be too old for the client's protocol.
+    pub(super) requirement: Option<&'static Requirement>,
     /// Present if the client is a link that publishes marks.
     pub(super) forwarder: Option<Box<Forwarder>>,
     pub(super) short_lived: super::short_lived::ShortLived,
@@ -215,9 +214,7 @@ impl Connections {
         let now = cx.now.0;
         if let Some(client) = self.connected.get_mut(&conn) {
             client.endpoint.traffic.received_bytes.add(bytes.len() as u64, cx.wall_ms);
-            if client.session.begins_amqp1(&bytes) {
-                client.speak_amqp1(cx);
-            }
+            client.detect_dialect(&bytes, cx);
             client.session.handle_bytes(bytes, now);
             self.touch(conn);
         }
@@ -335,11 +332,11 @@ impl Clients {
             *entered -= usize::from(endpoint.has_entered);
         }
         if let Some(client) = connected.get_mut(&conn) {
-            sums.count(conn, &mut client.endpoint, None);
+            sums.count(&mut client.endpoint, None);
         }
         self.connections.sessionless.closed(conn, cx);
         let closed = self.connections.connected.remove(&conn);
-        cx.metrics.connections_closed += u64::from(closed.is_some_and(|client| client.endpoint.peer != INTERNAL_PEER));
+        cx.metrics.connections_closed += u64::from(closed.is_some_and(|client| client.endpoint.caller.is_listed()));
     }
 
     /// Handles the requests of all touched sessions, and sends their bytes. Returns true if there were any.
@@ -369,6 +366,10 @@ impl Clients {
                     continue;
                 }
                 client.endpoint.traffic.sent_bytes.add(bytes.len() as u64, cx.wall_ms);
+                let positions = client.session.take_positions();
+                if !positions.is_empty() {
+                    cx.outputs.push_back(Output::ClientPositions { conn, positions });
+                }
                 hand_out(conn, Output::ClientSend { conn, bytes }, &mut self.connections.inner_outputs, cx);
                 idle = false;
             }
@@ -381,7 +382,7 @@ impl Clients {
         self.go_on_with_gets(conn, cluster, cx);
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
         let channels = client.session.is_open().then(|| client.own_channels());
-        self.connections.sums.count(conn, &mut client.endpoint, channels);
+        self.connections.sums.count(&mut client.endpoint, channels);
         if client.session.has_hung_up() {
             if !client.has_pending_writes() {
                 self.client_closed(conn, cluster, cx);
@@ -558,9 +559,8 @@ impl Connections {
     pub(crate) fn client_connected(
         &mut self,
         conn: ConnId,
-        peer: String,
+        endpoint: Endpoint,
         tls_subject: Option<CertifiedUser>,
-        plain_port: bool,
         cluster: &Cluster,
         cx: &mut Cx,
     ) {
@@ -577,7 +577,7 @@ impl Connections {
             channel_max: cx.config.channel_max,
             frame_max: cx.config.frame_max,
             token_max_bytes: if cx.config.accepts_tokens { holdfast_access::MAX_TOKEN_BYTES as u32 } else { 0 },
-            heartbeat_s: if conn.is_inner() { 0 } else { cx.config.heartbeat_s },
+            heartbeat_s: if endpoint.caller.is_link() { 0 } else { cx.config.heartbeat_s },
             message_max_bytes: cx.config.max_message_bytes,
             mechanisms,
             cluster_name: cluster.cluster_name(),
@@ -585,19 +585,18 @@ impl Connections {
             external_user,
             anonymous_user,
             anonymous_password: cx.config.anonymous_password.clone(),
-            counts_returns: peer != INTERNAL_PEER,
+            counts_returns: !endpoint.caller.is_inside(),
             tag_seed: cx.rng.next_u64(),
             ..Config::default()
         };
         let client = Client {
             session: Connection::new(config, cx.now.0),
             id: SessionId { boot: cluster.boot, conn: conn.0 },
-            endpoint: Endpoint::new(peer, plain_port, "AMQP 0-9-1", cx),
+            endpoint,
             channels: BTreeMap::new(),
             failed: BTreeMap::new(),
 
             principal: None,
-            backlog_queue: None,
 
             answers: Answers::default(),
             unconfirmed_bytes: 0,
@@ -614,7 +613,7 @@ impl Connections {
             wants_credit: false,
             closing: false,
             has_exclusive_queues: false,
-            is_mqtt: false,
+            requirement: None,
             forwarder: None,
             short_lived: Default::default(),
             answer_close_by: None,
@@ -623,7 +622,7 @@ impl Connections {
             ended: false,
             close_sent: false,
         };
-        cx.metrics.connections_opened += u64::from(client.endpoint.peer != INTERNAL_PEER);
+        cx.metrics.connections_opened += u64::from(client.endpoint.caller.is_listed());
         self.connected.insert(conn, client);
         self.touch(conn);
     }

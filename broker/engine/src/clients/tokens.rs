@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_access::{Identity, LoginAttempt, LoginRefusal};
+use holdfast_access::{Gate, Identity, LoginAttempt, LoginRefusal, Operation, Resource};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::meta::{MetaMachine, Permission};
+use holdfast_queue::meta::MetaMachine;
 use holdfast_session::Refusal;
 
 use crate::clients::consuming::Consumer;
 use crate::clients::logins::{Logins, Pending};
-use crate::clients::{Clients, Connections, INTERNAL_PEER};
+use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::audit::{AuditLevel, AuditRecord};
@@ -50,7 +50,7 @@ impl Logins {
         let (now_ms, mut expired) = (cluster.best_time_ms(cx), Vec::new());
         for (conn, endpoint) in connections.open_endpoints() {
             let (Identity { name, expires_ms, .. }, peer) = (&*endpoint.identity, &endpoint.peer);
-            if expires_ms.is_some_and(|end| end <= now_ms) && peer != INTERNAL_PEER {
+            if expires_ms.is_some_and(|end| end <= now_ms) && !endpoint.caller.is_inside() {
                 cx.event(
                     Severity::Info,
                     format!("closing the connection of {peer}: the token of {name:?} has expired"),
@@ -86,7 +86,9 @@ impl Clients {
         let mut forbidden = Vec::new();
         if let Ok(new) = &outcome {
             let may_read = |it: &Consumer| {
-                meta.queue(it.queue).is_none_or(|queue| new.may(meta, vhost, Permission::Read, &queue.name))
+                meta.queue(it.queue).is_none_or(|queue| {
+                    Gate::new(meta, new, vhost).allows(Operation::Consume, Resource::Name(&queue.name))
+                })
             };
             for (channel, open) in &client.channels {
                 let numbers = open.consumers.iter().filter(|(_, it)| !may_read(it)).map(|(number, _)| *number);
@@ -109,7 +111,7 @@ impl Clients {
 fn renewed(old: &Identity, new: Identity, vhost: &str, meta: &MetaMachine) -> Result<Identity, LoginRefusal> {
     let problem = if (&new.name, &new.source) != (&old.name, &old.source) {
         format!("is for {:?} of {}", new.name, new.source.name())
-    } else if !new.may_enter(meta, vhost) {
+    } else if !Gate::new(meta, &new, vhost).allows(Operation::Enter, Resource::Vhost) {
         format!("does not allow the vhost {vhost:?}")
     } else if new.has_tag(meta, "impersonator") != old.has_tag(meta, "impersonator") {
         "adds or removes the tag impersonator, which needs a new connection".to_owned()

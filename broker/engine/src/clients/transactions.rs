@@ -22,7 +22,6 @@ use holdfast_session::{ChannelId, Publish, Refusal, Reply, Settle};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::copies::Target;
 use crate::clients::publishing::Outgoing;
-use crate::clients::sessions::Channel;
 use crate::clients::{Clients, Commands, Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -243,7 +242,8 @@ impl Publishers {
         cx: &Cx,
     ) -> usize {
         let mut targets = Vec::new();
-        let routed = self.route(commit.conn, &publish, None, &mut targets, connections, cluster);
+        let gate = connections.gate(commit.conn, cluster, cx);
+        let routed = gate.and_then(|gate| self.route(gate, &publish, None, &mut targets, connections, cluster));
         let count = targets.len();
         commit.copies += count;
         let most = cx.config.budgets.assembling_bytes / OVERHEAD_BYTES;
@@ -317,12 +317,6 @@ impl Commands {
         for (queue, (messages, bytes)) in offered.into_iter().filter(|(_, (messages, _))| *messages > 1) {
             self.tell(group, QueueCommand::CheckRoom { queue, messages, bytes }, cluster);
         }
-    }
-}
-
-impl Connections {
-    fn channel_mut(&mut self, conn: ConnId, channel: ChannelId) -> Option<&mut Channel> {
-        self.connected.get_mut(&conn)?.channels.get_mut(&channel).map(Box::as_mut)
     }
 }
 

@@ -5,8 +5,7 @@
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::Refusal;
 
-use crate::clients::endpoint::Endpoint;
-use crate::clients::{Connections, INTERNAL_PEER, Logins};
+use crate::clients::{Connections, Logins};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::figures::Uses;
@@ -14,10 +13,6 @@ use crate::seam::ConnId;
 
 fn sum(uses: &[Uses], is_meant: impl Fn(&Uses) -> bool, of: impl Fn(&Uses) -> u64) -> u64 {
     uses.iter().filter(|uses| is_meant(uses)).map(of).sum()
-}
-
-pub(super) fn is_limited(conn: ConnId, endpoint: &Endpoint) -> bool {
-    endpoint.peer != INTERNAL_PEER && !conn.is_inner()
 }
 
 impl Connections {
@@ -66,7 +61,7 @@ impl Connections {
 impl Logins {
     /// Returns true if the client may enter its virtual host only after the connections on all members are counted.
     pub(super) fn counts_before_open(&mut self, conn: ConnId, connections: &Connections, cluster: &Cluster) -> bool {
-        let Some(endpoint) = connections.endpoint(conn).filter(|endpoint| is_limited(conn, endpoint)) else {
+        let Some(endpoint) = connections.endpoint(conn).filter(|endpoint| endpoint.caller.is_limited()) else {
             return false;
         };
         let is_limited = cluster.metadata().is_some_and(|meta| {
@@ -81,7 +76,7 @@ impl Logins {
 
     /// Requests a count of the user's channels on all members, if the user has a limit.
     pub(super) fn count_channels(&mut self, conn: ConnId, connections: &Connections, cluster: &Cluster) {
-        let Some(endpoint) = connections.endpoint(conn).filter(|endpoint| is_limited(conn, endpoint)) else { return };
+        let Some(endpoint) = connections.endpoint(conn).filter(|endpoint| endpoint.caller.is_limited()) else { return };
         let is_limited =
             cluster.metadata().is_some_and(|meta| meta.user_limits(&endpoint.identity.name).channels.is_some());
         self.to_count.extend(is_limited.then_some(conn));

@@ -5,9 +5,7 @@ use std::collections::BTreeMap;
 use holdfast_queue::meta::MetaMachine;
 
 use crate::clients::endpoint::Endpoint;
-use crate::clients::use_limits::is_limited;
 use crate::figures::Uses;
-use crate::seam::ConnId;
 
 #[derive(Default)]
 pub(super) struct UseSums {
@@ -17,9 +15,9 @@ pub(super) struct UseSums {
 
 impl UseSums {
     /// `channels` is `None` unless the connection is open. Its user and virtual host do not change while it is.
-    pub(super) fn count(&mut self, conn: ConnId, endpoint: &mut Endpoint, channels: Option<u64>) {
+    pub(super) fn count(&mut self, endpoint: &mut Endpoint, channels: Option<u64>) {
         let before = std::mem::replace(&mut endpoint.counted_channels, channels);
-        if before == channels || !is_limited(conn, endpoint) {
+        if before == channels || !endpoint.caller.is_limited() {
             return;
         }
         for (sums, name) in [(&mut self.of_vhosts, &endpoint.vhost), (&mut self.of_users, &endpoint.identity.name)] {

@@ -1,9 +1,7 @@
 //! The admin requests that wait for an answer. Any part may give the answer.
 
-use holdfast_access::Identity;
-use holdfast_queue::meta::{
-    Author, Binding, Component, LinkCommand, MetaCommand, MetaMachine, ParameterName, Permission,
-};
+use holdfast_access::{Gate, Identity, Operation, Resource};
+use holdfast_queue::meta::{Author, Binding, Component, LinkCommand, MetaCommand, MetaMachine, ParameterName};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_shovel::parameters::added_in_version_10;
@@ -58,8 +56,8 @@ fn may_inherit_backlog(author: &Author, name: &ParameterName, meta: &MetaMachine
     }
     meta.backlog_queues().filter(|(_, queue)| queue.name == backlog).all(|(_, queue)| {
         let may_read = |it: &Binding| {
-            user.may(meta, &queue.vhost, Permission::Read, &it.source)
-                && user.may_use_topic(meta, &queue.vhost, Permission::Read, &it.source, &it.routing_key)
+            let source = Resource::RoutingKey { exchange: &it.source, key: &it.routing_key };
+            Gate::new(meta, &user, &queue.vhost).allows(Operation::RouteFrom, source)
         };
         meta.bindings_of_backlog(queue).next().is_some() && meta.bindings_of_backlog(queue).all(may_read)
     })

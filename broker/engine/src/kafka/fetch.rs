@@ -4,13 +4,13 @@
 use std::collections::BTreeMap;
 use std::task::Poll;
 
+use holdfast_access::Operation;
 use holdfast_kafka::Code;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::{FetchRequest, FetchResponse, Fetched, OfTopic, ToFetch, ToList, map_partitions};
 use holdfast_kafka::records::amqp::AsRecord;
 use holdfast_kafka::records::{Builder, Compression};
-use holdfast_queue::meta::Permission;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::serving::Serving;
@@ -247,7 +247,7 @@ impl Fetch {
         request.topics.retain(|_| code == Code::NONE);
         let topics = map_partitions(request.topics, |topic, ToFetch { index, offset, max_bytes, .. }| {
             let stream =
-                serving.partition(topic, index, Some(Permission::Read)).and_then(|it| readers.seek(it, offset, now));
+                serving.partition(topic, index, Some(Operation::Consume)).and_then(|it| readers.seek(it, offset, now));
             Part { index, stream, room: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
         });
         let room = serving.clients.connections.flow.room_for(0, &serving.cx.config.budgets) as usize;

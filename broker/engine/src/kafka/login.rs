@@ -2,6 +2,7 @@
 //! before its token expires (KIP-368).
 
 use bytes::Bytes;
+use holdfast_access::{Gate, Operation, Resource};
 use holdfast_amqp_codec::ShortStr;
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::messages::{SaslAuthenticateResponse, SaslHandshakeResponse};
@@ -181,7 +182,9 @@ impl Login {
 
     fn may_enter(&self, serving: &Serving<'_>) -> bool {
         let meta = serving.cluster.metadata().filter(|meta| meta.vhost(&self.vhost).is_some());
-        meta.is_some_and(|meta| self.user.identity.may_enter(meta, &self.vhost))
+        meta.is_some_and(|meta| {
+            Gate::new(meta, &self.user.identity, &self.vhost).allows(Operation::Enter, Resource::Vhost)
+        })
     }
 
     pub(super) fn opened(&mut self, result: Result<(), Refusal>, serving: &mut Serving<'_>) -> Result<(), String> {

@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, Operation};
 use holdfast_kafka::Code;
 use holdfast_kafka::audit::Event;
 use holdfast_kafka::topics::{Catalog, View};
-use holdfast_queue::meta::Permission;
 use holdfast_queue::{Machine, MachineVersion};
 
 use super::questions::{Addressee, Questions};
@@ -63,13 +62,13 @@ impl Serving<'_> {
     /// `None` without metadata.
     pub(super) fn viewing<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<T> {
         let (meta, vhost) = (self.cluster.metadata()?, &*self.user.vhost);
-        let may = |permission, name: &str| self.user.identity.may(meta, vhost, permission, name);
-        Some(look(&View { meta, vhost, catalog: &self.shared.catalog, may: &may }))
+        let gate = Gate::new(meta, &self.user.identity, vhost);
+        Some(look(&View { meta, vhost, catalog: &self.shared.catalog, gate }))
     }
 
-    pub(super) fn partition(&self, topic: &str, index: i32, permission: Option<Permission>) -> Result<StreamId, Code> {
+    pub(super) fn partition(&self, topic: &str, index: i32, operation: Option<Operation>) -> Result<StreamId, Code> {
         let found = self.viewing(|view| {
-            let queue = view.partition(topic, index, permission)?;
+            let queue = view.partition(topic, index, operation)?;
             Ok(StreamId { group: group_of(view.meta, queue).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?, queue })
         });
         found.unwrap_or(Err(Code::LEADER_NOT_AVAILABLE))

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_access::Operation;
 use holdfast_kafka::api::Response;
 use holdfast_kafka::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, OfTopic, ProduceResponse, Produced, Trimmed, map_partitions,
@@ -10,7 +11,6 @@ use holdfast_kafka::records::{Checked, CheckedProduce};
 use holdfast_kafka::topics::settings::value_of;
 use holdfast_kafka::{Code, Failure, audit};
 use holdfast_queue::codec::Message;
-use holdfast_queue::meta::Permission;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{BatchHeader, QueueCommand, QueueReply};
@@ -64,7 +64,7 @@ impl Refused {
         if let Some(first) = self.0.get(&source).filter(|first| first.header.epoch == header.epoch)
             && (1..1 << 30).contains(&(header.sequence.wrapping_sub(first.header.sequence) & i32::MAX))
         {
-            serving.partition(topic, batch.index, Some(Permission::Write))?;
+            serving.partition(topic, batch.index, Some(Operation::Publish))?;
             return Err(first.code_for_later_ones().because("an earlier batch was rejected"));
         }
         let sent = produce(topic, batch, serving);
@@ -120,7 +120,7 @@ fn send(target: Target, command: QueueCommand, bytes: usize, serving: &mut Servi
 }
 
 fn produce(topic: &str, checked: Checked, serving: &mut Serving<'_>) -> Result<Write, Failure> {
-    let stream = serving.partition(topic, checked.index, Some(Permission::Write))?;
+    let stream = serving.partition(topic, checked.index, Some(Operation::Publish))?;
     let message = Message::of_batch(checked.batch?);
     let (bytes, records) = (message.body.len(), u64::from(message.offsets()));
     let settings = serving.cluster.metadata().ok_or(Code::LEADER_NOT_AVAILABLE)?.topic_settings(stream.queue);
@@ -164,7 +164,7 @@ impl Writes {
 
     pub(super) fn trim(request: DeleteRecordsRequest, serving: &mut Serving<'_>) -> Writes {
         let mut trim = |topic: &str, index: i32, offset: i64| {
-            let stream = serving.partition(topic, index, Some(Permission::Configure))?;
+            let stream = serving.partition(topic, index, Some(Operation::Alter))?;
             if serving.cluster.metadata().is_some_and(|meta| !meta.topic_settings(stream.queue).deletes()) {
                 return Err(Code::POLICY_VIOLATION.into());
             }

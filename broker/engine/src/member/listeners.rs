@@ -1,5 +1,7 @@
 //! Passes what concerns clients of other protocols to the parts that speak them.
 
+use crate::clients::caller::Caller;
+use crate::clients::endpoint::Endpoint;
 use crate::leaders::cleaning::clean;
 use crate::member::Member;
 use crate::seam::ConnId;
@@ -19,6 +21,10 @@ pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClien
             speaks(member, conn, Dialect::Mqtt(limits), client)
         }
     }
+    close_if_stopping(member, conn);
+}
+
+pub(super) fn close_if_stopping(member: &mut Member, conn: ConnId) {
     if member.stopping() {
         member.clients.connections.close_client(conn, "broker shutting down", &member.cx);
     }
@@ -33,7 +39,8 @@ fn speaks(Member { clients, cluster, cx, .. }: &mut Member, conn: ConnId, dialec
         is_websocket: matches!(listener.protocol, Protocol::WebStomp | Protocol::WebMqtt),
         allowed_origins: listener.allowed_origins.clone(),
     };
-    clients.connections.client_connected(conn, peer, tls_subject, plain_port, cluster, cx);
+    let endpoint = Endpoint::new(Caller::Network, peer, plain_port, cx);
+    clients.connections.client_connected(conn, endpoint, tls_subject, cluster, cx);
     clients.connections.client_speaks(conn, dialect, entrance, cx);
 }
 

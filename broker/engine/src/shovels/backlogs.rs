@@ -4,9 +4,9 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::ids::{GroupId, SessionId};
-use holdfast_queue::meta::{Author, Binding, MetaCommand, MetaMachine, Permission};
+use holdfast_queue::meta::{Author, Binding, MetaCommand, MetaMachine};
 use holdfast_shovel::plan::{BrokerObject, End, LinkKind, LinkName, Plan};
 use holdfast_shovel::status::State;
 
@@ -58,8 +58,8 @@ impl<'a> LocalExchange<'a> {
 
     fn needs(&self, vhost: &str, binding: &Binding, meta: &MetaMachine) -> bool {
         let may_read = |user: Identity| {
-            user.may(meta, vhost, Permission::Read, self.name)
-                && user.may_use_topic(meta, vhost, Permission::Read, self.name, self.key.as_bytes())
+            let source = Resource::RoutingKey { exchange: self.name, key: self.key.as_bytes() };
+            Gate::new(meta, &user, vhost).allows(Operation::RouteFrom, source)
         };
         vhost == self.vhost
             && binding.source == self.name

@@ -1,9 +1,9 @@
 //! The canary's queues and permissions, and members that hold the machine version.
 
-use holdfast_access::{Identity, Rights};
+use holdfast_access::{Gate, Identity, Operation, Resource, Rights};
 use holdfast_engine::admin::{AdminAction, AdminReply, CanaryReadiness};
 use holdfast_queue::ids::GroupId;
-use holdfast_queue::meta::{CANARY_VHOST, MetaMachine, Permission, Placement};
+use holdfast_queue::meta::{CANARY_VHOST, MetaMachine, Placement};
 use holdfast_queue::time::Duration;
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 
@@ -55,14 +55,15 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
 fn the_canary_may_use_only_its_own_queue() {
     let rights = Rights::OneQueue { vhost: CANARY_VHOST, queue: "m0".into() };
     let (canary, meta) = (Identity { rights, ..Identity::default() }, MetaMachine::new());
-    let may = |permission, name| canary.may(&meta, CANARY_VHOST, permission, name);
-    let may_route = |key| canary.may_use_topic(&meta, CANARY_VHOST, Permission::Write, "", key);
-    assert!(canary.may_enter(&meta, CANARY_VHOST) && !canary.may_enter(&meta, "/"));
-    assert!(!Identity::admin_certificate().may_enter(&meta, CANARY_VHOST), "nobody else may");
-    assert!(may(Permission::Read, "m0") && !may(Permission::Read, "m1") && !may(Permission::Configure, "m0"));
-    assert!(
-        may(Permission::Write, "") && !may(Permission::Write, "amq.fanout") && may_route(b"m0") && !may_route(b"m1")
-    );
+    let gate = Gate::new(&meta, &canary, CANARY_VHOST);
+    let enters = |identity, vhost| Gate::new(&meta, identity, vhost).allows(Operation::Enter, Resource::Vhost);
+    let may = |operation, name| gate.allows(operation, Resource::Queue(name));
+    let may_route = |exchange, key| gate.allows(Operation::Publish, Resource::RoutingKey { exchange, key });
+    let administrator = Identity::admin_certificate();
+    assert!(enters(&canary, CANARY_VHOST) && !enters(&canary, "/"));
+    assert!(!enters(&administrator, CANARY_VHOST), "nobody else may");
+    assert!(may(Operation::Consume, "m0") && !may(Operation::Consume, "m1") && !may(Operation::Declare, "m0"));
+    assert!(may_route("", b"m0") && !may_route("amq.fanout", b"m0") && !may_route("", b"m1"));
 }
 
 #[test]

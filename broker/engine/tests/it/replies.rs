@@ -1,13 +1,14 @@
 //! The member answers each typed request with the reply that its type names.
 
-use crate::test_cluster::Cluster;
-use holdfast_access::Identity;
+use holdfast_access::{Identity, Operation};
 use holdfast_engine::admin::ask::{self, manage};
 use holdfast_engine::admin::{AdminReply, Ask, PathEnd, Vhosts, Which};
 use holdfast_engine::backup::BarrierRequest;
 use holdfast_engine::queue_recovery::QueueScope;
 use holdfast_queue::ids::GroupId;
-use holdfast_queue::meta::{Permission, PolicyKind};
+use holdfast_queue::meta::PolicyKind;
+
+use crate::test_cluster::Cluster;
 
 #[track_caller]
 fn reply<A: Ask>(cluster: &mut Cluster, ask: A) -> A::Reply {
@@ -55,7 +56,7 @@ fn requests_of_the_management_api_get_their_replies() {
         manage::May {
             user: Identity::stored(&user(), &[]),
             vhost: vhost(),
-            permission: Permission::Read,
+            operation: Operation::Consume,
             name: name()
         }
     ));

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_session::Refusal;
 use holdfast_session::dialect::links::LinkEvent;
 use holdfast_session::dialect::{Dialect, Event, Session, Step};
+use holdfast_session::{Needs, Refusal};
 
 use crate::codec::{EMPTY_FRAME, Frame, Kind, MOST_DEPTH, SASL_HEADER};
 use crate::fault::{Fault, required, unexpected, unsupported};
@@ -190,8 +190,16 @@ impl Dialect for Amqp1 {
         &[]
     }
 
-    fn has_links(&self) -> bool {
-        true
+    fn needs(&self) -> Needs {
+        Needs {
+            credit: true,
+            individual_results: true,
+            sasl: true,
+            original_form: true,
+            encoded_strings: true,
+            uncounted_releases: true,
+            ..Needs::default()
+        }
     }
 
     fn restrains_publishers(&self) -> bool {
@@ -203,7 +211,7 @@ impl Dialect for Amqp1 {
             _ if self.phase == Phase::Closed => {}
             Event::LoggedIn => self.send_open(false, session),
             Event::Link { channel, event } => self.link_event(channel, event, session),
-            Event::Delivered { channel, tag, redelivered, message } => {
+            Event::Delivered { channel, tag, redelivered, message, .. } => {
                 if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
                     link.push(Some(tag), crate::message::encode(&message, redelivered), &mut self.transport, session)
                         .unwrap_or_else(|refusal| self.end_link(channel, Some(refusal.into()), session));

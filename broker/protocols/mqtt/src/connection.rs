@@ -6,9 +6,9 @@ use std::num::NonZeroU16;
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
-use holdfast_session::Refusal;
 use holdfast_session::dialect::{Dialect, Event, Message, Session, Step};
-use holdfast_session::mqtt::{MqttCall, MqttReply};
+use holdfast_session::mqtt::{MqttCall, MqttReply, without_share};
+use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
@@ -243,8 +243,8 @@ impl Dialect for Mqtt {
                     self.acknowledge(receipt, is_stored, session).map_err(|fault| self.refusal(fault))?;
                 }
             }
-            Event::Delivered { channel, tag, redelivered, message } => {
-                self.deliveries.arrived(channel, tag, redelivered, message)
+            Event::Delivered { channel, tag, redelivered, message, position } => {
+                self.deliveries.arrived(channel, tag, redelivered, position, message)
             }
             Event::Heartbeat => self.sys.interval_passed(),
             Event::Mqtt(reply) => self.replied(reply, session),
@@ -287,7 +287,11 @@ impl Dialect for Mqtt {
         !self.is_owed(message)
     }
 
-    fn wants_places(&self) -> bool {
-        self.gate.is_durable && self.deliveries.uses_qos2
+    fn needs(&self) -> Needs {
+        Needs { encoded_strings: true, positions: true, prompt_confirms: true, ..Needs::default() }
+    }
+
+    fn topic_of_binding<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        without_share(key)
     }
 }

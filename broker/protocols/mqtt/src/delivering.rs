@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
 
 use holdfast_amqp_codec::{Method, ShortStr};
+use holdfast_session::QueuePosition;
 use holdfast_session::dialect::{Message, Session};
-use holdfast_session::mqtt::{MqttCall, PacketId, Place, Storage};
+use holdfast_session::mqtt::{MqttCall, PacketId, Storage};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
 use crate::connection::{Mqtt, QUEUE_CHANNEL, RETAINED_CHANNEL, Stage};
@@ -28,6 +29,7 @@ struct Source {
     channel: u16,
     tag: u64,
     redelivered: bool,
+    position: Option<QueuePosition>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -61,11 +63,10 @@ pub(crate) struct Deliveries {
     pub bytes: usize,
     in_flight: BTreeMap<NonZeroU16, Flight>,
     /// The ids under which an earlier connection has sent messages that are still in the queue.
-    resumed: BTreeMap<Place, NonZeroU16>,
+    resumed: BTreeMap<QueuePosition, NonZeroU16>,
     /// Where the range of a persistent session begins.
     first_id: Option<u16>,
     last_id: u16,
-    pub uses_qos2: bool,
 }
 
 /// After a restore, the client may await the `PUBREL` of ids that the session does not know. It would take a new message
@@ -82,9 +83,16 @@ fn settle(source: Option<Source>, session: &mut Session) {
 }
 
 impl Deliveries {
-    pub(crate) fn arrived(&mut self, channel: u16, tag: u64, redelivered: bool, message: Message) {
+    pub(crate) fn arrived(
+        &mut self,
+        channel: u16,
+        tag: u64,
+        redelivered: bool,
+        position: Option<QueuePosition>,
+        message: Message,
+    ) {
         self.bytes += message.size_bytes();
-        self.live.push_back((Source { channel, tag, redelivered }, message));
+        self.live.push_back((Source { channel, tag, redelivered, position }, message));
     }
 
     pub(crate) fn forget_channel(&mut self, channel: u16) {
@@ -174,7 +182,7 @@ impl Mqtt {
 
     /// Whether the client gets this message of the session's queue with QoS 1 or 2.
     pub(crate) fn is_owed(&self, message: Message) -> bool {
-        let source = Some(Source { channel: QUEUE_CHANNEL, tag: 0, redelivered: false });
+        let source = Some(Source { channel: QUEUE_CHANNEL, tag: 0, redelivered: false, position: None });
         let stored = from_message(message, false, 0).filter(|stored| stored.publish.qos != QoS::AtMostOnce);
         stored.is_some_and(|stored| self.matching(&stored, source).iter().any(|it| it.qos != QoS::AtMostOnce))
     }
@@ -208,8 +216,8 @@ impl Mqtt {
         session: &mut Session,
     ) -> Option<QoS> {
         let matching = self.matching(&stored, source);
-        let Stored { mut publish, place, .. } = stored;
-        let place = place.filter(|_| source.is_some_and(|source| source.channel == QUEUE_CHANNEL));
+        let Stored { mut publish, .. } = stored;
+        let place = source.filter(|source| source.channel == QUEUE_CHANNEL).and_then(|source| source.position);
         let resumed = place.and_then(|place| self.deliveries.resumed.get(&place).copied());
         let granted = || matching.iter().map(|options| options.qos).max_by_key(QoS::value);
         let (qos, id) = match resumed {
@@ -283,7 +291,6 @@ impl Mqtt {
                 PacketId::Released(_) | PacketId::Completed(_) => {}
             }
         }
-        self.deliveries.uses_qos2 |= !self.deliveries.resumed.is_empty();
     }
 
     pub(crate) fn repeat_releases(&mut self, session: &mut Session) {

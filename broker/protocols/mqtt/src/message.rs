@@ -6,7 +6,7 @@ use std::num::NonZeroU32;
 use bytes::Bytes;
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, ShortStr};
 use holdfast_session::dialect::{MOST_HEADER_BYTES, Message};
-use holdfast_session::mqtt::{EXCHANGE, PLACE_HEADER, Place};
+use holdfast_session::mqtt::EXCHANGE;
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS, UserProperties};
 
@@ -31,7 +31,6 @@ pub(crate) struct Stored {
     pub publish: Publish,
     /// The digest of the publisher's client id, if it has a subscription with No Local.
     pub sender: Option<i64>,
-    pub place: Option<Place>,
 }
 
 pub(crate) fn large_properties() -> Fault {
@@ -137,11 +136,7 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
         payload: body,
         properties,
     };
-    let place = text(PLACE_HEADER).and_then(|text| {
-        let mut numbers = text.split(' ');
-        Some(Place { index: numbers.next()?.parse().ok()?, sub: numbers.next()?.parse().ok()? })
-    });
-    Some(Stored { publish, sender: number(SENDER), place })
+    Some(Stored { publish, sender: number(SENDER) })
 }
 
 /// The text of an AMQP 1.0 body that is one string, such as that of a `TextMessage` in JMS.

@@ -156,7 +156,6 @@ impl Mqtt {
 
     fn note_options(&mut self, options: Options) {
         self.subscriptions.uses_no_local |= options.no_local;
-        self.deliveries.uses_qos2 |= options.qos == QoS::ExactlyOnce;
     }
 
     pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), Fault> {

@@ -385,10 +385,10 @@ impl Channel {
         if known.no_ack {
             shared.out.settle_when_sent(handle.settle(self.id, Outcome::Sent));
         }
-        let Delivery { redelivered, exchange, routing_key, body, .. } = delivery;
+        let Delivery { redelivered, exchange, routing_key, body, position, .. } = delivery;
         let consumer_tag = known.tag.clone();
         let method = Method::BasicDeliver { consumer_tag, delivery_tag, redelivered, exchange, routing_key };
-        shared.out.delivery(self.id.number, &method, &properties, &body);
+        shared.out.delivery(self.id.number, &method, &properties, &body, position);
         Ok(())
     }
 
@@ -408,9 +408,9 @@ impl Channel {
         if no_ack {
             shared.out.settle_when_sent(handle.settle(self.id, Outcome::Sent));
         }
-        let Delivery { redelivered, exchange, routing_key, body, .. } = delivery;
+        let Delivery { redelivered, exchange, routing_key, body, position, .. } = delivery;
         let method = Method::BasicGetOk { delivery_tag, redelivered, exchange, routing_key, message_count: remaining };
-        shared.out.delivery(self.id.number, &method, &properties, &body);
+        shared.out.delivery(self.id.number, &method, &properties, &body, position);
         Ok(())
     }
 
@@ -485,7 +485,7 @@ impl Channel {
     pub fn resolve(&mut self, seq: u64, accepted: bool, shared: &mut Shared) -> bool {
         let Some(confirms) = &mut self.confirms else { return false };
         let is_awaited = confirms.resolve(seq, accepted);
-        if is_awaited && shared.client.has_links {
+        if is_awaited && shared.client.needs.individual_results {
             shared.tell_link(self.id.number, LinkEvent::Resolved { number: seq, is_stored: accepted });
         }
         if is_awaited && confirms.unsent() == 1 {
@@ -503,7 +503,7 @@ impl Channel {
 
 #[inline]
 fn as_client_sees(delivery: Delivery, shared: &Shared) -> Delivery {
-    if shared.client.reads_origin {
+    if shared.client.needs.original_form {
         delivery
     } else {
         Delivery { properties: without_origin(delivery.properties), ..delivery }

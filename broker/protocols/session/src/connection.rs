@@ -256,7 +256,7 @@ impl Connection {
             return;
         }
         match result {
-            Ok(()) if self.has_links() => self.shared.tell_link(0, LinkEvent::SecretUpdated),
+            Ok(()) if self.needs().individual_results => self.shared.tell_link(0, LinkEvent::SecretUpdated),
             Ok(()) => self.shared.out.method(0, &Method::ConnectionUpdateSecretOk {}),
             Err(Refusal { code, text }) => {
                 // The client has just sent the request, so the time of its last input can stand for the present time.
@@ -283,7 +283,7 @@ impl Connection {
             return;
         }
         let Some(known) = live(&mut self.channels, channel) else { return };
-        let for_link = (self.shared.client.has_links && known.waiting.is_some()).then(|| reply.clone());
+        let for_link = (self.shared.client.needs.individual_results && known.waiting.is_some()).then(|| reply.clone());
         let result = match known.reply(reply, &mut self.shared) {
             Ok(true) => {
                 known.abandon(&mut self.shared);
@@ -462,7 +462,7 @@ impl Connection {
             return;
         }
         self.blocked = reason.is_some();
-        if self.has_links() {
+        if self.needs().individual_results {
             self.shared.tell_link(0, LinkEvent::Blocked(self.blocked));
             self.drive();
         }
@@ -530,7 +530,7 @@ impl Connection {
         if matches!(self.phase, Phase::Closing { .. } | Phase::Closed) {
             return;
         }
-        let is_hard = (error.code.is_hard() && !self.has_links()) || number == 0;
+        let is_hard = (error.code.is_hard() && !self.needs().individual_results) || number == 0;
         if self.phase == Phase::ClientClosing && !is_hard {
             return;
         }
@@ -549,7 +549,7 @@ impl Connection {
         };
         self.shared.out.settle_handed(None);
         self.shared.out.method(0, &method);
-        let expects_sasl = matches!(self.phase, Phase::Start { .. }) && (self.driver.is_none() || self.has_links());
+        let expects_sasl = matches!(self.phase, Phase::Start { .. }) && (self.driver.is_none() || self.needs().sasl);
         self.shared.client.has_bad_sasl = expects_sasl && error.code != ReplyCode::ConnectionForced;
         self.lose(LostReason::Error(error));
         // If the client has closed the connection too, it gets no close-ok. A close-ok would tell it that its publishes

@@ -3,7 +3,7 @@
 use holdfast_amqp_codec::{LongStr, Method, MethodId, ReplyCode, ShortStr};
 
 use crate::connection::{Connection, Phase};
-use crate::{AmqpError, LostReason, Refusal, Request, sasl};
+use crate::{AmqpError, LostReason, Refusal, Request, TaggedPosition, sasl};
 
 /// Largest frame before `connection.tune-ok`, in bytes, frame overhead included (RabbitMQ's `initial_frame_max`).
 pub(crate) const FIRST_FRAME_MAX: u32 = 8192;
@@ -136,7 +136,18 @@ impl Connection {
 
     /// For a client that passes messages on: see [`crate::origin`].
     pub fn deliver_origins(&mut self) {
-        self.shared.client.reads_origin = true;
+        self.shared.client.needs.original_form = true;
+    }
+
+    /// Makes [`Connection::take_positions`] report each delivery.
+    pub fn report_positions(&mut self) {
+        self.shared.client.needs.positions = true;
+    }
+
+    /// The positions of the deliveries since the last call. A dialect gets them in its events instead.
+    #[inline]
+    pub fn take_positions(&mut self) -> Vec<TaggedPosition> {
+        std::mem::take(&mut self.shared.out.positions)
     }
 
     /// Allows the client to publish with any `user_id`, as users with the tag `impersonator` may in RabbitMQ.

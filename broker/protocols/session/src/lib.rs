@@ -19,6 +19,7 @@ mod hang_up;
 mod heartbeat;
 mod intake;
 pub mod mqtt;
+mod needs;
 pub mod origin;
 mod outbox;
 mod request;
@@ -30,7 +31,9 @@ mod view;
 pub use config::Config;
 pub use connection::Connection;
 pub use error::AmqpError;
+pub use needs::Needs;
 pub use request::{
-    Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, Refusal, Reply, Request, Settle,
+    Call, ChannelId, Credentials, Delivery, LostReason, Mechanism, Outcome, Publish, QueuePosition, Refusal, Reply,
+    Request, Settle, TaggedPosition,
 };
 pub use view::{ChannelView, ConsumerView, HandshakeView};

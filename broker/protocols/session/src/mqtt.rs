@@ -2,21 +2,13 @@
 
 use holdfast_amqp_codec::{FieldTable, ShortStr};
 
+use crate::QueuePosition;
 use crate::dialect::Message;
 
 /// MQTT topics are routing keys of this exchange.
 pub const EXCHANGE: &str = "amq.topic";
 /// The reason with which the engine closes a connection that has lost its client id.
 pub const TAKEN_OVER: &str = "another connection has taken over the client id";
-/// The header of a delivery that begins with the two numbers of its [`Place`].
-pub const PLACE_HEADER: &str = "x-holdfast-place";
-
-/// Identifies a message in its queue, also when it is delivered again.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
-    pub index: u64,
-    pub sub: u32,
-}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MqttCall {
@@ -112,7 +104,7 @@ pub enum PacketId {
     Received(u16),
     Released(u16),
     /// The id is used for a message to the client, which has no place if it is not in the queue.
-    Sent(u16, Option<Place>),
+    Sent(u16, Option<QueuePosition>),
     Completed(u16),
 }
 

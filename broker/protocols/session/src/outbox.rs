@@ -7,7 +7,7 @@ use holdfast_amqp_codec::{
 };
 
 use crate::dialect::{Event, Message};
-use crate::{ChannelId, Config, Request, Settle};
+use crate::{ChannelId, Config, Needs, QueuePosition, Request, Settle, TaggedPosition};
 
 /// Body frames with at least this many payload bytes are sent without copying. Smaller payloads are copied behind their
 /// frame headers.
@@ -55,10 +55,7 @@ pub(crate) struct Client {
     pub reads_authentication_failure: bool,
     pub reads_cancel: bool,
     pub reads_blocked: bool,
-    /// See [`crate::origin`].
-    pub reads_origin: bool,
-    /// See [`crate::dialect::links`].
-    pub has_links: bool,
+    pub needs: Needs,
     /// Whether only the `Origin` of its WebSocket request keeps it from a login without a password.
     pub is_untrusted_page: bool,
     /// See [`crate::Connection::has_bad_sasl`].
@@ -96,6 +93,8 @@ pub(crate) struct Outbox {
     delivered_bytes: u64,
     /// Settlements of no-ack deliveries whose bytes are still queued here.
     handed: Vec<Settle>,
+    /// See [`crate::Connection::take_positions`].
+    pub positions: Vec<TaggedPosition>,
     /// Channels with results of publishes that are not yet sent as confirms.
     pub confirming: Vec<u16>,
     /// Largest frame to the client, in bytes, frame overhead included; 0 = no limit.
@@ -201,14 +200,26 @@ impl Outbox {
     }
 
     /// Queues a message from a queue. `method` is `basic.deliver` or `basic.get-ok`.
-    pub fn delivery(&mut self, channel: u16, method: &Method, properties: &Bytes, body: &Bytes) {
+    pub fn delivery(
+        &mut self,
+        channel: u16,
+        method: &Method,
+        properties: &Bytes,
+        body: &Bytes,
+        position: Option<QueuePosition>,
+    ) {
         if self.events.is_some()
             && let Method::BasicDeliver { delivery_tag: tag, redelivered, exchange, routing_key, .. } = method.clone()
         {
             let properties = Properties::parse(properties.clone()).unwrap_or_default();
             let message = Message { exchange, routing_key, properties, body: body.clone() };
             self.event_bytes += message.size_bytes();
-            return self.event(Event::Delivered { channel, tag, redelivered, message });
+            return self.event(Event::Delivered { channel, tag, redelivered, message, position });
+        }
+        if let Some(position) = position
+            && let Method::BasicDeliver { delivery_tag, .. } | Method::BasicGetOk { delivery_tag, .. } = *method
+        {
+            self.positions.push(TaggedPosition { delivery_tag, position });
         }
         let before = self.queued_bytes();
         self.content(channel, method, properties, body);

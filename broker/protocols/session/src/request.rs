@@ -274,6 +274,20 @@ pub enum Call {
     CommitTx { publishes: Vec<Publish>, settles: Vec<Settle> },
 }
 
+/// Identifies a message in its queue, also when it is delivered again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct QueuePosition {
+    pub index: u64,
+    pub sub: u32,
+}
+
+/// The position of a delivery to an AMQP 0-9-1 client, whose frames have no field for it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TaggedPosition {
+    pub delivery_tag: u64,
+    pub position: QueuePosition,
+}
+
 /// A message on its way to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Delivery {
@@ -281,6 +295,8 @@ pub struct Delivery {
     pub queue: u64,
     /// Assigned by the engine. [`Settle`] has ranges of these numbers.
     pub number: u64,
+    /// Present if the client needs it.
+    pub position: Option<QueuePosition>,
     /// The message may have been delivered before.
     pub redelivered: bool,
     pub exchange: ShortStr,

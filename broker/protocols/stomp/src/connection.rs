@@ -185,7 +185,7 @@ impl Dialect for Stomp {
                     self.write_receipt(receipt.as_ref(), session);
                 }
             }
-            Event::Delivered { channel, tag, redelivered, message } => {
+            Event::Delivered { channel, tag, redelivered, message, .. } => {
                 self.deliver(channel, tag, redelivered, message, session)
             }
             Event::Declared { channel, queue } => {

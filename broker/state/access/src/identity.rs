@@ -1,10 +1,9 @@
-//! An authenticated client. Permissions are checked here, and never by a user's name alone.
+//! An authenticated client. Its permissions are checked by the [`crate::Gate`], and never by a user's name alone.
 
 use std::sync::Arc;
 
 use holdfast_queue::meta::{
-    CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, QueueOperation, QueueRule, Refusal, Spelling,
-    TOPICS_EXCHANGE,
+    CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, Spelling, TOPICS_EXCHANGE,
 };
 
 use crate::Scopes;
@@ -106,7 +105,7 @@ impl Identity {
         if let Rights::Scopes(scopes) = &self.rights { Some(scopes) } else { None }
     }
 
-    pub fn may_enter(&self, meta: &MetaMachine, vhost: &str) -> bool {
+    pub(crate) fn may_enter(&self, meta: &MetaMachine, vhost: &str) -> bool {
         match &self.rights {
             Rights::None => false,
             _ if self.is_deleted(meta) => false,
@@ -121,7 +120,7 @@ impl Identity {
 
     /// Checks a permission for the queue or exchange with this name, which need not exist.
     #[inline]
-    pub fn may(&self, meta: &MetaMachine, vhost: &str, permission: Permission, name: &str) -> bool {
+    pub(crate) fn may(&self, meta: &MetaMachine, vhost: &str, permission: Permission, name: &str) -> bool {
         match &self.rights {
             Rights::None => false,
             Rights::Stored => meta.may(&self.name, vhost, permission, name),
@@ -137,7 +136,7 @@ impl Identity {
 
     /// Checks a routing key, in addition to [`Identity::may`] for its exchange.
     #[inline]
-    pub fn may_use_topic(
+    pub(crate) fn may_use_topic(
         &self,
         meta: &MetaMachine,
         vhost: &str,
@@ -161,46 +160,22 @@ impl Identity {
         }
     }
 
-    /// Applies the table of internal queues, in addition to [`Identity::may`] for the queue.
-    ///
-    /// # Errors
-    /// 403 if nobody may do this with the queue, or if it needs further permissions.
-    pub fn check_internal_queue(
-        &self,
-        meta: &MetaMachine,
-        vhost: &str,
-        operation: QueueOperation,
-        queue: &str,
-    ) -> Result<(), Refusal> {
-        if operation.rule_for(queue) == QueueRule::Private && !self.has_tag(meta, "administrator") {
-            let text = format!(
-                "queue '{queue}' in vhost '{vhost}' holds the backlog of a shovel: only administrators may use it"
-            );
-            return Err(Refusal { code: 403, text });
+    pub(crate) fn may_use_all_topics(&self, meta: &MetaMachine, vhost: &str, permission: Permission) -> bool {
+        match &self.rights {
+            Rights::None | Rights::OneQueue { .. } => false,
+            Rights::Stored => meta.may_use_all_topics(&self.name, vhost, permission, TOPICS_EXCHANGE),
+            Rights::Scopes(scopes) => scopes.may_use_all_topics(vhost, permission, TOPICS_EXCHANGE),
+            Rights::All => true,
         }
-        let QueueRule::Needs { on_queue, on_all_topics } = operation.rule_for(queue) else {
-            return operation.check(vhost, queue);
-        };
-        if self.may(meta, vhost, on_queue, queue) && self.may_use_all_topics(meta, vhost, on_all_topics) {
-            return Ok(());
-        }
-        let text = format!(
-            "user '{}' needs {} access to queue '{queue}' in vhost '{vhost}', and {} access to all topics of exchange '{TOPICS_EXCHANGE}'",
-            self.name,
-            on_queue.name(),
-            on_all_topics.name()
-        );
-        Err(Refusal { code: 403, text })
     }
 
-    fn may_use_all_topics(&self, meta: &MetaMachine, vhost: &str, permission: Permission) -> bool {
-        self.may(meta, vhost, permission, TOPICS_EXCHANGE)
-            && match &self.rights {
-                Rights::None | Rights::OneQueue { .. } => false,
-                Rights::Stored => meta.may_use_all_topics(&self.name, vhost, permission, TOPICS_EXCHANGE),
-                Rights::Scopes(scopes) => scopes.may_use_all_topics(vhost, permission, TOPICS_EXCHANGE),
-                Rights::All => true,
-            }
+    /// False only for the patterns with which a stored user is denied every topic.
+    pub(crate) fn may_use_some_topic(&self, meta: &MetaMachine, vhost: &str, permission: Permission) -> bool {
+        let all = self.stored_name().map(|user| meta.topic_permissions_of(user, vhost)).unwrap_or_default();
+        all.iter().find(|it| it.exchange == TOPICS_EXCHANGE).is_none_or(|topics| {
+            let pattern = if permission == Permission::Write { &topics.write } else { &topics.read };
+            !matches!(pattern.as_str(), "" | "^$")
+        })
     }
 
     /// For a stored user, the current tags count.

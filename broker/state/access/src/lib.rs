@@ -1,7 +1,9 @@
 //! Who a client is, and what it may do. Every login, over any protocol, ends in an [`Identity`] or a [`LoginRefusal`].
+//! Every operation then passes the [`Gate`].
 
 mod claims;
 mod external;
+mod gate;
 mod groups;
 mod identity;
 mod keys;
@@ -14,6 +16,7 @@ mod wildcard;
 
 pub use claims::{ScopeRules, TokenRules, excerpt};
 pub use external::belongs_to_provider;
+pub use gate::{AuditLog, Denial, Gate, Lack, Operation, Permit, Resource};
 pub use groups::Groups;
 pub use identity::{Identity, Rights, Source};
 pub use keys::KeySet;

@@ -3,22 +3,23 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_access::Identity;
+use holdfast_access::{Gate, Identity, Operation, Permit, Resource};
 use holdfast_amqp_codec::Properties;
 use holdfast_queue::Publication;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{GroupId, QueueId, SessionId};
 use holdfast_queue::meta::mqtt::{ClientId, MqttSession, SessionCommand, Will};
-use holdfast_queue::meta::{MetaCommand, MetaMachine, Permission};
+use holdfast_queue::meta::{MetaCommand, MetaMachine};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::time::Instant;
 use holdfast_session::mqtt::EXCHANGE;
 
-use super::claims::{may_use, name_client};
+use super::claims::name_client;
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
 use crate::clients::audit::Audit;
+use crate::clients::gate::route;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -72,22 +73,26 @@ impl Absence {
     }
 }
 
-/// The audit record of a will whose user has lost the permission to publish it.
-fn denial_of(will: &Will, id: &ClientId, meta: &MetaMachine) -> Option<AuditRecord> {
-    let mut identity = Identity::stored(will.user.as_ref()?, &[]);
+/// The error is the audit record of a will whose user has lost the permission to publish it. A will without a stored
+/// user was checked when its client connected.
+fn admit<'a>(will: &'a Will, id: &ClientId, meta: &MetaMachine) -> Result<Permit<'a>, Box<AuditRecord>> {
+    let mut identity = will.user.as_ref().map_or_else(Identity::broker, |user| Identity::stored(user, &[]));
     name_client(&mut identity, &id.name);
-    (!may_use(&identity, &id.vhost, Permission::Write, &will.message.routing_key, meta)).then(|| AuditRecord {
-        source: identity.source.name().to_owned(),
-        user: identity.name,
-        protocol: "MQTT",
-        action: "publish",
-        vhost: id.vhost.clone(),
-        object: EXCHANGE.to_owned(),
-        ..AuditRecord::default()
+    let topic = Resource::Topic(&will.message.routing_key);
+    Gate::new(meta, &identity, &id.vhost).admit(Operation::Publish, topic).map_err(|_| {
+        Box::new(AuditRecord {
+            source: identity.source.name().to_owned(),
+            user: identity.name,
+            protocol: "MQTT",
+            action: "publish",
+            vhost: id.vhost.clone(),
+            object: EXCHANGE.to_owned(),
+            ..AuditRecord::default()
+        })
     })
 }
 
-fn routes_of(will: &Message, vhost: &str, meta: &MetaMachine, cx: &Cx) -> Vec<QueueId> {
+fn routes_of(permit: Permit<'_>, will: &Message, vhost: &str, meta: &MetaMachine, cx: &Cx) -> Vec<QueueId> {
     let (properties, mut queues) = (Properties::parse(will.properties.clone()).unwrap_or_default(), Vec::new());
     let publication = Publication {
         vhost,
@@ -98,7 +103,7 @@ fn routes_of(will: &Message, vhost: &str, meta: &MetaMachine, cx: &Cx) -> Vec<Qu
         draw: cx.now.0,
         by_broker: false,
     };
-    meta.router().route(&publication, &mut queues).map(|_| queues).unwrap_or_default()
+    route(permit, &publication, meta, &mut queues).map(|_| queues).unwrap_or_default()
 }
 
 impl Absences {
@@ -130,19 +135,20 @@ impl Absences {
                 let change = |command| MetaCommand::Mqtt { id: id.clone(), holder, command };
                 let mut step = absence.next_step(session, cx.now);
                 let due = session.will.as_ref().filter(|_| matches!(step, Some(Step::Retain | Step::Route)));
-                if let Some(denial) = due.and_then(|will| denial_of(will, id, meta)) {
-                    let record = (cx.config.audit >= AuditLevel::Changes).then_some(denial);
+                let permit = due.map(|will| admit(will, id, meta)).transpose().unwrap_or_else(|denial| {
+                    let record = (cx.config.audit >= AuditLevel::Changes).then_some(*denial);
                     audit.record(record, AuditOutcome::Denied, &format!("the will of client id '{}'", id.name));
                     step = Some(Step::RemoveWill);
-                }
-                match (step.inspect(|step| absence.step = *step), &session.will) {
+                    None
+                });
+                match (step.inspect(|step| absence.step = *step), due.zip(permit)) {
                     (Some(Step::RemoveWill), _) => changes.push(change(SessionCommand::WillSent)),
                     (Some(Step::Expire), _) => changes.push(change(SessionCommand::Expire)),
-                    (Some(Step::Retain), Some(will)) => {
+                    (Some(Step::Retain), Some((will, _))) => {
                         copies.extend(meta.retained_queue(&id.vhost).map(|queue| (holder, queue, will.message.clone())))
                     }
-                    (Some(Step::Route), Some(will)) => copies.extend(
-                        routes_of(&will.message, &id.vhost, meta, cx)
+                    (Some(Step::Route), Some((will, permit))) => copies.extend(
+                        routes_of(permit, &will.message, &id.vhost, meta, cx)
                             .into_iter()
                             .map(|queue| (holder, queue, will.message.clone())),
                     ),

@@ -1,20 +1,20 @@
 //! A connection claims its client id in the metadata, and releases it when it ends.
 
-use holdfast_access::Identity;
+use holdfast_access::{Identity, Operation, Resource};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::mqtt::{ClientId, SessionCommand, Will};
-use holdfast_queue::meta::{Binding, ClientIdInKeys, Destination, MetaCommand, MetaMachine, Permission};
+use holdfast_queue::meta::{Binding, ClientIdInKeys, Destination, MetaCommand, MetaMachine};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::Refusal;
 use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, without_share};
 
-use super::{MqttSessions, Next, declare_retained, stored_message};
+use super::conversions::stored_message;
+use super::{MqttSessions, Next, declare_retained};
 use crate::amqp::arguments::table_of;
 use crate::clients::Connections;
-use crate::clients::endpoint::Endpoint;
-use crate::clients::publishing::topic_refused;
+use crate::clients::gate::ClientGate;
 use crate::clients::sessions::Client;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -44,54 +44,20 @@ pub(super) fn name_client(identity: &mut Identity, client_id: &str) {
     identity.client_id = Some(ClientIdInKeys::new(&holdfast_mqtt::swap(client_id)).into());
 }
 
-pub(super) fn may_use(
-    identity: &Identity,
-    vhost: &str,
-    permission: Permission,
-    key: &[u8],
-    meta: &MetaMachine,
-) -> bool {
-    identity.may(meta, vhost, permission, EXCHANGE) && identity.may_use_topic(meta, vhost, permission, EXCHANGE, key)
-}
-
 /// Whether the user may publish or subscribe to any topic under this client id.
-fn has_use_for(id: &ClientId, identity: &Identity, meta: &MetaMachine) -> bool {
-    let may = |permission, name: &str| identity.may(meta, &id.vhost, permission, name);
-    let topics = identity.stored_name().map(|user| meta.topic_permissions_of(user, &id.vhost)).unwrap_or_default();
-    let topics = topics.iter().find(|it| it.exchange == EXCHANGE);
-    let allows_some = |pattern: &str| !matches!(pattern, "" | "^$");
-    let may_publish = may(Permission::Write, EXCHANGE) && topics.is_none_or(|it| allows_some(&it.write));
-    let may_bind = may(Permission::Read, EXCHANGE) && topics.is_none_or(|it| allows_some(&it.read));
-    let for_queue = [Permission::Configure, Permission::Write, Permission::Read];
-    may_publish || (may_bind && for_queue.into_iter().all(|permission| may(permission, &id.queue_name())))
-}
-
-pub(in crate::clients) fn check_topic(
-    by: &Endpoint,
-    permission: Permission,
-    key: &[u8],
-    meta: &MetaMachine,
-) -> Result<(), Refusal> {
-    let Endpoint { identity, vhost, .. } = by;
-    if may_use(identity, vhost, permission, key, meta) {
-        return Ok(());
-    }
-    let wish = if permission == Permission::Read { "read" } else { "write" };
-    Err(topic_refused(wish, &ShortStr::new(key.to_vec()).unwrap_or_default(), EXCHANGE, vhost, &identity.name))
+fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
+    let may_have_queue = || {
+        let needed = [Operation::Declare, Operation::BindTo, Operation::Consume];
+        needed.into_iter().all(|operation| gate.allows(operation, Resource::Queue(&id.queue_name())))
+    };
+    gate.allows(Operation::Publish, Resource::SomeTopic)
+        || (gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
 }
 
 /// Whoever has a client id can read and delete its queue.
-pub(super) fn check_queue(
-    Endpoint { identity, vhost, .. }: &Endpoint,
-    queue: QueueId,
-    meta: &MetaMachine,
-) -> Result<(), Refusal> {
-    let name = meta.queue(queue).map_or("", |queue| &queue.name);
-    if [Permission::Configure, Permission::Read].into_iter().all(|it| identity.may(meta, vhost, it, name)) {
-        return Ok(());
-    }
-    let text = format!("user '{}' needs configure and read access to queue '{name}' in vhost '{vhost}'", identity.name);
-    Err(Refusal::new(ReplyCode::AccessRefused, text))
+pub(super) fn check_queue(queue: QueueId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+    let name = gate.meta.queue(queue).map_or("", |queue| &queue.name);
+    gate.admit(Operation::TakeOver, Resource::Queue(name)).map(drop)
 }
 
 fn subscriptions<'a>(id: &ClientId, meta: &'a MetaMachine) -> impl Iterator<Item = &'a Binding> {
@@ -99,32 +65,33 @@ fn subscriptions<'a>(id: &ClientId, meta: &'a MetaMachine) -> impl Iterator<Item
     all.into_iter().flatten().filter(|binding| binding.source == EXCHANGE)
 }
 
-fn check(wish: &Connect, id: &ClientId, by: &Endpoint, meta: &MetaMachine) -> Result<(), Refusal> {
+fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+    let meta = gate.meta;
     if meta.version() < MachineVersion::MQTT {
         return Err(Refusal::new(ReplyCode::ConnectionForced, "MQTT is available once all members run this release"));
     }
     if let Some(will) = &wish.will {
-        check_topic(by, Permission::Write, will.message.routing_key.as_bytes(), meta)?;
+        gate.admit(Operation::Publish, Resource::Topic(will.message.routing_key.as_bytes()))?;
     }
-    meta.mqtt_queue(id).map_or(Ok(()), |queue| check_queue(by, queue, meta))?;
+    meta.mqtt_queue(id).map_or(Ok(()), |queue| check_queue(queue, gate))?;
     let resumes = !wish.clean_start && meta.is_mqtt_session_kept(id);
     subscriptions(id, meta)
         .filter(|_| resumes)
-        .try_for_each(|it| check_topic(by, Permission::Read, without_share(&it.routing_key), meta))
+        .try_for_each(|it| gate.admit(Operation::RouteFrom, Resource::Topic(without_share(&it.routing_key))).map(drop))
 }
 
 impl MqttSessions {
     pub(super) fn claim(
         &mut self,
         wish: &Connect,
-        client: &Client,
-        meta: &MetaMachine,
+        gate: ClientGate<'_>,
         cluster: &Cluster,
         cx: &Cx,
     ) -> Result<Next, Refusal> {
+        let ClientGate { client, meta, .. } = gate;
         let id = ClientId { vhost: client.endpoint.vhost.clone(), name: wish.client_id.as_str().to_owned() };
-        check(wish, &id, &client.endpoint, meta)?;
-        if !has_use_for(&id, &client.endpoint.identity, meta) {
+        check(wish, &id, gate)?;
+        if !has_use_for(&id, gate) {
             return self.withhold(id, wish, client, meta, cx);
         }
         if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
@@ -194,12 +161,14 @@ impl MqttSessions {
 
     /// A client that has got permissions since its `CONNECT` must not go on without the session that it has asked for.
     pub(super) fn close_newly_permitted(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
-        let Some(meta) = cluster.metadata().filter(|_| cx.now >= self.next_look_at_withheld) else { return };
+        if cluster.metadata().is_none() || cx.now < self.next_look_at_withheld {
+            return;
+        }
         self.next_look_at_withheld = cx.now + LOOK_AT_WITHHELD_EVERY;
         for holder in &self.withheld {
             let conn = ConnId(holder.conn);
-            let known = self.claims.get(holder).zip(connections.endpoint(conn));
-            if known.is_some_and(|(claim, endpoint)| has_use_for(&claim.id, &endpoint.identity, meta)) {
+            let known = self.claims.get(holder).zip(connections.gate(conn, cluster, cx).ok());
+            if known.is_some_and(|(claim, gate)| has_use_for(&claim.id, gate)) {
                 connections.close_client(conn, "the user's permissions have changed: connect again", cx);
             }
         }

@@ -7,8 +7,8 @@ use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::QueueReply;
 use holdfast_queue::queue::mqtt::{self as stored, PacketId as Stored};
 use holdfast_queue::{Machine, MachineVersion};
-use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId, Place};
-use holdfast_session::{Reply, dialect};
+use holdfast_session::mqtt::{ExchangeId, Mark, MqttReply, Opening, PacketId};
+use holdfast_session::{QueuePosition, Reply, dialect};
 
 use crate::waiting::MqttThen;
 
@@ -54,7 +54,7 @@ fn stored_step(step: &PacketId) -> Stored {
         PacketId::Received(id) => Stored::Received { id },
         PacketId::Released(id) => Stored::Released { id },
         PacketId::Sent(id, at) => {
-            Stored::Sent { id, message: at.map(|Place { index, sub }| MessageRef { index, sub }) }
+            Stored::Sent { id, message: at.map(|QueuePosition { index, sub }| MessageRef { index, sub }) }
         }
         PacketId::Completed(id) => Stored::Completed { id },
     }
@@ -69,7 +69,7 @@ fn session_step(step: Stored) -> PacketId {
         Stored::Received { id } => PacketId::Received(id),
         Stored::Released { id } => PacketId::Released(id),
         Stored::Sent { id, message } => {
-            PacketId::Sent(id, message.map(|MessageRef { index, sub }| Place { index, sub }))
+            PacketId::Sent(id, message.map(|MessageRef { index, sub }| QueuePosition { index, sub }))
         }
         Stored::Completed { id } => PacketId::Completed(id),
     }

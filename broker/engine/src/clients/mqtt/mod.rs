@@ -32,6 +32,7 @@ use holdfast_session::{ChannelId, Refusal, Reply};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::consuming::BACKLOG_BYTES;
+use crate::clients::gate::ClientGate;
 use crate::clients::sessions::Client;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -39,9 +40,8 @@ use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::ConnId;
 use crate::waiting::{MqttThen, Then, Tracked, Waiter};
-pub(super) use claims::check_topic;
 pub(super) use conversions::stored_mark;
-use conversions::{reply_of, stored_message, stored_steps};
+use conversions::{reply_of, stored_steps};
 
 #[derive(Default)]
 pub(crate) struct MqttSessions {
@@ -111,7 +111,7 @@ impl MqttSessions {
         let Some(meta) = cluster.metadata().filter(|_| cluster.lease_fresh(cx)) else {
             return self.deferred.push(((conn, channel), call));
         };
-        match self.next(&call, client, meta, cluster, cx) {
+        match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, cluster, cx)) {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
             Ok(Next::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
             Ok(Next::Wait) => self.deferred.push(((conn, channel), call)),
@@ -119,7 +119,7 @@ impl MqttSessions {
                 cluster.ask_metadata(*command, Waiter::Call { conn, channel, then: Then::MqttAgain(call.into()) })
             }
             Ok(Next::Queue(queue, orders)) => {
-                let (Some(group), Some(open)) = (group_of(meta, queue), client.channels.get_mut(&channel)) else {
+                let (Some(group), Some(open)) = (group_of(meta, queue), connections.channel_mut(conn, channel)) else {
                     return;
                 };
                 for Order { command, bytes, copies, then } in orders {
@@ -155,25 +155,19 @@ impl MqttSessions {
         }
     }
 
-    fn next(
-        &mut self,
-        call: &MqttCall,
-        client: &Client,
-        meta: &MetaMachine,
-        cluster: &Cluster,
-        cx: &Cx,
-    ) -> Result<Next, Refusal> {
+    fn next(&mut self, call: &MqttCall, gate: ClientGate<'_>, cluster: &Cluster, cx: &Cx) -> Result<Next, Refusal> {
+        let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
         let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
         let ask = |queue, request, bytes, then| {
             Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
         };
         Ok(match call {
-            MqttCall::Claim(wish) => self.claim(wish, client, meta, cluster, cx)?,
+            MqttCall::Claim(wish) => self.claim(wish, gate, cluster, cx)?,
             MqttCall::Release { .. } => Next::Reply(MqttReply::Done),
             MqttCall::Resume => {
                 let queue = own()?;
-                claims::check_queue(&client.endpoint, queue, meta)?;
+                claims::check_queue(queue, gate)?;
                 let group = group_of(meta, queue).and_then(|group| meta.group(group));
                 let Incarnation { counter, nonce } = group.map(|group| group.incarnation).unwrap_or_default();
                 let storage = Storage { queue: queue.0, incarnation: counter, nonce };
@@ -183,7 +177,7 @@ impl MqttSessions {
                 let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
                 ask(own()?, request, size_of_val(&steps[..]), MqttThen::Store)
             }
-            MqttCall::Retain(batch) => retaining::retain(batch, client, meta, cluster)?,
+            MqttCall::Retain(batch) => retaining::retain(batch, gate, cluster)?,
             MqttCall::Facts => Next::Reply(MqttReply::Facts(Facts {
                 uptime_s: cx.now.since(cx.started).as_secs(),
                 clients: self.census.connected(&client.endpoint.vhost, meta, cx.now),

@@ -1,15 +1,15 @@
 //! Stores a batch of a connection's retained messages.
 
+use holdfast_access::{Operation, Resource};
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaMachine, Permission};
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_session::mqtt::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 
-use super::claims::check_topic;
 use super::conversions::{stored_mark, stored_message};
 use super::{Next, Order, declare_retained, queue_is_gone};
-use crate::clients::sessions::Client;
+use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;
 use crate::waiting::MqttThen;
 
@@ -45,17 +45,16 @@ fn command(queue: QueueId, retain: &Retain, meta: &MetaMachine) -> QueueCommand 
     }
 }
 
+fn topic_of(retain: &Retain) -> Resource<'_> {
+    Resource::Topic(retain.message.routing_key.as_bytes())
+}
+
 /// The messages before a forbidden one are stored, as if each had come alone.
-pub(super) fn retain(
-    batch: &[Retain],
-    client: &Client,
-    meta: &MetaMachine,
-    cluster: &Cluster,
-) -> Result<Next, Refusal> {
-    let check = |it: &Retain| check_topic(&client.endpoint, Permission::Write, it.message.routing_key.as_bytes(), meta);
+pub(super) fn retain(batch: &[Retain], gate: ClientGate<'_>, cluster: &Cluster) -> Result<Next, Refusal> {
+    let ClientGate { client, meta, .. } = gate;
     let Some((first, rest)) = batch.split_first() else { return Ok(Next::Reply(MqttReply::Kept(Vec::new()))) };
-    check(first)?;
-    let count = 1 + rest.iter().take_while(|retain| check(retain).is_ok()).count();
+    gate.admit(Operation::Publish, topic_of(first))?;
+    let count = 1 + rest.iter().take_while(|retain| gate.allows(Operation::Publish, topic_of(retain))).count();
     let Some(queue) = meta.retained_queue(&client.endpoint.vhost) else { return Ok(declare_retained(client, cluster)) };
     let order = |(position, retain): (usize, &Retain)| Order {
         command: command(queue, retain, meta),

@@ -105,8 +105,10 @@ impl Streams {
     ) {
         let Some(reader) = self.readers.get_mut(&id) else { return };
         let ((conn, channel), StreamId { group, queue }, start) = (place_of(&id), reader.stream, cursor.next);
-        let passes_on =
-            connections.connected.get(&conn).is_some_and(|it| it.forwarder.is_some() || it.moves_messages());
+        let passes_on = connections
+            .connected
+            .get(&conn)
+            .is_some_and(|it| it.forwarder.is_some() || it.endpoint.caller.moving().is_some());
         let audience = if passes_on { Audience::Link } else { Audience::Application };
         reader.cursor = Some(Cursor { audience, ..cursor });
         let Some(named) = &reader.named else {

@@ -12,6 +12,7 @@ use axum::http::request::Parts;
 use axum::http::{HeaderValue, Method, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
+use holdfast_access::Operation;
 use holdfast_engine::admin::ask::manage;
 use holdfast_queue::meta::{Component, Permission};
 use tokio::sync::Semaphore;
@@ -35,9 +36,9 @@ enum Need {
     Policies,
     /// The same where the path names a component first.
     PoliciesOfParameter,
-    /// This permission for the queue of the path.
-    Queue(Permission),
-    Exchange(Permission),
+    /// This operation's permission for the queue of the path.
+    Queue(Operation),
+    Exchange(Operation),
     /// To write to the destination of the path, and to read from its source.
     Binding,
 }
@@ -46,17 +47,17 @@ enum Need {
 fn rules_of(method: &Method, path: &[&str]) -> (Need, Limit) {
     match (method.as_str(), path) {
         ("POST", ["definitions", ..] | ["holdfast", "definitions", ..]) => (Need::Administrator, Limit::Definitions),
-        ("POST", ["exchanges", _, _, "publish"]) => (Need::Exchange(Permission::Write), Limit::Message),
-        ("PUT", ["queues", _, _]) => (Need::Queue(Permission::Configure), Limit::Table),
-        ("PUT", ["exchanges", _, _]) => (Need::Exchange(Permission::Configure), Limit::Table),
+        ("POST", ["exchanges", _, _, "publish"]) => (Need::Exchange(Operation::Publish), Limit::Message),
+        ("PUT", ["queues", _, _]) => (Need::Queue(Operation::Declare), Limit::Table),
+        ("PUT", ["exchanges", _, _]) => (Need::Exchange(Operation::Declare), Limit::Table),
         ("POST", ["bindings", ..]) => (Need::Binding, Limit::Table),
         ("POST", ["holdfast", "exchanges", _, _, "route"]) => (Need::Vhost, Limit::Table),
         ("POST", ["users", "bulk-delete"] | ["holdfast", "close-connections"]) => (Need::Administrator, Limit::Names),
         ("POST", ["queues", _, _, "get"] | ["holdfast", "queues", _, _, "move" | "delete-messages"]) => {
-            (Need::Queue(Permission::Read), Limit::Small)
+            (Need::Queue(Operation::Consume), Limit::Small)
         }
-        (_, ["holdfast", "streams", _, _, "consumers", _]) => (Need::Queue(Permission::Read), Limit::Small),
-        (_, ["holdfast", "streams", _, _, "trim" | "config"]) => (Need::Queue(Permission::Configure), Limit::Small),
+        (_, ["holdfast", "streams", _, _, "consumers", _]) => (Need::Queue(Operation::Consume), Limit::Small),
+        (_, ["holdfast", "streams", _, _, "trim" | "config"]) => (Need::Queue(Operation::Alter), Limit::Small),
         ("PUT", ["policies", ..]) => (Need::Policies, Limit::Small),
         ("PUT", ["parameters", component, ..]) if Component::from_name(component).is_some() => {
             (Need::PoliciesOfParameter, Limit::Small)
@@ -134,12 +135,12 @@ impl Management {
         }
         caller.sees(vhost)?;
         match (need, more) {
-            (Need::Queue(permission), _) => self.may(&caller, vhost, permission, ("queue", name)).await,
-            (Need::Exchange(permission), _) => self.may(&caller, vhost, permission, ("exchange", name)).await,
+            (Need::Queue(operation), _) => self.may(&caller, vhost, operation, ("queue", name)).await,
+            (Need::Exchange(operation), _) => self.may(&caller, vhost, operation, ("exchange", name)).await,
             (Need::Binding, [kind, destination]) => {
                 let kind = if kind == "e" { "exchange" } else { "queue" };
-                self.may(&caller, vhost, Permission::Write, (kind, destination)).await?;
-                self.may(&caller, vhost, Permission::Read, ("exchange", name)).await
+                self.may(&caller, vhost, Operation::BindTo, (kind, destination)).await?;
+                self.may(&caller, vhost, Operation::RouteFrom, ("exchange", name)).await
             }
             _ => Ok(()),
         }
@@ -150,7 +151,7 @@ impl Management {
         &self,
         caller: &Caller,
         vhost: &str,
-        permission: Permission,
+        operation: Operation,
         (kind, name): (&str, &str),
     ) -> Result<(), Refusal> {
         let user = &caller.identity.name;
@@ -164,11 +165,11 @@ impl Management {
         }
         // No object has a longer name, and patterns are not made for longer ones.
         crate::traffic::amqp::short(name)?;
-        let may = manage::May { user: caller.identity.clone(), vhost: vhost.into(), permission, name: name.into() };
+        let may = manage::May { user: caller.identity.clone(), vhost: vhost.into(), operation, name: name.into() };
         if self.ask(may).await? {
             return Ok(());
         }
-        let wish = permission.name();
+        let wish = operation.permission().map_or("", Permission::name);
         Err(Refusal::not_authorised(format!(
             "Access refused. {wish} access to {kind} '{name}' in vhost '{vhost}' refused for user '{user}'"
         )))

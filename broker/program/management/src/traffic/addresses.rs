@@ -4,7 +4,7 @@
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::admin::{Declared, ManagementAction};
-use holdfast_engine::{MOVES_INTO, MOVES_MESSAGES};
+use holdfast_engine::{Move, Purpose};
 use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
 use holdfast_queue::meta::{InternalQueue, TOPICS_EXCHANGE};
 
@@ -44,9 +44,8 @@ pub(super) struct Mover<'a> {
 
 impl Mover<'_> {
     pub(super) async fn open(&self, into: Option<&str>) -> Result<Amqp, Refusal> {
-        let mut properties = vec![(MOVES_MESSAGES, FieldValue::Bool(self.takes_any_user_id))];
-        properties.extend(into.map(|queue| (MOVES_INTO, FieldValue::text(queue))));
-        let mut session = Amqp::open_with(self.management, self.caller, self.vhost, properties).await?;
+        let purpose = Purpose::Move(Move { takes_any_user_id: self.takes_any_user_id, into: into.map(str::to_owned) });
+        let mut session = Amqp::open_with(self.management, self.caller, self.vhost, purpose).await?;
         session.call(Method::ConfirmSelect { no_wait: false }).await?;
         Ok(session)
     }

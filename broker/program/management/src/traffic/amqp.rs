@@ -5,17 +5,19 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
-use holdfast_engine::take_place;
+use holdfast_engine::{InsideClient, Purpose, TaggedPosition};
 use holdfast_queue::ids::MessageRef;
-pub(crate) use holdfast_shovel::client::Content;
+use holdfast_server::network::clients::InsideConnection;
 use holdfast_shovel::client::{Client, Credentials, Failure, Incoming, Login};
 use holdfast_shovel::uri::Password;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::timeout;
 
 use crate::Management;
 use crate::answers::refusal::Refusal;
 use crate::requests::caller::Caller;
+pub(crate) use holdfast_shovel::client::Content;
 
 /// Time limit for each answer. Within this time, a queue can elect a leader.
 const ANSWER: Duration = Duration::from_secs(20);
@@ -24,6 +26,7 @@ const CHANNEL: u16 = 1;
 /// An open session with one channel. It has no heartbeats, so the client's time stays 0.
 pub(crate) struct Amqp {
     stream: DuplexStream,
+    positions: UnboundedReceiver<TaggedPosition>,
     client: Client,
     /// What [`Amqp::arrives_within`] has already read.
     ahead: Option<Incoming>,
@@ -51,15 +54,15 @@ fn refused(code: u16, text: &str) -> Refusal {
 impl Amqp {
     /// Logs in as the caller, and opens a channel.
     pub(crate) async fn open(management: &Management, caller: &Caller, vhost: &str) -> Result<Self, Refusal> {
-        Self::open_with(management, caller, vhost, Vec::new()).await
+        Self::open_with(management, caller, vhost, Purpose::Request).await
     }
 
-    /// As [`Amqp::open`], with a further property of the client.
+    /// As [`Amqp::open`], for a particular purpose.
     pub(crate) async fn open_with(
         management: &Management,
         caller: &Caller,
         vhost: &str,
-        properties: Vec<(&'static str, FieldValue)>,
+        purpose: Purpose,
     ) -> Result<Self, Refusal> {
         if caller.identity.is_admin_certificate() {
             return Err(refused(
@@ -67,21 +70,22 @@ impl Amqp {
                 "This request needs a user, and a certificate names none: send a name and a password",
             ));
         }
-        let stream = management.clients.connect_inside(caller.identity.clone());
-        let stream = stream.ok_or_else(|| Refusal::unavailable("this member has too many connections"))?;
+        let connection = management.clients.connect_inside(InsideClient { identity: caller.identity.clone(), purpose });
+        let InsideConnection { stream, positions } =
+            connection.ok_or_else(|| Refusal::unavailable("this member has too many connections"))?;
         let can = FieldTable::from_entries([("authentication_failure_close", FieldValue::Bool(true))]);
         let can = ("capabilities", FieldValue::Table(can.map_err(|_| Refusal::surprise())?));
         let login = Login {
             credentials: Credentials::Plain { user: "caller".into(), password: Password(b"ignored".to_vec()) },
             vhost: short(vhost)?,
-            properties: std::iter::once(can).chain(properties).collect(),
+            properties: vec![can],
             heartbeat_s: 0,
             frame_max: 0,
             channel_max: 0,
             most_message_bytes: u64::MAX,
         };
         let client = Client::new(login, 0);
-        let mut session = Self { stream, client, ahead: None, content: Content::default(), published: 0 };
+        let mut session = Self { stream, positions, client, ahead: None, content: Content::default(), published: 0 };
         // The first thing that a client reports is the end of the handshake.
         session.incoming().await?;
         session.call(Method::ChannelOpen {}).await?;
@@ -153,14 +157,13 @@ impl Amqp {
 
     /// Takes the message that came with the last method.
     pub(crate) fn content(&mut self) -> Content {
-        self.delivered_content().1
+        std::mem::take(&mut self.content)
     }
 
-    /// Takes the message that came with a delivery, and its place in the queue.
-    pub(crate) fn delivered_content(&mut self) -> (Option<MessageRef>, Content) {
-        let Content { properties, body } = std::mem::take(&mut self.content);
-        let (place, properties) = take_place(properties);
-        (place, Content { properties, body })
+    /// Where a delivery that has just arrived is in its queue.
+    pub(crate) fn place_of(&mut self, delivery_tag: u64) -> Option<MessageRef> {
+        let told = std::iter::from_fn(|| self.positions.try_recv().ok()).find(|it| it.delivery_tag == delivery_tag)?;
+        Some(MessageRef { index: told.position.index, sub: told.position.sub })
     }
 
     /// Makes one call in a session of its own. The change is durable once this returns.

@@ -45,7 +45,7 @@ impl Amqp {
         match self.call(Method::BasicGet { queue: short(queue)?, no_ack: false }).await? {
             Method::BasicGetOk { delivery_tag, exchange, routing_key, .. } => {
                 let exchange = exchange.to_string();
-                let (place, content) = self.delivered_content();
+                let (place, content) = (self.place_of(delivery_tag), self.content());
                 Ok(Some(Taken { place, delivery_tag, exchange, routing_key, content }))
             }
             _ => Ok(None),
@@ -82,7 +82,7 @@ impl Amqp {
             match self.method().await? {
                 Method::BasicDeliver { delivery_tag, exchange, routing_key, .. } => {
                     let exchange = exchange.to_string();
-                    let (place, content) = self.delivered_content();
+                    let (place, content) = (self.place_of(delivery_tag), self.content());
                     taken += 1;
                     goes_on &= see(Taken { place, delivery_tag, exchange, routing_key, content });
                 }

@@ -4,6 +4,7 @@ use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
+use holdfast_engine::{InsideClient, Purpose};
 use rustls::ClientConfig;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
@@ -57,8 +58,9 @@ impl Listener {
                 Box::new(TlsConnector::from(Arc::new(config)).connect(address.ip().into(), socket).await?)
             }
             Self::Inside(clients) => {
-                let socket = clients.connect_inside(login.identity());
-                Box::new(socket.ok_or_else(|| io::Error::other("too many connections"))?)
+                let socket =
+                    clients.connect_inside(InsideClient { identity: login.identity(), purpose: Purpose::Canary });
+                Box::new(socket.ok_or_else(|| io::Error::other("too many connections"))?.stream)
             }
         })
     }

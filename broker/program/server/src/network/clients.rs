@@ -11,11 +11,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use holdfast_access::Identity;
 use holdfast_engine::admin::SocketDetails;
-use holdfast_engine::{ConnId, INTERNAL_PEER, Input, ListenerClient};
+use holdfast_engine::{ConnId, Input, InsideClient, ListenerClient, TaggedPosition};
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
@@ -203,12 +203,13 @@ impl Clients {
     }
 
     /// Opens a connection from inside this process, which is served like any other. `None` if there are too many.
-    pub fn connect_inside(&self, identity: Identity) -> Option<DuplexStream> {
+    pub fn connect_inside(&self, client: InsideClient) -> Option<InsideConnection> {
         let permit = self.room.clone().try_acquire_owned().ok();
         if permit.is_none() && !self.lobby.replace_oldest() {
             return None;
         }
         let (near, far) = tokio::io::duplex(READ_MAX_BYTES);
+        let (told, positions) = unbounded_channel();
         let clients = self.clone();
         tokio::spawn(async move {
             let _permit = permit;
@@ -216,14 +217,14 @@ impl Clients {
             clients
                 .connection(
                     (reader, writer),
-                    (INTERNAL_PEER, None),
-                    Port::Inside(identity.into()),
+                    (InsideClient::SHOWN_AS, None),
+                    Port::Inside { client: client.into(), positions: told },
                     std::future::pending(),
                     None,
                 )
                 .await;
         });
-        Some(near)
+        Some(InsideConnection { stream: near, positions })
     }
 
     /// Carries bytes between the client and the core until the connection ends. The connection also ends when `gone` is
@@ -316,12 +317,22 @@ impl Clients {
     }
 }
 
+/// The client's end of a connection from inside this process.
+pub struct InsideConnection {
+    pub stream: DuplexStream,
+    /// Each is here before the bytes of its delivery.
+    pub positions: UnboundedReceiver<TaggedPosition>,
+}
+
 /// The listener through which a client has come.
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(crate) enum Port {
     Plain,
     /// From this process, for a caller who is authenticated already.
-    Inside(Box<Identity>),
+    Inside {
+        client: Box<InsideClient>,
+        positions: UnboundedSender<TaggedPosition>,
+    },
     /// For another protocol than AMQP, `over` a plain or a TLS connection.
     Extra {
         over: Box<Port>,
@@ -337,6 +348,9 @@ pub(crate) enum Port {
 impl Port {
     /// What the member is told of a new connection.
     pub(crate) fn connected(&self, conn: ConnId, peer: String) -> Input {
+        if let Port::Inside { client, .. } = self {
+            return Input::InsideConnected { conn, client: client.clone() };
+        }
         let transport = if let Port::Extra { over, .. } = self { &**over } else { self };
         let (plain_port, tls_subject) =
             if let Port::Tls { user } = transport { (false, user.clone()) } else { (true, None) };
@@ -388,7 +402,7 @@ mod tests {
         assert!(socket.local.starts_with("127.0.0.1:"), "{socket:?}");
         let tls = socket.tls.map(|tls| (tls.protocol, tls.cipher));
         assert_eq!(tls, (!plain).then(|| ("tlsv1.3".to_owned(), "aes_256_gcm".to_owned())));
-        assert_eq!(port == Port::Plain, plain);
+        assert_eq!(matches!(port, Port::Plain), plain);
         let Arrival::Input(Input::ClientBytes { bytes, .. }) = next(lanes).await else { panic!("then its bytes") };
         assert_eq!(bytes, "ping");
         handle.out.write(vec![Bytes::from_static(b"refused: "), Bytes::from(vec![b'x'; 100_000])]);
@@ -511,7 +525,9 @@ mod tests {
         let _new = TcpStream::connect(address).await.unwrap();
         assert!(matches!(next(&mut lanes).await, Arrival::Input(Input::ClientClosed { conn }) if conn == open[1].0));
         let Arrival::Client { handle: _handle, .. } = next(&mut lanes).await else { panic!("the new client") };
-        assert!(clients.connect_inside(Identity::broker()).is_some(), "the management API gets a session, too");
+        let client =
+            InsideClient { identity: holdfast_access::Identity::broker(), purpose: holdfast_engine::Purpose::Request };
+        assert!(clients.connect_inside(client).is_some(), "the management API gets a session, too");
     }
 
     #[tokio::test]

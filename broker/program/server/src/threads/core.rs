@@ -14,10 +14,13 @@ use bytes::Bytes;
 use holdfast_access::LoginAttempt;
 use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
-use holdfast_engine::{AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews};
+use holdfast_engine::{
+    AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews, TaggedPosition,
+};
 use holdfast_journal::Batch;
 use holdfast_queue::codec::Pieces;
 use tokio::runtime::Handle;
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot;
 
 use crate::archive::threads::ArchiveThreads;
@@ -117,6 +120,8 @@ struct LongRequest {
 }
 
 struct Client {
+    /// Present for a client inside this process.
+    positions: Option<UnboundedSender<TaggedPosition>>,
     handle: ClientHandle,
     pending: Vec<Bytes>,
 }
@@ -240,11 +245,9 @@ impl Core {
                 return;
             }
             Arrival::Client { conn, peer, port, socket, handle } => {
-                self.clients.insert(conn, Client { handle, pending: Vec::new() });
                 self.member.handle(now, wall_ms, port.connected(conn, peer));
-                if let Port::Inside(identity) = port {
-                    self.member.handle(now, wall_ms, Input::ClientAuthenticated { conn, identity: *identity });
-                }
+                let positions = if let Port::Inside { positions, .. } = port { Some(positions) } else { None };
+                self.clients.insert(conn, Client { handle, pending: Vec::new(), positions });
                 let Some(details) = socket else { return };
                 Input::ClientSocket { conn, details }
             }
@@ -294,6 +297,11 @@ impl Core {
             Output::ClientPause { conn, paused } => {
                 if let Some(client) = self.clients.get(&conn) {
                     client.handle.paused.send_replace(paused);
+                }
+            }
+            Output::ClientPositions { conn, positions } => {
+                if let Some(told) = self.clients.get(&conn).and_then(|client| client.positions.as_ref()) {
+                    let _ = positions.into_iter().try_for_each(|position| told.send(position));
                 }
             }
             Output::LinkSend { link, frame } => {

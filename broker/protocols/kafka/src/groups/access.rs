@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use holdfast_access::Operation;
 use holdfast_queue::MachineVersion;
-use holdfast_queue::meta::Permission;
 use regex_lite::{Regex, RegexBuilder};
 
 use super::records::{FORMAT, encode};
 use crate::api::{Request, Response};
-use crate::codec::{Malformed, Reader, Wire, structures};
+use crate::codec::Wire;
+use crate::codec::{Malformed, Reader, structures};
 use crate::topics::View;
 
 /// Bounds the time that matching all topics takes.
@@ -83,10 +84,10 @@ impl Access {
     pub fn of(request: &Request, view: &View<'_>, host: String, last_pattern: Option<&String>) -> Access {
         let mut groups = groups_of(request).unwrap_or_default();
         if matches!(request, Request::DeleteGroups(_) | Request::OffsetDelete(_)) {
-            groups.retain(|id| !(view.may)(Permission::Configure, id));
+            groups.retain(|id| !view.may(Operation::Delete, id));
         }
         let (readable, denied_groups): (BTreeSet<_>, _) =
-            groups.iter().copied().cloned().partition(|id| (view.may)(Permission::Read, id));
+            groups.iter().copied().cloned().partition(|id| view.may(Operation::Consume, id));
         let topics: BTreeSet<&String> = topics_of(request).into_iter().filter(|_| !groups.is_empty()).collect();
         let denied_topics = topics.into_iter().filter(|name| !view.may_read(name)).cloned().collect();
         let mut access = Access { host, denied_groups, denied_topics, ..Access::default() };
@@ -123,7 +124,7 @@ impl Access {
     /// Removes the groups and topics that the client did not name and may not read.
     pub fn filter(&self, response: &mut Response, view: &View<'_>) {
         match response {
-            Response::ListGroups(it) => it.groups.retain(|it| (view.may)(Permission::Read, &it.group)),
+            Response::ListGroups(it) => it.groups.retain(|it| view.may(Operation::Consume, &it.group)),
             Response::OffsetFetch(it) => {
                 for topics in it.groups.iter_mut().map(|group| &mut group.topics).chain([&mut it.topics]) {
                     topics.retain(|topic| self.denied_topics.contains(&topic.name) || view.may_read(&topic.name));

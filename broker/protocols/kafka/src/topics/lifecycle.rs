@@ -1,8 +1,9 @@
 //! Creates, grows and deletes topics.
 
+use holdfast_access::Operation;
 use holdfast_queue::arguments::Value;
 use holdfast_queue::meta::{
-    KAFKA_TOPIC, MOST_PARTITIONS, MetaCommand, NewSuperStream, Partitions, Permission, TopicCommand, TopicSettings,
+    KAFKA_TOPIC, MOST_PARTITIONS, MetaCommand, NewSuperStream, Partitions, TopicCommand, TopicSettings,
 };
 
 use super::catalog::is_legal;
@@ -29,7 +30,7 @@ impl View<'_> {
                 Code::INVALID_TOPIC_EXCEPTION.because("a topic's name has 1 to 249 letters, digits, '.', '_' or '-'")
             );
         }
-        if !(self.may)(Permission::Configure, name) {
+        if !self.may(Operation::Declare, name) {
             return Err(
                 Code::TOPIC_AUTHORIZATION_FAILED.because("the user needs the configure permission on the topic")
             );
@@ -90,7 +91,7 @@ impl View<'_> {
             partitions,
             arguments: first.arguments.clone(),
         };
-        if !is_native && !to.streams().all(|(_, stream)| (self.may)(Permission::Configure, &stream)) {
+        if !is_native && !to.streams().all(|(_, stream)| self.may(Operation::Declare, &stream)) {
             return Err(Code::TOPIC_AUTHORIZATION_FAILED.into());
         }
         self.meta.check_partitions(&to, from).map_err(|refusal| Code::INVALID_PARTITIONS.because(refusal.text))?;

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_queue::meta::{Permission, TopicSettings};
+use holdfast_access::Operation;
+use holdfast_queue::meta::TopicSettings;
 
 use super::catalog::is_legal;
 use super::{Changes, Topic, View};
@@ -88,7 +89,7 @@ impl View<'_> {
         let find = |key: &String| {
             let unknown = FoundCoordinator { key: key.clone(), ..Default::default() };
             let Failure { code, text } = match request.key_type {
-                0 if (self.may)(Permission::Read, key) || (self.may)(Permission::Configure, key) => {
+                0 if self.may(Operation::Consume, key) || self.may(Operation::Delete, key) => {
                     return FoundCoordinator { id: 0, host: own.host.clone(), port: own.port.into(), ..unknown };
                 }
                 0 => Code::GROUP_AUTHORIZATION_FAILED.because("the user needs the read permission on the group's id"),

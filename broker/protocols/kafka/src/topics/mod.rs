@@ -9,8 +9,9 @@ pub mod settings;
 
 use std::sync::Arc;
 
+use holdfast_access::{Gate, Operation, Resource};
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::{MetaMachine, Permission};
+use holdfast_queue::meta::MetaMachine;
 
 use crate::Code;
 use crate::api::{Request, Response};
@@ -24,8 +25,7 @@ pub struct View<'a> {
     pub meta: &'a MetaMachine,
     pub vhost: &'a str,
     pub catalog: &'a Catalog,
-    /// Whether the client has a permission for a name.
-    pub may: &'a dyn Fn(Permission, &str) -> bool,
+    pub gate: Gate<'a>,
 }
 
 impl View<'_> {
@@ -33,17 +33,22 @@ impl View<'_> {
         self.catalog.topic(self.meta, self.vhost, name)
     }
 
+    /// Whether the client may do this with the topic or group of this name.
+    pub(crate) fn may(&self, operation: Operation, name: &str) -> bool {
+        self.gate.allows(operation, Resource::Name(name))
+    }
+
     /// Any permission lets a client see that a topic exists.
     pub fn sees(&self, name: &str) -> bool {
-        [Permission::Read, Permission::Write, Permission::Configure].into_iter().any(|one| (self.may)(one, name))
+        [Operation::Consume, Operation::Publish, Operation::Alter].into_iter().any(|one| self.may(one, name))
             || self.may_read(name)
     }
 
     /// Whether the client may read one of the topic's partitions.
     pub fn may_read(&self, name: &str) -> bool {
         match self.topic(name) {
-            Some(topic) => topic.streams().any(|stream| self.may_use(Permission::Read, name, stream)),
-            None => (self.may)(Permission::Read, name),
+            Some(topic) => topic.streams().any(|stream| self.may_use(Operation::Consume, name, stream)),
+            None => self.may(Operation::Consume, name),
         }
     }
 
@@ -51,25 +56,25 @@ impl View<'_> {
     pub(crate) fn readable_streams(&self) -> Vec<QueueId> {
         let mut readable = Vec::new();
         for topic in self.topics() {
-            readable.extend(topic.streams().filter(|stream| self.may_use(Permission::Read, &topic.name, *stream)));
+            readable.extend(topic.streams().filter(|stream| self.may_use(Operation::Consume, &topic.name, *stream)));
         }
         readable
     }
 
     /// Reading and changing a stream need the permission on its own name, as over AMQP, unless a Kafka client created it.
-    fn may_use(&self, permission: Permission, topic: &str, stream: QueueId) -> bool {
+    fn may_use(&self, operation: Operation, topic: &str, stream: QueueId) -> bool {
         let Some(info) = self.meta.queue(stream) else { return false };
-        let by_topic = permission == Permission::Write || info.kafka_topic() == Some(topic);
-        (self.may)(permission, if by_topic { topic } else { &info.name })
+        let by_topic = operation == Operation::Publish || info.kafka_topic() == Some(topic);
+        self.may(operation, if by_topic { topic } else { &info.name })
     }
 
-    /// The stream of a partition that the client may use with this permission, or with any.
+    /// The stream of a partition that the client may use for this operation, or for any.
     ///
     /// # Errors
     /// Only a client that sees the topic learns that it does not exist.
-    pub fn partition(&self, name: &str, index: i32, permission: Option<Permission>) -> Result<QueueId, Code> {
+    pub fn partition(&self, name: &str, index: i32, operation: Option<Operation>) -> Result<QueueId, Code> {
         match self.topic(name).and_then(|topic| topic.partition(index)) {
-            Some(stream) if permission.map_or_else(|| self.sees(name), |it| self.may_use(it, name, stream)) => {
+            Some(stream) if operation.map_or_else(|| self.sees(name), |it| self.may_use(it, name, stream)) => {
                 Ok(stream)
             }
             None if self.sees(name) => Err(Code::UNKNOWN_TOPIC_OR_PARTITION),
@@ -78,9 +83,9 @@ impl View<'_> {
     }
 
     fn configurable(&self, name: &str) -> Result<Arc<Topic>, Code> {
-        let may = |topic: &Arc<Topic>| topic.streams().all(|stream| self.may_use(Permission::Configure, name, stream));
+        let may = |topic: &Arc<Topic>| topic.streams().all(|stream| self.may_use(Operation::Alter, name, stream));
         let topic = self.topic(name);
-        match (self.may)(Permission::Configure, name) && topic.as_ref().is_none_or(may) {
+        match self.may(Operation::Alter, name) && topic.as_ref().is_none_or(may) {
             true => topic.ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION),
             false => Err(Code::TOPIC_AUTHORIZATION_FAILED),
         }

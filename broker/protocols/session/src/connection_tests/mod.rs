@@ -89,6 +89,7 @@ fn ack(delivery_tag: u64, multiple: bool) -> Method {
 
 fn delivery(queue: u64, number: u64) -> Delivery {
     Delivery {
+        position: None,
         queue,
         number,
         redelivered: false,

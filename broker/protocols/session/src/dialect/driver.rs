@@ -7,7 +7,7 @@ use super::links::LinkEvent;
 use super::websocket::WebSocket;
 use super::{Dialect, Entrance, Event, Session, Step};
 use crate::connection::Phase;
-use crate::{Connection, LostReason, Request};
+use crate::{Connection, LostReason, Needs, Request};
 
 /// While the dialect waits, the socket is read until so much input waits too.
 const MOST_UNREAD_BYTES: usize = 64 << 10;
@@ -96,11 +96,21 @@ impl Connection {
         (self.phase, self.frame_max) = (Phase::Start { deadline_us }, 0);
         self.shared.config.anonymous_user = entrance.anonymous_user.as_deref().map(ShortStr::truncated);
         (self.shared.client.reads_authentication_failure, self.shared.client.reads_cancel) = (true, true);
-        (self.shared.client.has_links, self.shared.client.reads_origin) = (dialect.has_links(), dialect.has_links());
+        self.shared.client.needs = dialect.needs();
         self.shared.out.keep_events();
         let input = BytesMut::from(self.header_so_far());
         let websocket = entrance.is_websocket.then(WebSocket::default);
         self.driver = Some(Box::new(Driver { dialect, entrance, websocket, input, waits: false, now_us: 0 }));
+    }
+
+    #[inline]
+    pub fn needs(&self) -> Needs {
+        self.shared.client.needs
+    }
+
+    /// Whether the client opens the channels itself. Those of a dialect are internal.
+    pub fn has_own_channels(&self) -> bool {
+        self.driver.is_none()
     }
 
     /// The name of the protocol, for lists.

@@ -4,8 +4,8 @@ use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 
 use super::Message;
 use super::links::LinkEvent;
-use crate::Refusal;
 use crate::mqtt::MqttReply;
+use crate::{QueuePosition, Refusal};
 
 #[derive(Debug)]
 pub enum Event {
@@ -22,6 +22,8 @@ pub enum Event {
         tag: u64,
         redelivered: bool,
         message: Message,
+        /// Present with [`crate::Needs::positions`].
+        position: Option<QueuePosition>,
     },
     Declared {
         channel: u16,

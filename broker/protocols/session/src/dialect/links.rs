@@ -98,7 +98,7 @@ pub(crate) enum LinkInput {
 
 impl Shared {
     pub(crate) fn tell_link(&mut self, channel: u16, event: LinkEvent) {
-        if self.client.has_links {
+        if self.client.needs.individual_results {
             self.out.event(Event::Link { channel, event });
         }
     }
@@ -130,11 +130,6 @@ impl Connection {
     /// The decoder waits only while it has the beginning of its own header.
     pub(super) fn header_so_far(&self) -> &'static [u8] {
         PROTOCOL_HEADER.get(..self.decoder.buffered_bytes()).unwrap_or_default()
-    }
-
-    #[inline]
-    pub fn has_links(&self) -> bool {
-        self.shared.client.has_links
     }
 
     /// The consumer has got all that its queue had for it, and has no credit left.

@@ -19,7 +19,7 @@ mod websocket;
 use bytes::{Bytes, BytesMut};
 use holdfast_amqp_codec::{Properties, ShortStr};
 
-use crate::Refusal;
+use crate::{Needs, Refusal};
 pub use event::Event;
 pub use publisher::Publisher;
 pub use session::{Login, Session};
@@ -63,9 +63,14 @@ pub trait Dialect: std::fmt::Debug + Send {
         None
     }
 
-    /// Whether it uses [`links`].
-    fn has_links(&self) -> bool {
-        false
+    /// Asked once, before the first bytes.
+    fn needs(&self) -> Needs {
+        Needs::default()
+    }
+
+    /// The part of a binding's key to which topic permissions apply.
+    fn topic_of_binding<'a>(&self, key: &'a [u8]) -> &'a [u8] {
+        key
     }
 
     /// Whether it has stopped a blocked client's publishes by itself, so that the socket can still be read.
@@ -75,11 +80,6 @@ pub trait Dialect: std::fmt::Debug + Send {
 
     /// Whether the client was promised nothing about this message, which waits in the session's own queue.
     fn may_drop(&self, _message: Message) -> bool {
-        false
-    }
-
-    /// Whether deliveries need the header [`crate::mqtt::PLACE_HEADER`].
-    fn wants_places(&self) -> bool {
         false
     }
 }

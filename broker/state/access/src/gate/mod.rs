@@ -1,0 +1,140 @@
+//! The one place where permissions are checked, for every protocol.
+//!
+//! [`Gate::admit`] takes an [`Operation`] and a [`Resource`]. It checks the identity's permissions, its topic permissions,
+//! and the table of internal queues. Only it can make a [`Permit`], from which the code that carries out the operation
+//! gets the resource's name.
+
+mod denial;
+mod operation;
+
+use holdfast_queue::meta::{MetaMachine, Permission, QueueOperation, QueueRule, TOPICS_EXCHANGE};
+
+use crate::Identity;
+pub use denial::{Denial, Lack};
+pub use operation::{Operation, Resource};
+
+/// Gets each denial of a gate.
+pub trait AuditLog {
+    fn denied(&self, operation: Operation, resource: Resource<'_>, denial: &Denial);
+}
+
+/// An identity in a virtual host.
+#[derive(Clone, Copy)]
+pub struct Gate<'a> {
+    meta: &'a MetaMachine,
+    identity: &'a Identity,
+    vhost: &'a str,
+    own_queue: Option<&'a str>,
+    audit: Option<&'a dyn AuditLog>,
+}
+
+/// The proof that an operation on a resource was admitted.
+#[derive(Clone, Copy, Debug)]
+pub struct Permit<'r> {
+    operation: Operation,
+    resource: Resource<'r>,
+}
+
+impl<'r> Permit<'r> {
+    /// The name of the resource, for the code that carries out `operation`.
+    #[inline]
+    pub fn name_for(self, operation: Operation) -> &'r str {
+        assert_eq!(self.operation, operation, "a permit is used for its own operation");
+        self.resource.name()
+    }
+}
+
+impl<'a> Gate<'a> {
+    #[inline]
+    pub fn new(meta: &'a MetaMachine, identity: &'a Identity, vhost: &'a str) -> Self {
+        Self { meta, identity, vhost, own_queue: None, audit: None }
+    }
+
+    /// The rules of internal queues do not bind the caller whose queue it is, such as a shovel with its backlog.
+    #[inline]
+    pub fn owning(self, own_queue: Option<&'a str>) -> Self {
+        Self { own_queue, ..self }
+    }
+
+    #[inline]
+    pub fn audited_by(self, audit: &'a dyn AuditLog) -> Self {
+        Self { audit: Some(audit), ..self }
+    }
+
+    /// # Errors
+    /// Names the first thing that the identity lacks. The audit log has got it.
+    #[inline]
+    pub fn admit<'r>(&self, operation: Operation, resource: Resource<'r>) -> Result<Permit<'r>, Box<Denial>> {
+        let Err(lack) = self.check(operation, resource) else { return Ok(Permit { operation, resource }) };
+        let denial = Box::new(Denial { user: self.identity.name.clone(), vhost: self.vhost.to_owned(), lack });
+        self.audit.inspect(|audit| audit.denied(operation, resource, &denial));
+        Err(denial)
+    }
+
+    /// Whether [`Gate::admit`] would succeed, for example to filter a list. Nothing is recorded.
+    pub fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.check(operation, resource).is_ok()
+    }
+
+    fn check(&self, operation: Operation, resource: Resource<'_>) -> Result<(), Lack> {
+        let Self { meta, identity, vhost, .. } = *self;
+        let permission = match (resource, operation.permission()) {
+            (Resource::Vhost, _) => return need(identity.may_enter(meta, vhost), || Lack::Vhost),
+            (_, Some(permission)) => permission,
+            (_, None) => return Ok(()),
+        };
+        let name = resource.name();
+        let has_permission = identity.may(meta, vhost, permission, name);
+        let may_use = |key| identity.may_use_topic(meta, vhost, permission, name, key);
+        let on_exchange = || Lack::Exchange { permission, name: name.to_owned() };
+        match resource {
+            Resource::Queue(_) if operation == Operation::TakeOver => {
+                let may_read = identity.may(meta, vhost, Permission::Read, name);
+                need(has_permission && may_read, || Lack::Session { queue: name.to_owned() })
+            }
+            // As with any message that names its queue, the permission is that of the default exchange.
+            Resource::Queue(_) if operation == Operation::MoveInto => {
+                self.check(Operation::Publish, Resource::Exchange(""))?;
+                self.check_kind(QueueOperation::MoveInto, name)
+            }
+            Resource::Queue(_) => {
+                need(has_permission, || Lack::Queue { permission, name: name.to_owned() })?;
+                operation.on_internal_queues().map_or(Ok(()), |operation| self.check_kind(operation, name))
+            }
+            Resource::Exchange(_) => need(has_permission, on_exchange),
+            Resource::RoutingKey { key: key @ topic, .. } | Resource::BindingKey { key, topic, .. } => {
+                need(has_permission, on_exchange)?;
+                need(may_use(topic), || Lack::topic(permission, name, key))
+            }
+            Resource::Topic(key) => need(has_permission && may_use(key), || Lack::topic(permission, name, key)),
+            Resource::SomeTopic => {
+                need(has_permission && identity.may_use_some_topic(meta, vhost, permission), on_exchange)
+            }
+            Resource::Name(_) | Resource::Vhost => {
+                need(has_permission, || Lack::Name { permission, name: name.to_owned() })
+            }
+        }
+    }
+
+    /// Applies the table of internal queues.
+    fn check_kind(&self, operation: QueueOperation, queue: &str) -> Result<(), Lack> {
+        let Self { meta, identity, vhost, own_queue, .. } = *self;
+        match operation.rule_for(queue) {
+            _ if own_queue == Some(queue) => Ok(()),
+            QueueRule::Private => {
+                need(identity.has_tag(meta, "administrator"), || Lack::Administrator { queue: queue.to_owned() })
+            }
+            QueueRule::Needs { on_queue, on_all_topics } => {
+                let has_all = identity.may(meta, vhost, on_queue, queue)
+                    && identity.may(meta, vhost, on_all_topics, TOPICS_EXCHANGE)
+                    && identity.may_use_all_topics(meta, vhost, on_all_topics);
+                need(has_all, || Lack::AllTopics { queue: queue.to_owned(), on_queue, on_all_topics })
+            }
+            QueueRule::Allowed | QueueRule::Refused => operation.check(vhost, queue).map_err(Lack::Nobody),
+        }
+    }
+}
+
+fn need(has_it: bool, lack: impl FnOnce() -> Lack) -> Result<(), Lack> {
+    if has_it { Ok(()) } else { Err(lack()) }
+}

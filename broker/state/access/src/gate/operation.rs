@@ -1,0 +1,110 @@
+//! What callers ask for, and the table of what each operation needs.
+
+use holdfast_queue::meta::{Permission, QueueOperation, TOPICS_EXCHANGE};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// Of [`Resource::Vhost`].
+    Enter,
+    /// Counts a queue's messages, as a passive declare does.
+    Count,
+    Declare,
+    /// Changes settings or partitions, or trims a stream.
+    Alter,
+    Delete,
+    /// Takes a session with its queue, which the caller can then read and delete.
+    TakeOver,
+    Publish,
+    /// Stores messages in a queue under their own routing keys.
+    MoveInto,
+    /// Makes it the destination of a binding, or ends that.
+    BindTo,
+    /// Routes its messages elsewhere: by a binding, to an alternate exchange, or as dead letters.
+    RouteFrom,
+    Consume,
+    /// Reads without taking.
+    Browse,
+    Purge,
+}
+
+impl Operation {
+    /// The permission that the resource's name needs, as in RabbitMQ.
+    #[inline]
+    pub fn permission(self) -> Option<Permission> {
+        match self {
+            Self::Enter | Self::Count => None,
+            Self::Declare | Self::Alter | Self::Delete | Self::TakeOver => Some(Permission::Configure),
+            Self::Publish | Self::MoveInto | Self::BindTo => Some(Permission::Write),
+            Self::RouteFrom | Self::Consume | Self::Browse | Self::Purge => Some(Permission::Read),
+        }
+    }
+
+    /// Its column in the table of internal queues.
+    pub(super) fn on_internal_queues(self) -> Option<QueueOperation> {
+        match self {
+            Self::Enter | Self::Count | Self::Declare | Self::Alter | Self::TakeOver | Self::RouteFrom => None,
+            Self::Delete => Some(QueueOperation::Delete),
+            Self::Publish => Some(QueueOperation::Publish),
+            Self::MoveInto => Some(QueueOperation::MoveInto),
+            Self::BindTo => Some(QueueOperation::Bind),
+            Self::Consume => Some(QueueOperation::Consume),
+            Self::Browse => Some(QueueOperation::Browse),
+            Self::Purge => Some(QueueOperation::Purge),
+        }
+    }
+
+    /// Its name in the audit log, where the request has none of its own.
+    pub fn action(self) -> &'static str {
+        match self {
+            Self::Enter => "connection.open",
+            Self::Count | Self::Browse => "browse",
+            Self::Declare => "declare",
+            Self::Alter => "alter",
+            Self::Delete => "delete",
+            Self::TakeOver => "session.open",
+            Self::Publish | Self::MoveInto => "publish",
+            Self::BindTo | Self::RouteFrom => "bind",
+            Self::Consume => "consume",
+            Self::Purge => "queue.purge",
+        }
+    }
+}
+
+/// It need not exist.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resource<'a> {
+    /// The gate's own.
+    Vhost,
+    /// Also a stream.
+    Queue(&'a str),
+    Exchange(&'a str),
+    RoutingKey {
+        exchange: &'a str,
+        key: &'a [u8],
+    },
+    /// Topic permissions apply to `topic`, which is the key without the group of a shared subscription.
+    BindingKey {
+        exchange: &'a str,
+        key: &'a [u8],
+        topic: &'a [u8],
+    },
+    /// A routing key of `amq.topic`, for clients that know no exchanges.
+    Topic(&'a [u8]),
+    /// At least one of those.
+    SomeTopic,
+    /// What has permissions only by its name: a super stream, a Kafka topic or a consumer group.
+    Name(&'a str),
+}
+
+impl<'a> Resource<'a> {
+    /// The name to which the patterns of permissions apply.
+    #[inline]
+    pub fn name(self) -> &'a str {
+        match self {
+            Self::Vhost => "",
+            Self::Queue(name) | Self::Exchange(name) | Self::Name(name) => name,
+            Self::RoutingKey { exchange, .. } | Self::BindingKey { exchange, .. } => exchange,
+            Self::Topic(_) | Self::SomeTopic => TOPICS_EXCHANGE,
+        }
+    }
+}
