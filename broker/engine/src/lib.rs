@@ -53,9 +53,9 @@ mod waiting;
 
 pub use amqp::arguments::{arguments_of, field_of};
 pub use api::alarms::Alarms;
-pub use clients::forwarding::SINGLE_CLUSTER_ID;
-pub use clients::plain_text::PLAIN_TEXT_PARAMETER;
-pub use clients::refused_log_ins::RefusedLogIns;
+pub use clients::adapters::forwarding::SINGLE_CLUSTER_ID;
+pub use clients::adapters::plain_text::PLAIN_TEXT_PARAMETER;
+pub use clients::logins::refused_log_ins::RefusedLogIns;
 pub use cluster::hosts::{Hosts, MOST_WORKERS};
 pub use cluster::identity;
 pub use cluster::peer_message::is_sent_again;

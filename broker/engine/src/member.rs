@@ -18,8 +18,8 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::admin::requests::AdminState;
 use crate::clients::Clients;
-use crate::clients::caller::Caller;
-use crate::clients::endpoint::Endpoint;
+use crate::clients::connections::caller::Caller;
+use crate::clients::connections::endpoint::Endpoint;
 use crate::cluster::Cluster;
 use crate::cluster::hosts::Hosts;
 use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
@@ -251,7 +251,11 @@ impl Member {
             any |= self.limit_uses();
             any |= self.clients.check_all_barriers(&mut self.cluster, &mut self.cx);
             any |= self.publisher().send_dead_letters();
-            any |= self.clients.send_sequences(&mut self.cluster, &mut self.cx);
+            any |= self.clients.commands.send_sequences(
+                &|group| self.clients.consumers.consumes_from(group),
+                &mut self.cluster,
+                &mut self.cx,
+            );
             any |= self.cluster.send_questions(&mut self.cx);
             any |= self.take_to_self();
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
@@ -357,7 +361,12 @@ impl Member {
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
             self.cx.tick_rates();
-            self.clients.tick_flow(self.leaders.transient_machine(), &self.cluster, &mut self.cx);
+            self.clients.connections.tick_flow(
+                self.clients.commands.retained_bytes(),
+                self.leaders.transient_machine(),
+                &self.cluster,
+                &mut self.cx,
+            );
             self.leaders.forget_payload();
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);
             if self.cluster.care_for_members(&mut self.cx) {
@@ -474,7 +483,7 @@ impl Member {
         self.cluster.count_clocks(&mut metrics, &self.cx);
         self.safekeeping.archive.shipping.count(&mut metrics, &self.cx);
         self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
-        self.clients.count_clients(&mut metrics);
+        self.clients.connections.count_clients(self.clients.commands.retained_bytes(), &mut metrics);
         self.leaders.count_leaders(&mut metrics, &self.cluster);
         self.shovels.count_links(&mut metrics);
         self.count_streams(&mut metrics);

@@ -16,7 +16,7 @@ use crate::seam::{AdminRequestId, ConnId, LinkId};
 pub(crate) enum Tracked {
     /// A publish: its number in the session, its size, and whether its client uses confirms.
     Publish { conn: ConnId, channel: ChannelId, seq: u64, size: u32, confirm: bool },
-    /// `number` is that of the settlement in [`crate::clients::sessions::Channel::settles`].
+    /// `number` is that of the settlement in [`crate::clients::connections::sessions::Channel::settles`].
     Settle { conn: ConnId, channel: ChannelId, number: u64 },
     /// A dead letter from `group`, with its number there.
     DeadLetter { group: GroupId, number: u64, attempt: u64 },
@@ -34,7 +34,7 @@ pub(crate) enum Tracked {
 }
 
 impl Tracked {
-    /// Dead letters and wills leave under the budget of [`crate::clients::pacing`], because each may go to many queues.
+    /// Dead letters and wills leave under the budget of [`crate::clients::commands::pacing`], because each may go to many queues.
     pub(crate) fn is_paced(self) -> bool {
         matches!(self, Tracked::DeadLetter { .. } | Tracked::HandedOver { .. } | Tracked::Will { .. })
     }

@@ -13,9 +13,9 @@ use crate::admin::{
     MemberFigures, MoveReport, MoveState, OwnQueue, QueueFigures, QueueUsage, Rate, RepairReport, ZoneRisk,
 };
 use crate::amqp::arguments::arguments_of;
-use crate::clients::ack_timeouts::AckTimeout;
-use crate::clients::endpoint::Endpoint;
-use crate::clients::sessions::{Channel, Client};
+use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::sessions::{Channel, Client};
+use crate::clients::consumers::ack_timeouts::AckTimeout;
 use crate::leaders::arrivals::OldMessage;
 use crate::leaders::heads::Head;
 use crate::member::Member;

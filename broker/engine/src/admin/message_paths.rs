@@ -5,8 +5,8 @@ use holdfast_queue::queue::Meter;
 use holdfast_session::ChannelId;
 
 use crate::admin::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd, Rate};
-use crate::clients::sessions::Client;
-use crate::clients::traffic::{Deliveries, Publishes, QueueDeliveries};
+use crate::clients::connections::sessions::Client;
+use crate::clients::connections::traffic::{Deliveries, Publishes, QueueDeliveries};
 use crate::member::Member;
 use crate::seam::ConnId;
 

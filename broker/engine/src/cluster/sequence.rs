@@ -55,7 +55,7 @@ struct Retained<C, P> {
     copies: u8,
     /// Whether the next command must be in the same batch.
     with_next: bool,
-    /// Whether the command leaves under the budget of [`crate::clients::pacing`].
+    /// Whether the command leaves under the budget of [`crate::clients::commands::pacing`].
     is_paced: bool,
 }
 

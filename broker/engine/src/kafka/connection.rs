@@ -23,7 +23,7 @@ use super::login::Login;
 use super::serving::{Serving, User, is_fresh};
 use super::topics::AboutTopics;
 use super::writes::{Refused, Writes};
-use crate::clients::sessionless::Notice;
+use crate::clients::connections::sessionless::Notice;
 use crate::seam::kafka::{Job, KafkaJob};
 use crate::seam::listeners::ListenerClient;
 use crate::seam::{Output, Severity};

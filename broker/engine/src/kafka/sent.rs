@@ -8,7 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
-use crate::clients::copies::Target;
+use crate::clients::commands::copies::Target;
 use crate::cluster::Cluster;
 use crate::protocol::streams::StreamId;
 use crate::seam::ConnId;

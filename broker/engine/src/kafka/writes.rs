@@ -18,7 +18,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::sent::{Sender, target_of};
 use super::serving::Serving;
-use crate::clients::copies::Target;
+use crate::clients::commands::copies::Target;
 use crate::protocol::streams::StreamId;
 
 const MOST_REFUSED: usize = 10_000;

@@ -8,7 +8,7 @@
 //! delay a confirm, but never weaken it.
 //!
 //! If too few of a group's voters answer the leader, it tells every member, and gateways refuse publishes at once. A
-//! gateway counts the voters itself if it cannot rely on a leader (`clients/copies.rs`).
+//! gateway counts the voters itself if it cannot rely on a leader (`clients/commands/copies.rs`).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

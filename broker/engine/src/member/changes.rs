@@ -106,7 +106,7 @@ impl Member {
             ),
             Change::QueueCreated { queue } => self.leaders.queue_created(queue, &mut self.cluster, &mut self.cx),
             Change::QueueDeleted { queue, owner } => {
-                self.clients.cancel_consumers_of(queue, &self.cluster, &mut self.cx);
+                self.clients.consuming().cancel_consumers_of(queue, &self.cluster, &mut self.cx);
                 if owner == Some(self.cluster.boot) {
                     self.leaders.transient_command(QueueCommand::DeleteQueue {
                         queue,
@@ -133,7 +133,7 @@ impl Member {
         let runs = meta.members().filter_map(|(_, member)| member.boot).map(transient_group_of);
         let kept: BTreeSet<GroupId> = groups.iter().copied().chain(runs).collect();
         for queue in deleted {
-            self.clients.cancel_consumers_of(queue, &self.cluster, &mut self.cx);
+            self.clients.consuming().cancel_consumers_of(queue, &self.cluster, &mut self.cx);
         }
         self.clients.keep_sequences(&kept, &mut self.cluster, &mut self.cx);
         for group in groups {

@@ -1,7 +1,7 @@
 //! Passes what concerns clients of other protocols to the parts that speak them.
 
-use crate::clients::caller::Caller;
-use crate::clients::endpoint::Endpoint;
+use crate::clients::connections::caller::Caller;
+use crate::clients::connections::endpoint::Endpoint;
 use crate::leaders::cleaning::clean;
 use crate::member::Member;
 use crate::seam::ConnId;

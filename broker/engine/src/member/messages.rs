@@ -4,8 +4,8 @@ use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::queue::QueueEffect;
 
-use crate::clients::consuming::place_of;
-use crate::clients::direct_replies::Replied;
+use crate::clients::consumers::place_of;
+use crate::clients::publishers::direct_replies::Replied;
 use crate::cluster::gate::Paused;
 use crate::cluster::hello::Hello;
 use crate::cluster::peer_message::{Frame, PeerMessage};

@@ -13,7 +13,7 @@ impl Member {
             // Nobody could use the queues, so the time after which unused ones are deleted begins again.
             self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
         }
-        self.clients.tick_dismissal(&mut self.cluster, &self.cx);
+        self.clients.commands.tick_dismissal(&mut self.clients.connections, &mut self.cluster, &self.cx);
         let is_drained = || self.shovels.is_idle() && self.clients.is_drained() && !self.cluster.has_questions();
         if let Some(closing) = closing.filter(|_| is_drained()) {
             self.cluster.service.drained = closing;

@@ -9,7 +9,7 @@ use holdfast_shovel::plan::{LinkName, Plan};
 use holdfast_shovel::status::Trouble;
 use holdfast_shovel::uri::Uri;
 
-use crate::clients::inner::Principal;
+use crate::clients::connections::inner::Principal;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Rights {

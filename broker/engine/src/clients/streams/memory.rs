@@ -7,7 +7,7 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use super::replica::own_stream;
-use crate::clients::consuming::place_of;
+use crate::clients::consumers::place_of;
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -11,7 +11,7 @@ use holdfast_queue::time::Duration;
 use holdfast_session::{ChannelId, Outcome, Settle};
 
 use super::Who;
-use crate::clients::consuming::place_of;
+use crate::clients::consumers::place_of;
 use crate::clients::{Commands, Connections, Streams};
 use crate::cluster::Cluster;
 use crate::cx::Cx;

@@ -1,4 +1,4 @@
-//! Commands that leave under the budget of [`crate::clients::pacing`].
+//! Commands that leave under the budget of [`crate::clients::commands::pacing`].
 //!
 //! A command counts from when it is first sent until it is confirmed, or until the sequence must attach again. A group
 //! that does not answer therefore cannot keep the budget.

@@ -1,0 +1,203 @@
+//! A connection claims its client id in the metadata, and releases it when it ends.
+
+use holdfast_access::{Identity, Operation, Resource};
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::mqtt::{ClientId, SessionCommand, Will};
+use holdfast_queue::meta::{Binding, ClientIdInKeys, Destination, MetaCommand, MetaMachine};
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{Machine, MachineVersion};
+use holdfast_session::Refusal;
+use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, without_share};
+
+use super::conversions::stored_message;
+use super::{MqttSessions, Next, declare_retained};
+use crate::amqp::arguments::table_of;
+use crate::clients::Connections;
+use crate::clients::connections::sessions::Client;
+use crate::clients::gate::ClientGate;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::ConnId;
+use crate::waiting::Waiter;
+
+/// How long a claim waits for the will of its predecessor, which a queue without quorum can hold up.
+const WILL_WITHIN: Duration = Duration::from_secs(5);
+const LOOK_AT_WITHHELD_EVERY: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    Asked,
+    Granted,
+    Released,
+}
+
+pub(super) struct Claim {
+    pub id: ClientId,
+    pub most_backlog_bytes: u64,
+    since: Instant,
+    stage: Stage,
+}
+
+/// Makes an identity that of an MQTT client.
+pub(super) fn name_client(identity: &mut Identity, client_id: &str) {
+    identity.client_id = Some(ClientIdInKeys::new(&holdfast_mqtt::swap(client_id)).into());
+}
+
+/// Whether the user may publish or subscribe to any topic under this client id.
+fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
+    let may_have_queue = || {
+        let needed = [Operation::Declare, Operation::BindTo, Operation::Consume];
+        needed.into_iter().all(|operation| gate.allows(operation, Resource::Queue(&id.queue_name())))
+    };
+    gate.allows(Operation::Publish, Resource::SomeTopic)
+        || (gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
+}
+
+/// Whoever has a client id can read and delete its queue.
+pub(super) fn check_queue(queue: QueueId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+    let name = gate.meta.queue(queue).map_or("", |queue| &queue.name);
+    gate.admit(Operation::TakeOver, Resource::Queue(name)).map(drop)
+}
+
+fn subscriptions<'a>(id: &ClientId, meta: &'a MetaMachine) -> impl Iterator<Item = &'a Binding> {
+    let all = meta.vhost(&id.vhost).and_then(|vhost| vhost.bindings.get(&Destination::Queue { name: id.queue_name() }));
+    all.into_iter().flatten().filter(|binding| binding.source == EXCHANGE)
+}
+
+fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refusal> {
+    let meta = gate.meta;
+    if meta.version() < MachineVersion::MQTT {
+        return Err(Refusal::new(ReplyCode::ConnectionForced, "MQTT is available once all members run this release"));
+    }
+    if let Some(will) = &wish.will {
+        gate.admit(Operation::Publish, Resource::Topic(will.message.routing_key.as_bytes()))?;
+    }
+    meta.mqtt_queue(id).map_or(Ok(()), |queue| check_queue(queue, gate))?;
+    let resumes = !wish.clean_start && meta.is_mqtt_session_kept(id);
+    subscriptions(id, meta)
+        .filter(|_| resumes)
+        .try_for_each(|it| gate.admit(Operation::RouteFrom, Resource::Topic(without_share(&it.routing_key))).map(drop))
+}
+
+impl MqttSessions {
+    pub(super) fn claim(
+        &mut self,
+        wish: &Connect,
+        gate: ClientGate<'_>,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> Result<Next, Refusal> {
+        let ClientGate { client, meta, .. } = gate;
+        let id = ClientId { vhost: client.endpoint.vhost.clone(), name: wish.client_id.as_str().to_owned() };
+        check(wish, &id, gate)?;
+        if !has_use_for(&id, gate) {
+            return self.withhold(id, wish, client, meta, cx);
+        }
+        if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
+            return Ok(declare_retained(client, cluster));
+        }
+        let claim = self.claims.entry(client.id).or_insert_with(|| Claim {
+            id: id.clone(),
+            most_backlog_bytes: wish.most_backlog_bytes,
+            since: cx.now,
+            stage: Stage::Asked,
+        });
+        let is_forced = cx.now.since(claim.since) >= WILL_WITHIN;
+        Ok(match meta.mqtt_session(&id) {
+            Some(own) if own.holder == client.id => {
+                claim.stage = Stage::Granted;
+                let bindings = subscriptions(&id, meta)
+                    .filter_map(|it| Some((ShortStr::new(it.routing_key.clone()).ok()?, table_of(&it.arguments))));
+                let bindings = meta.mqtt_queue(&id).filter(|_| own.is_resumed).map(|_| bindings.collect());
+                Next::Reply(MqttReply::Claimed {
+                    is_resumed: own.is_resumed,
+                    queue: ShortStr::truncated(&id.queue_name()),
+                    bindings,
+                })
+            }
+            Some(old) if !is_forced && old.is_released && old.will.as_ref().is_some_and(|will| will.delay_s == 0) => {
+                Next::Wait
+            }
+            _ => {
+                let user =
+                    client.endpoint.identity.stored_name().filter(|_| meta.version() >= MachineVersion::WILL_USERS);
+                let will = wish.will.as_ref().map(|it| {
+                    Box::new(Will {
+                        message: stored_message(&it.message),
+                        retain: it.retain,
+                        delay_s: it.delay_s,
+                        user: user.map(str::to_owned),
+                    })
+                });
+                let command =
+                    SessionCommand::Claim { clean_start: wish.clean_start, expiry_s: wish.expiry_s, will, is_forced };
+                Next::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
+            }
+        })
+    }
+
+    /// Such a user may connect, as health checks do, but leaves nothing in the way of the id's real owner.
+    fn withhold(
+        &mut self,
+        id: ClientId,
+        wish: &Connect,
+        client: &Client,
+        meta: &MetaMachine,
+        cx: &Cx,
+    ) -> Result<Next, Refusal> {
+        let is_in_use = meta.mqtt_session(&id).is_some_and(|session| meta.is_mqtt_client_connected(session));
+        if is_in_use || meta.mqtt_queue(&id).is_some() {
+            let (user, name) = (&client.endpoint.identity.name, &id.name);
+            let text = format!("user '{user}' may neither publish nor subscribe, and cannot take client id '{name}'");
+            return Err(Refusal::new(ReplyCode::AccessRefused, text));
+        }
+        let private = ClientId { name: format!("auto-{:x}-{}", client.id.boot.0, client.id.conn), ..id.clone() };
+        let claim = Claim { id, most_backlog_bytes: wish.most_backlog_bytes, since: cx.now, stage: Stage::Released };
+        self.claims.insert(client.id, claim);
+        self.withheld.insert(client.id);
+        Ok(Next::Reply(MqttReply::Withheld { queue: ShortStr::truncated(&private.queue_name()) }))
+    }
+
+    /// A client that has got permissions since its `CONNECT` must not go on without the session that it has asked for.
+    pub(super) fn close_newly_permitted(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
+        if cluster.metadata().is_none() || cx.now < self.next_look_at_withheld {
+            return;
+        }
+        self.next_look_at_withheld = cx.now + LOOK_AT_WITHHELD_EVERY;
+        for holder in &self.withheld {
+            let conn = ConnId(holder.conn);
+            let known = self.claims.get(holder).zip(connections.gate(conn, cluster, cx).ok());
+            if known.is_some_and(|(claim, gate)| has_use_for(&claim.id, gate)) {
+                connections.close_client(conn, "the user's permissions have changed: connect again", cx);
+            }
+        }
+    }
+
+    pub(super) fn release(&mut self, client: &Client, keeps_will: bool, expiry_s: Option<u32>, cluster: &mut Cluster) {
+        let holder = client.id;
+        // The metadata do not know the user of every will.
+        let keeps_will = keeps_will && !cluster.metadata().is_some_and(|meta| client.endpoint.has_lost_user(meta));
+        let Some(claim) = self.claims.get_mut(&holder).filter(|claim| claim.stage != Stage::Released) else { return };
+        let command = SessionCommand::Release { keeps_will: keeps_will && claim.stage == Stage::Granted, expiry_s };
+        claim.stage = Stage::Released;
+        cluster.ask_metadata(MetaCommand::Mqtt { id: claim.id.clone(), holder, command }, Waiter::Nobody);
+    }
+
+    pub(in crate::clients) fn connection_ended(&mut self, client: &Client, cluster: &mut Cluster) {
+        self.release(client, true, None, cluster);
+        self.claims.remove(&client.id);
+        self.withheld.remove(&client.id);
+        self.retaining.remove(&client.id);
+    }
+
+    /// Catches up with the take-overs in a snapshot of the metadata.
+    pub(crate) fn close_displaced(&self, connections: &mut Connections, cluster: &Cluster, cx: &Cx) {
+        let Some(meta) = cluster.metadata() else { return };
+        for (holder, claim) in self.claims.iter().filter(|(_, claim)| claim.stage == Stage::Granted) {
+            if meta.mqtt_session(&claim.id).is_none_or(|session| session.holder != *holder || session.is_released) {
+                connections.lose_client_id(ConnId(holder.conn), cx);
+            }
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! The calls of MQTT sessions. A call that needs a change of the metadata is made again once that is applied here.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `claims` | client ids, and the permissions to take one |
+//! | `conversions` | between the session's types and those of the machines |
+//! | `absences` | the wills and the expiry of sessions, on the leader of the metadata |
+//! | `retaining` | batches of retained messages |
+//! | `backlogs` | clean sessions whose clients fall behind |
+//! | `census` | the number of connected clients |
+
+mod absences;
+mod backlogs;
+mod census;
+mod claims;
+mod conversions;
+mod retaining;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_queue::codec::Message;
+use holdfast_queue::ids::{Incarnation, QueueId, SessionId};
+use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
+use holdfast_queue::meta::{MetaCommand, MetaMachine};
+use holdfast_queue::queue::mqtt::{MqttRequest, Search};
+use holdfast_queue::queue::{QueueCommand, QueueReply};
+use holdfast_queue::time::Instant;
+use holdfast_session::mqtt::{Facts, MqttCall, MqttReply, Storage};
+use holdfast_session::{ChannelId, Refusal, Reply};
+
+use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::clients::connections::sessions::Client;
+use crate::clients::consumers::BACKLOG_BYTES;
+use crate::clients::gate::ClientGate;
+use crate::clients::{Commands, Connections};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::protocol::groups::group_of;
+use crate::seam::ConnId;
+use crate::waiting::{MqttThen, Then, Tracked, Waiter};
+pub(in crate::clients) use conversions::stored_mark;
+use conversions::{reply_of, stored_steps};
+
+#[derive(Default)]
+pub(crate) struct MqttSessions {
+    claims: BTreeMap<SessionId, claims::Claim>,
+    /// The connections that have not got their client ids, for lack of permissions.
+    withheld: BTreeSet<SessionId>,
+    next_look_at_withheld: Instant,
+    retaining: BTreeMap<SessionId, retaining::Results>,
+    census: census::Census,
+    /// Calls that are made again at the next tick.
+    deferred: Vec<((ConnId, ChannelId), MqttCall)>,
+    pub(in crate::clients) absences: absences::Absences,
+}
+
+/// What a call needs next.
+enum Next {
+    Reply(MqttReply),
+    Metadata(Box<MetaCommand>),
+    Queue(QueueId, Vec<Order>),
+    Wait,
+}
+
+/// A request to a queue.
+struct Order {
+    command: QueueCommand,
+    bytes: usize,
+    copies: u8,
+    then: MqttThen,
+}
+
+fn queue_is_gone() -> Refusal {
+    Refusal::new(ReplyCode::ConnectionForced, "the session's queue was deleted or taken over")
+}
+
+fn declare_retained(client: &Client, cluster: &Cluster) -> Next {
+    Next::Metadata(Box::new(MetaCommand::DeclareQueueElsewhere {
+        silent: cluster.silent_members(),
+        vhost: client.endpoint.vhost.clone(),
+        name: RETAINED_QUEUE.to_owned(),
+        auto_delete: false,
+        arguments: Default::default(),
+        session: client.id,
+    }))
+}
+
+pub(in crate::clients) fn copies_for(queue: QueueId, meta: &MetaMachine) -> u8 {
+    u8::try_from(meta.copies_to_confirm(queue)).unwrap_or(u8::MAX)
+}
+
+impl MqttSessions {
+    pub(in crate::clients) fn call(
+        &mut self,
+        (conn, channel): (ConnId, ChannelId),
+        call: MqttCall,
+        connections: &mut Connections,
+        commands: &mut Commands,
+        cluster: &mut Cluster,
+        cx: &Cx,
+    ) {
+        let Some(client) = connections.connected.get_mut(&conn).filter(|client| !client.has_ended()) else { return };
+        if let MqttCall::Claim(wish) = &call {
+            claims::name_client(Arc::make_mut(&mut client.endpoint.identity), wish.client_id.as_str());
+        }
+        if let MqttCall::Release { keeps_will, expiry_s } = call {
+            self.release(client, keeps_will, expiry_s, cluster);
+        }
+        let Some(meta) = cluster.metadata().filter(|_| cluster.lease_fresh(cx)) else {
+            return self.deferred.push(((conn, channel), call));
+        };
+        match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, cluster, cx)) {
+            Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
+            Ok(Next::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
+            Ok(Next::Wait) => self.deferred.push(((conn, channel), call)),
+            Ok(Next::Metadata(command)) => {
+                cluster.ask_metadata(*command, Waiter::Call { conn, channel, then: Then::MqttAgain(call.into()) })
+            }
+            Ok(Next::Queue(queue, orders)) => {
+                let (Some(group), Some(open)) = (group_of(meta, queue), connections.channel_mut(conn, channel)) else {
+                    return;
+                };
+                for Order { command, bytes, copies, then } in orders {
+                    // As for a settlement, the reply waits until the command is on enough disks.
+                    let awaited = (
+                        Tracked::Settle { conn, channel, number: open.settles.begin(1) },
+                        Waiter::Call { conn, channel, then: Then::Mqtt(then) },
+                    );
+                    commands.track_request(group, command, OVERHEAD_BYTES + bytes, awaited, copies, cluster);
+                }
+            }
+        }
+    }
+
+    pub(in crate::clients) fn answered(
+        &mut self,
+        (conn, channel): (ConnId, ChannelId),
+        then: MqttThen,
+        reply: QueueReply,
+        content: Option<Message>,
+        connections: &mut Connections,
+        cx: &Cx,
+    ) {
+        let Some(client) = connections.connected.get(&conn).filter(|client| !client.has_ended()) else { return };
+        let reply = match then {
+            MqttThen::Retain { position, count } => {
+                self.retaining.entry(client.id).or_default().add(position, count, &reply)
+            }
+            _ => Some(reply_of(then, reply, content)),
+        };
+        if let Some(reply) = reply {
+            connections.reply(conn, channel, reply, cx);
+        }
+    }
+
+    fn next(&mut self, call: &MqttCall, gate: ClientGate<'_>, cluster: &Cluster, cx: &Cx) -> Result<Next, Refusal> {
+        let ClientGate { client, meta, .. } = gate;
+        let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
+        let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
+        let ask = |queue, request, bytes, then| {
+            Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
+        };
+        Ok(match call {
+            MqttCall::Claim(wish) => self.claim(wish, gate, cluster, cx)?,
+            MqttCall::Release { .. } => Next::Reply(MqttReply::Done),
+            MqttCall::Resume => {
+                let queue = own()?;
+                claims::check_queue(queue, gate)?;
+                let group = group_of(meta, queue).and_then(|group| meta.group(group));
+                let Incarnation { counter, nonce } = group.map(|group| group.incarnation).unwrap_or_default();
+                let storage = Storage { queue: queue.0, incarnation: counter, nonce };
+                ask(queue, MqttRequest::Resume { holder }, 0, MqttThen::Resume(storage))
+            }
+            MqttCall::Store(steps) => {
+                let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
+                ask(own()?, request, size_of_val(&steps[..]), MqttThen::Store)
+            }
+            MqttCall::Retain(batch) => retaining::retain(batch, gate, cluster)?,
+            MqttCall::Facts => Next::Reply(MqttReply::Facts(Facts {
+                uptime_s: cx.now.since(cx.started).as_secs(),
+                clients: self.census.connected(&client.endpoint.vhost, meta, cx.now),
+            })),
+            // The subscription's binding has just passed the permission check.
+            MqttCall::FindRetained { pattern, after } => match retained {
+                None => Next::Reply(MqttReply::Retained { messages: Vec::new(), more_after: ShortStr::EMPTY }),
+                Some(_) if client.endpoint.backlog() + client.session.queued_bytes() as u64 >= BACKLOG_BYTES => {
+                    Next::Wait
+                }
+                Some(queue) => {
+                    let search = Box::new(Search {
+                        queue,
+                        pattern: pattern.as_str().to_owned(),
+                        after: after.as_str().to_owned(),
+                    });
+                    ask(queue, MqttRequest::Find { search }, 0, MqttThen::Find)
+                }
+            },
+        })
+    }
+
+    pub(crate) fn tick(
+        &mut self,
+        connections: &mut Connections,
+        commands: &mut Commands,
+        cluster: &mut Cluster,
+        cx: &Cx,
+    ) {
+        for (place, call) in std::mem::take(&mut self.deferred) {
+            self.call(place, call, connections, commands, cluster, cx);
+        }
+        self.close_newly_permitted(connections, cluster, cx);
+        self.absences.tick(&mut connections.audit, commands, cluster, cx);
+    }
+}

@@ -1,0 +1,292 @@
+//! Commands that this member sends to groups for its sessions and for itself, and who waits for the answers.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `sequences`, `leftovers` | the sequence to each group; what ended sessions leave in it |
+//! | `pacing` | the budget under which the copies of a message leave |
+//! | `copies` | refuses publishes that would have too few copies |
+//! | `firehose` | copies of messages, for message tracing |
+//! | `dismissal` | closes all clients of a cluster that is handed over or superseded |
+
+pub(crate) mod copies;
+pub(super) mod dismissal;
+pub(super) mod firehose;
+mod leftovers;
+pub(crate) mod pacing;
+mod sequences;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_queue::ids::{ChannelRef, GroupId, MemberId, SessionId};
+use holdfast_queue::meta::first_term_of;
+use holdfast_queue::queue::QueueCommand;
+use holdfast_queue::time::Instant;
+
+use crate::clients::commands::pacing::Pacing;
+use crate::clients::commands::sequences::Sequences;
+use crate::cluster::Cluster;
+use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::sequence::{Attachment, GatewaySequence};
+use crate::cluster::to_self::ToSelf;
+use crate::cx::Cx;
+use crate::protocol::groups::FIRST_LATER_TERM;
+use crate::waiting::{Tracked, Waiter};
+
+pub(crate) type QueueSequence = GatewaySequence<QueueCommand, Tracked, Waiter>;
+
+/// The commands that this member, as a gateway, sends to groups.
+#[derive(Default)]
+pub(crate) struct Commands {
+    pub(super) sequences: Sequences,
+    pub(super) dirty_sequences: BTreeSet<GroupId>,
+    /// The last report of each group's leader on its voters in sync: the leader's term, their number, and when the
+    /// report arrived.
+    pub(super) in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,
+    pub(super) pacing: Pacing,
+    /// The bytes of copies for message tracing that are under way.
+    pub(super) traces_bytes: usize,
+}
+
+impl Commands {
+    pub(crate) fn ask(&mut self, group: GroupId, command: QueueCommand, waiter: Waiter, cluster: &mut Cluster) {
+        self.sequence(group, cluster).push(command, 128, Some(waiter));
+    }
+
+    pub(crate) fn track(
+        &mut self,
+        group: GroupId,
+        command: QueueCommand,
+        size: usize,
+        tracked: Tracked,
+        copies: u8,
+        cluster: &mut Cluster,
+    ) {
+        let sequence = self.sequence(group, cluster);
+        sequence.push_tracked(command, size, tracked, copies);
+        if tracked.is_paced() {
+            sequence.pace_last();
+        }
+    }
+
+    pub(crate) fn track_request(
+        &mut self,
+        group: GroupId,
+        command: QueueCommand,
+        size: usize,
+        (tracked, waiter): (Tracked, Waiter),
+        copies: u8,
+        cluster: &mut Cluster,
+    ) {
+        let sequence = self.sequence(group, cluster);
+        let seq = sequence.push_tracked(command, size, tracked, copies);
+        sequence.expect_answer(seq, waiter);
+        if tracked.is_paced() {
+            sequence.pace_last();
+        }
+    }
+
+    pub(super) fn sequence(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueSequence {
+        self.dirty_sequences.insert(group);
+        let announced = cluster.announced.get(&group).copied();
+        let leader = match self.sequences.contains(group) {
+            true => None,
+            false => cluster.transient_owner(group).map(|owner| (owner, 0)).or(announced),
+        };
+        self.sequences.entry(group, || {
+            let mut sequence = QueueSequence::default();
+            if let Some((leader, term)) = leader {
+                sequence.led_by(leader, term);
+            }
+            sequence
+        })
+    }
+
+    /// Tells whether commands cannot be sent to the group now, because its leader is unknown or does not answer.
+    pub(crate) fn waits_for_leader(&self, group: GroupId, cluster: &Cluster) -> bool {
+        let Some(sequence) = self.sequences.get(group) else { return false };
+        let is_reachable = |leader| leader == cluster.me() || cluster.peers.is_reachable(leader);
+        sequence.attachment() != Attachment::Attached
+            || !sequence.leader().is_some_and(|(leader, _)| is_reachable(leader))
+    }
+
+    /// Sends a command whose answer nobody needs.
+    pub(crate) fn tell(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster) {
+        self.sequence(group, cluster).push(command, 64, None);
+    }
+
+    /// Tells a group that a channel or session has ended. Does nothing without a sequence to the group, because the
+    /// group then no longer exists.
+    pub(crate) fn tell_of_end(&mut self, group: GroupId, command: QueueCommand, end: Tracked, cluster: &mut Cluster) {
+        if self.sequences.contains(group) {
+            self.track(group, command, 64, end, 0, cluster);
+        }
+    }
+
+    /// The number that the next command to a group gets.
+    pub(crate) fn next_command(&mut self, group: GroupId, cluster: &mut Cluster) -> u64 {
+        self.sequence(group, cluster).next_seq()
+    }
+
+    /// Makes the group apply all commands from number `from` to the newest one, or none of them.
+    pub(crate) fn keep_together(&mut self, group: GroupId, from: u64, cluster: &mut Cluster) {
+        self.sequence(group, cluster).keep_together(from);
+    }
+
+    /// Called when `from` says that it does not lead the group. If it names the leader, this member turns to that
+    /// leader at once, because the leader's announcement may have been lost.
+    pub(crate) fn not_leading(
+        &mut self,
+        group: GroupId,
+        from: MemberId,
+        leader: Option<MemberId>,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        let was_asked = |known: Option<(MemberId, u64)>| known.is_some_and(|(leader, _)| leader == from);
+        if group == GroupId::META {
+            if !was_asked(cluster.asked_metadata_of()) {
+                return;
+            }
+            cluster.detach_from_metadata();
+        } else {
+            let Some(sequence) = self.sequences.get_mut(group).filter(|sequence| was_asked(sequence.leader())) else {
+                return;
+            };
+            sequence.detach();
+        }
+        if let Some(leader) = leader.filter(|leader| *leader != from && *leader != cluster.me()) {
+            let boot = cluster.boot;
+            cluster.send(leader, PeerMessage::Attach { group, boot }, cx);
+        }
+    }
+
+    /// Detaches the sequences to all groups that a member leads, because messages from it may have been lost. The
+    /// sequences attach again before they send anything.
+    pub(crate) fn detach_from(&mut self, member: MemberId, cluster: &mut Cluster) {
+        let dirty = &mut self.dirty_sequences;
+        self.sequences.wake(|group, sequence| {
+            let concerned = sequence.leader().is_some_and(|(leader, _)| leader == member);
+            if concerned {
+                sequence.detach();
+                dirty.insert(group);
+            }
+            concerned
+        });
+        cluster.ask_anew_from(member);
+    }
+
+    /// Attaches again to groups whose answers are overdue.
+    pub(crate) fn tick_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        let (now, lease, applied) = (cx.now, &cluster.lease, cluster.meta_applied);
+        let (metrics, dirty) = (&mut cx.metrics, &mut self.dirty_sequences);
+        self.sequences.visit_busy(|group, sequence| {
+            if sequence.check_overdue(now) || (lease.fresh_for(group, now, applied) && sequence.ask_for_missed()) {
+                metrics.resent += 1;
+            }
+            if sequence.attachment() == Attachment::Detached || sequence.offer_again(now) {
+                dirty.insert(group);
+            }
+        });
+        self.tick_pacing();
+        cluster.tick_questions(now);
+    }
+
+    /// The bytes of commands that groups have not accepted yet.
+    pub(crate) fn retained_bytes(&self) -> usize {
+        self.sequences.busy().map(|(_, sequence)| sequence.retained_bytes()).sum()
+    }
+
+    /// Called when a group has a new incarnation, and an earlier one has accepted commands of this gateway. Sends the
+    /// end of a channel that never existed. This changes nothing, but the group's answer shows whether the new
+    /// incarnation lacks some of the earlier commands.
+    ///
+    /// The gateway must not wait until a session has something to send. Until then, a consumer that the new incarnation
+    /// does not know would get nothing.
+    pub(crate) fn greet_next_incarnation(&mut self, group: GroupId, cluster: &mut Cluster) {
+        let nobody = SessionId { boot: cluster.boot, conn: u64::MAX };
+        let channel = ChannelRef { session: nobody, channel: 0, generation: 0 };
+        self.tell(group, QueueCommand::ChannelClosed { channel }, cluster);
+    }
+
+    /// Tells whether a message of `from` may belong to an earlier incarnation of the group. This is possible if the
+    /// group has a new incarnation in the metadata, and `from` is not known to lead that incarnation. Confirms of the
+    /// earlier incarnation prove nothing about the new one.
+    pub(crate) fn is_of_an_incarnation_that_is_over(&self, group: GroupId, from: MemberId, cluster: &Cluster) -> bool {
+        let leader = self.sequences.get(group).and_then(|sequence| sequence.leader());
+        // Read the metadata only if needed, because this check is done for every message.
+        let begun = cluster.has_new_incarnation(group);
+        let info = cluster.metadata().filter(|_| begun).and_then(|meta| meta.group(group));
+        let least = info.map_or(0, |info| first_term_of(info.incarnation.counter));
+        leader.is_some_and(|(leader, term)| term < least || (term >= FIRST_LATER_TERM && leader != from))
+    }
+
+    /// Called when the group's leader accepts commands of this gateway.
+    pub(crate) fn sequence_attached(&mut self, group: GroupId, from: MemberId, term: u64, cx: &Cx) {
+        let sequence = self.sequences.get_mut(group).filter(|sequence| sequence.leader() == Some((from, term)));
+        if let Some(sequence) = sequence {
+            sequence.attached(term, cx.now);
+            self.dirty_sequences.insert(group);
+        }
+    }
+
+    /// Drops the tracked commands selected by `is_it`, unless they were sent.
+    pub(crate) fn withdraw_tracked(&mut self, is_it: impl Fn(&Tracked) -> bool) {
+        self.sequences.visit_busy(|_, sequence| sequence.withdraw(|_, tracked, _| tracked.is_some_and(&is_it)));
+    }
+
+    /// Sends the commands that wait in the sequences. Returns true if there were any.
+    pub(crate) fn send_sequences(
+        &mut self,
+        has_consumers: &dyn Fn(GroupId) -> bool,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> bool {
+        let mut any = !self.dirty_sequences.is_empty();
+        while let Some(group) = self.dirty_sequences.pop_first() {
+            self.send_sequence(group, false, has_consumers, cluster, cx);
+        }
+        while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
+            self.send_sequence(group, true, has_consumers, cluster, cx);
+            any = true;
+        }
+        any
+    }
+
+    /// With `has_turn`, the first batch leaves without asking for the budget.
+    fn send_sequence(
+        &mut self,
+        group: GroupId,
+        mut has_turn: bool,
+        has_consumers: &dyn Fn(GroupId) -> bool,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        let (boot, now, me) = (cluster.boot, cx.now, cluster.me());
+        let Some(sequence) = self.sequences.get_mut(group) else { return };
+        let Some((leader, _)) = sequence.leader() else { return };
+        if leader != me && !cluster.peers.is_reachable(leader) {
+            return;
+        }
+        if sequence.begin_attach(has_consumers(group), now) {
+            return cluster.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
+        }
+        if !has_turn && group == cluster.transient_group() && self.pacing.puts_off(sequence) {
+            return;
+        }
+        while std::mem::take(&mut has_turn) || self.pacing.admits(group, sequence, &cx.config.budgets) {
+            let Some(batch) = sequence.next_batch(boot, now) else { return };
+            self.pacing.count(group, sequence);
+            cx.metrics.commands += batch.commands.len() as u64;
+            if leader == me {
+                cluster.to_self.push_back(ToSelf::Commands(group, batch));
+            } else {
+                let batch = batch.to_bytes_within(batch.about_bytes());
+                cluster.send(leader, PeerMessage::Commands { group, batch }, cx);
+            }
+        }
+    }
+
+    pub(crate) fn groups_told(&self) -> impl Iterator<Item = GroupId> {
+        self.sequences.groups()
+    }
+}

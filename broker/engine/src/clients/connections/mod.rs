@@ -1,0 +1,142 @@
+//! All client connections of a member. The methods here serve those with and without an AMQP session alike.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `endpoint`, `caller` | what each connection has, whatever its protocol; where it comes from |
+//! | `sessions`, `connected` | a connection with a session; all of them, and those that ticks visit |
+//! | `sessionless`, `inner` | connections without a session; those without a socket |
+//! | `in_flight` | a channel's publishes and settlements that have not ended |
+//! | `closing` | ends that the broker causes |
+//! | `agenda` | the deadlines of resting sessions and of consumers |
+//! | `flow` | byte budgets that all connections share |
+//! | `use_sums` | the connections and channels of each user and virtual host |
+//! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
+
+pub(super) mod agenda;
+mod busiest;
+pub(crate) mod caller;
+mod closing;
+mod connected;
+pub(crate) mod endpoint;
+pub(super) mod flow;
+pub(super) mod in_flight;
+pub(crate) mod inner;
+pub(crate) mod sessionless;
+pub(crate) mod sessions;
+pub(crate) mod traffic;
+mod use_sums;
+
+use std::collections::BTreeSet;
+
+use holdfast_session::ChannelId;
+
+use crate::clients::commands::dismissal::Dismissal;
+use crate::clients::connections::connected::Connected;
+use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::flow::Flow;
+use crate::clients::connections::sessionless::Sessionless;
+use crate::clients::connections::sessions::{Channel, Client};
+use crate::clients::connections::use_sums::UseSums;
+use crate::clients::gate::audit::Audit;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::figures::SocketDetails;
+use crate::seam::{ConnId, Output};
+
+#[derive(Default)]
+pub(crate) struct Connections {
+    pub(super) connected: Connected,
+    pub(crate) sessionless: Sessionless,
+    /// What a driver would get for inner sessions.
+    pub(super) inner_outputs: Vec<Output>,
+    pub(super) touched: BTreeSet<ConnId>,
+    pub(super) barriers: BTreeSet<ConnId>,
+    /// The endpoints with `has_entered`.
+    pub(super) entered: usize,
+    /// Those of the sessions. `sessionless` has its own.
+    pub(super) sums: UseSums,
+    pub(crate) flow: Flow,
+    pub(crate) audit: Audit,
+    /// Present while the cluster serves no clients.
+    pub(super) dismissal: Option<Dismissal>,
+}
+
+impl Connections {
+    /// The connections with an AMQP session.
+    pub(crate) fn all(&self) -> impl Iterator<Item = (ConnId, &Client)> {
+        self.connected.iter().map(|(conn, client)| (*conn, client))
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.connected.len() + self.sessionless.len()
+    }
+
+    pub(crate) fn endpoint(&self, conn: ConnId) -> Option<&Endpoint> {
+        match self.connected.get(&conn) {
+            Some(client) => Some(&client.endpoint),
+            None => Some(&self.sessionless.get(conn)?.endpoint),
+        }
+    }
+
+    pub(crate) fn endpoint_mut(&mut self, conn: ConnId) -> Option<&mut Endpoint> {
+        match self.connected.get_mut(&conn) {
+            Some(client) => Some(&mut client.endpoint),
+            None => Some(&mut self.sessionless.get_mut(conn)?.endpoint),
+        }
+    }
+
+    pub(super) fn channel_mut(&mut self, conn: ConnId, channel: ChannelId) -> Option<&mut Channel> {
+        self.connected.get_mut(&conn)?.channels.get_mut(&channel).map(Box::as_mut)
+    }
+
+    pub(crate) fn endpoints(&self) -> impl Iterator<Item = (ConnId, &Endpoint)> {
+        let others = self.sessionless.values().map(|it| (it.conn, &it.endpoint));
+        self.all().map(|(conn, client)| (conn, &client.endpoint)).chain(others)
+    }
+
+    /// The connections that have entered a virtual host, and are not closing.
+    pub(crate) fn open_endpoints(&self) -> impl Iterator<Item = (ConnId, &Endpoint)> {
+        let others = self.sessionless.values().filter(|it| it.is_open()).map(|it| (it.conn, &it.endpoint));
+        self.all()
+            .filter(|(_, client)| client.session.is_open())
+            .map(|(conn, client)| (conn, &client.endpoint))
+            .chain(others)
+    }
+
+    pub(crate) fn is_logged_in(&self, conn: ConnId) -> bool {
+        self.connected.get(&conn).is_some_and(|client| client.session.is_open())
+            || self.sessionless.get(conn).is_some_and(|it| it.is_open())
+    }
+
+    pub(crate) fn client_socket(&mut self, conn: ConnId, details: Box<SocketDetails>) {
+        if let Some(endpoint) = self.endpoint_mut(conn) {
+            endpoint.socket = Some(details);
+        }
+    }
+
+    pub(crate) fn close_clients(&mut self, text: &str, cx: &Cx) {
+        for conn in self.endpoints().map(|(conn, _)| conn).collect::<Vec<_>>() {
+            self.close_client(conn, text, cx);
+        }
+    }
+
+    /// Closes the open connections for which `why` has a reason.
+    pub(crate) fn close_if(&mut self, why: impl Fn(&Endpoint) -> Option<String>, cx: &Cx) {
+        let due = self.open_endpoints().filter_map(|(conn, endpoint)| Some((conn, why(endpoint)?)));
+        for (conn, text) in due.collect::<Vec<_>>() {
+            self.close_client(conn, &text, cx);
+        }
+    }
+
+    /// Closes the connections of deleted users, as RabbitMQ does.
+    pub(crate) fn close_clients_of_deleted_users(&mut self, cluster: &Cluster, cx: &Cx) {
+        let Some(meta) = cluster.metadata() else { return };
+        self.close_if(|endpoint| endpoint.has_lost_user(meta).then(|| "the user was deleted".into()), cx);
+    }
+
+    /// Closes the connections to deleted virtual hosts, as RabbitMQ does.
+    pub(crate) fn close_clients_of_deleted_vhosts(&mut self, cluster: &Cluster, cx: &Cx) {
+        let Some(meta) = cluster.metadata() else { return };
+        self.close_if(|it| it.has_lost_vhost(meta).then(|| format!("vhost '{}' is deleted", it.vhost)), cx);
+    }
+}

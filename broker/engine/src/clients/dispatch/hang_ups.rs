@@ -1,0 +1,91 @@
+//! Clients that close their socket without waiting for a response. Their sessions stay until the publishes, settlements
+//! and commits that have arrived are carried out, together with the calls before them.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::time::{Duration, Instant};
+use holdfast_session::{Call, Request};
+
+use crate::clients::Clients;
+use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::sessions::Client;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::{ConnId, Severity};
+
+/// Enough for an election. Meanwhile the session keeps its exclusive queues, which its client may want again.
+const FINISH_WITHIN: Duration = Duration::from_secs(10);
+/// About what a session takes besides its input.
+const SESSION_BYTES: usize = 16 << 10;
+
+struct HangUp {
+    deadline: Instant,
+    bytes: usize,
+}
+
+/// The sessions without a socket. No limit on sockets bounds them, so they have a budget.
+#[derive(Default)]
+pub(in crate::clients) struct HangUps {
+    sessions: BTreeMap<ConnId, HangUp>,
+    bytes: usize,
+}
+
+impl HangUps {
+    pub(in crate::clients) fn forget(&mut self, conn: ConnId) {
+        self.bytes -= self.sessions.remove(&conn).map_or(0, |hang_up| hang_up.bytes);
+    }
+}
+
+impl Client {
+    pub(super) fn has_pending_writes(&self) -> bool {
+        let is_write = |request: &Request| {
+            matches!(
+                request,
+                Request::Publish(_) | Request::Settle(_) | Request::Call { call: Call::CommitTx { .. }, .. }
+            )
+        };
+        !self.ended && (self.session.has_pending_writes() || self.held.iter().any(is_write))
+    }
+}
+
+impl Clients {
+    pub(crate) fn client_hung_up(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(client) = self.connections.connected.get_mut(&conn).filter(|client| client.has_pending_writes())
+        else {
+            return self.client_closed(conn, cluster, cx);
+        };
+        client.session.hang_up();
+        // Usually nothing has to wait, and this ends the session.
+        self.pump(conn, cluster, cx);
+        let Some(client) = self.connections.connected.get(&conn) else { return };
+        let held = client.held.iter().map(|request| match request {
+            Request::Publish(publish) => {
+                size_of::<Request>() + publish.properties.as_bytes().len() + publish.body.len()
+            }
+            _ => size_of::<Request>(),
+        });
+        let bytes =
+            SESSION_BYTES + client.session.undecoded_bytes() + client.session.waiting_bytes() + held.sum::<usize>();
+        self.hang_ups.forget(conn);
+        if self.hang_ups.bytes > cx.config.budgets.assembling_bytes / 2 {
+            return self.drop_writes(conn, "too many such clients wait already", cluster, cx);
+        }
+        self.hang_ups.bytes += bytes;
+        self.hang_ups.sessions.insert(conn, HangUp { deadline: cx.now + FINISH_WITHIN, bytes });
+    }
+
+    pub(crate) fn tick_hang_ups(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        let overdue = self.hang_ups.sessions.iter().filter(|(_, hang_up)| cx.now >= hang_up.deadline);
+        for conn in overdue.map(|(conn, _)| *conn).collect::<Vec<_>>() {
+            self.drop_writes(conn, "they have waited too long for quorum or for the end of an alarm", cluster, cx);
+        }
+    }
+
+    fn drop_writes(&mut self, conn: ConnId, why: &str, cluster: &mut Cluster, cx: &mut Cx) {
+        if let Some(Endpoint { peer, .. }) = self.connections.endpoint(conn) {
+            let text = format!("{peer} disconnected without waiting for a response, and its last requests are dropped");
+            cx.event(Severity::Warning, format!("{text}: {why}; use publisher confirms"));
+        }
+        self.client_closed(conn, cluster, cx);
+    }
+}

@@ -1,0 +1,98 @@
+//! Requests of clients that wait while this member's view of the metadata may be stale. Later requests of the same
+//! client wait behind them.
+//!
+//! Without a majority of group 0, this can take long. Publishes that would have too few copies are then refused
+//! ([`crate::clients::commands::copies`]).
+
+use std::collections::VecDeque;
+
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_session::{Outcome, Request};
+
+use crate::clients::connections::sessions::Client;
+use crate::clients::{Clients, Connections};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::ConnId;
+
+fn needs_metadata(request: &Request) -> bool {
+    matches!(request, Request::Publish(_) | Request::Call { .. } | Request::Authenticate(_) | Request::OpenVhost { .. })
+}
+
+impl Clients {
+    /// Handles a request of a session, or holds it back while the view of the metadata may be stale.
+    pub(crate) fn request(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
+        let fresh = cluster.lease_fresh(cx) && cluster.registered() && !cluster.is_asking_store(cx);
+        #[cfg(feature = "mutants")]
+        let fresh = fresh || is_planted(Mutant::RoutedWithoutLease) && cluster.registered();
+        let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+        // The session has ended, so no further request may be carried out.
+        if client.ended && !matches!(request, Request::CloseConnection | Request::ConnectionLost { .. }) {
+            return;
+        }
+        let overtakes = match &request {
+            Request::ConnectionLost { .. } => true,
+            // Two kinds of settlements never wait: those of messages that the client never got, and those of messages
+            // that it need not acknowledge. Requests that wait here are dropped when the connection ends.
+            Request::Settle(settle) => matches!(settle.outcome, Outcome::Return | Outcome::Sent),
+            _ => false,
+        };
+        let in_order = !client.held.is_empty() && !overtakes;
+        if in_order || (needs_metadata(&request) && !fresh) {
+            client.held.push_back(request);
+            return;
+        }
+        self.serve(conn, request, cluster, cx);
+    }
+
+    /// Serves the requests that waited for the lease.
+    pub(crate) fn release_held(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if !cluster.lease_fresh(cx) || !cluster.registered() || cluster.is_asking_store(cx) {
+            return;
+        }
+        for conn in with_held(&self.connections) {
+            // Take the requests one by one, because a publish that fails removes the later requests of its channel from
+            // `held`.
+            while let Some(request) = self.connections.held(conn).and_then(VecDeque::pop_front) {
+                self.serve(conn, request, cluster, cx);
+            }
+            self.connections.touch(conn);
+        }
+    }
+
+    /// Called while there is no valid lease. Refuses publishes that would have too few copies, and serves the requests
+    /// behind them that need no metadata. The refusals may rely on old routes, but a wrong refusal loses no message.
+    pub(crate) fn refuse_held(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        for conn in with_held(&self.connections) {
+            while let Some(request) = self.connections.held(conn).and_then(VecDeque::pop_front) {
+                let waits = match &request {
+                    Request::Publish(publish) => {
+                        !self.publishers.is_refused(conn, publish, &mut self.connections, &self.commands, cluster, cx)
+                    }
+                    other => needs_metadata(other),
+                };
+                if waits {
+                    if let Some(held) = self.connections.held(conn) {
+                        held.push_front(request);
+                    }
+                    break;
+                }
+                if !matches!(request, Request::Publish(_)) {
+                    self.serve(conn, request, cluster, cx);
+                }
+                self.connections.touch(conn);
+            }
+        }
+    }
+}
+
+impl Connections {
+    fn held(&mut self, conn: ConnId) -> Option<&mut VecDeque<Request>> {
+        self.connected.get_mut(&conn).map(|client: &mut Client| &mut client.held)
+    }
+}
+
+fn with_held(connections: &Connections) -> Vec<ConnId> {
+    connections.connected.awake().iter().filter(|(_, client)| !client.held.is_empty()).map(|(conn, _)| *conn).collect()
+}

@@ -1,0 +1,108 @@
+//! A session's way through the [`Gate`]. Queues and routes are looked up only here, and only with a [`Permit`].
+//!
+//! | file | holds |
+//! |---|---|
+//! | `audit` | the records of the audit log |
+
+pub(super) mod audit;
+
+use holdfast_access::{AuditLog, Denial, Gate, Operation, Permit, Resource};
+use holdfast_amqp_codec::ReplyCode;
+use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::meta::MetaMachine;
+use holdfast_queue::{Publication, RouteError};
+use holdfast_session::Refusal;
+
+use crate::amqp::arguments::refusal_of;
+use crate::clients::Connections;
+use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::connections::sessions::Client;
+use crate::clients::gate::audit::Audit;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::protocol::groups::group_of;
+use crate::seam::ConnId;
+use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
+
+/// A client with the metadata against which its request is checked.
+#[derive(Clone, Copy)]
+pub(super) struct ClientGate<'a> {
+    pub(super) client: &'a Client,
+    pub(super) meta: &'a MetaMachine,
+    /// `None` for a trial whose refusal the client does not get.
+    audit: Option<&'a Audit>,
+    level: AuditLevel,
+}
+
+/// A queue on which an operation is permitted.
+#[derive(Clone, Copy)]
+pub(super) struct PermittedQueue<'a> {
+    pub(super) name: &'a str,
+    pub(super) queue: QueueId,
+    pub(super) group: GroupId,
+    /// Keeps other modules from making one.
+    _permit: Permit<'a>,
+}
+
+fn no_metadata() -> Refusal {
+    Refusal::new(ReplyCode::InternalError, "the metadata is not here")
+}
+
+impl Connections {
+    pub(super) fn gate<'a>(&'a self, conn: ConnId, cluster: &'a Cluster, cx: &Cx) -> Result<ClientGate<'a>, Refusal> {
+        let (client, meta) = self.connected.get(&conn).zip(cluster.metadata()).ok_or_else(no_metadata)?;
+        Ok(ClientGate { client, meta, audit: Some(&self.audit), level: cx.config.audit })
+    }
+}
+
+impl<'a> ClientGate<'a> {
+    pub(super) fn unrecorded(self) -> Self {
+        Self { audit: None, ..self }
+    }
+
+    pub(super) fn vhost(&self) -> &'a str {
+        &self.client.endpoint.vhost
+    }
+
+    pub(super) fn admit<'r>(&self, operation: Operation, resource: Resource<'r>) -> Result<Permit<'r>, Refusal> {
+        let admitted = self.gate().audited_by(self).admit(operation, resource);
+        admitted.map_err(|denial| Refusal::new(ReplyCode::AccessRefused, denial.to_string()))
+    }
+
+    pub(super) fn allows(&self, operation: Operation, resource: Resource<'_>) -> bool {
+        self.gate().allows(operation, resource)
+    }
+
+    fn gate(&self) -> Gate<'a> {
+        let Endpoint { identity, vhost, caller, .. } = &self.client.endpoint;
+        Gate::new(self.meta, identity, vhost).owning(caller.own_queue())
+    }
+
+    /// The permission comes first, so that a refusal does not tell whether the queue exists.
+    pub(super) fn queue<'r>(&self, operation: Operation, name: &'r str) -> Result<PermittedQueue<'r>, Refusal> {
+        let permit = self.admit(operation, Resource::Queue(name))?;
+        let (queue, _) = self.meta.queue_named(self.vhost(), name, self.client.id).map_err(refusal_of)?;
+        let group = group_of(self.meta, queue).ok_or_else(no_metadata)?;
+        Ok(PermittedQueue { name, queue, group, _permit: permit })
+    }
+}
+
+impl AuditLog for ClientGate<'_> {
+    fn denied(&self, operation: Operation, resource: Resource<'_>, denial: &Denial) {
+        let Some(audit) = self.audit.filter(|_| self.level >= AuditLevel::Changes) else { return };
+        let Some(record) = self.client.endpoint.audit_record(operation.action()) else { return };
+        let (object, detail) = (resource.name().to_owned(), denial.to_string());
+        audit.denied(AuditRecord { object, detail, outcome: AuditOutcome::Denied, ..record });
+    }
+}
+
+/// Adds the queues that get a message to `queues`.
+pub(super) fn route(
+    permit: Permit<'_>,
+    publication: &Publication<'_>,
+    meta: &MetaMachine,
+    queues: &mut Vec<QueueId>,
+) -> Result<(), RouteError> {
+    assert_eq!(permit.name_for(Operation::Publish), publication.exchange, "a message passes its permit's exchange");
+    meta.router().route(publication, queues)
+}

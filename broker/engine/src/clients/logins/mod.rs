@@ -1,0 +1,229 @@
+//! A login has two steps in every protocol: the client is authenticated, and then enters a virtual host. Both need fresh
+//! metadata.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `tokens` | renewal and expiry of a connection's token |
+//! | `refused_log_ins` | the log lines about refused log-ins |
+//! | `use_limits` | how many connections and channels a user or a virtual host may have |
+
+pub(crate) mod refused_log_ins;
+mod tokens;
+mod use_limits;
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
+use holdfast_access::{
+    Denial, Gate, Identity, Lack, LoginAttempt, LoginRefusal, LoopbackUsers, Operation, Resource, Source,
+};
+use holdfast_amqp_codec::{ReplyCode, ShortStr};
+use holdfast_queue::Machine;
+use holdfast_queue::time::Instant;
+use holdfast_session::{Credentials, Mechanism, Refusal};
+
+use crate::clients::Connections;
+use crate::clients::connections::sessionless::Notice;
+use crate::clients::connections::sessions::Client;
+use crate::clients::logins::refused_log_ins::RefusedLogIns;
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::seam::{ConnId, Output, PasswordToken, Severity};
+
+/// A login whose password is being checked.
+pub(super) struct Pending {
+    pub(super) conn: ConnId,
+    pub(super) user: String,
+    pub(super) peer: String,
+    /// Why the client's certificate cannot name this user.
+    pub(super) uncertified: Option<&'static str>,
+    /// Why the stored user of this name cannot log in from the client's address.
+    pub(super) wrong_host: Option<LoginRefusal>,
+    pub(super) audit: Option<AuditRecord>,
+}
+
+#[derive(Default)]
+pub(crate) struct Logins {
+    pub(super) pending: BTreeMap<PasswordToken, Pending>,
+    pub(super) last_token: u64,
+    pub(super) next_expiry_check: Instant,
+    refused: RefusedLogIns,
+    /// Clients whose user or virtual host has a limit for connections or channels. These clients wait until the
+    /// connections or channels are counted on all members.
+    pub(super) to_count: Vec<ConnId>,
+}
+
+impl Logins {
+    /// With `EXTERNAL` and `ANONYMOUS`, the name must come from the certificate or the configuration, never from the
+    /// client.
+    pub(crate) fn authenticate(
+        &mut self,
+        conn: ConnId,
+        credentials: Credentials,
+        connections: &mut Connections,
+        cluster: &Cluster,
+        cx: &mut Cx,
+    ) {
+        if let Some((endpoint, meta)) = connections.endpoint_mut(conn).zip(cluster.metadata()) {
+            endpoint.login_era = meta.access_era();
+        }
+        if connections.connected.get_mut(&conn).is_some_and(Client::log_in_as_principal) {
+            return connections.logged_in(conn, true, cx);
+        }
+        let Some(endpoint) = connections.endpoint_mut(conn) else { return };
+        let name = credentials.user.as_str().to_owned();
+        let stored = cluster.metadata().and_then(|meta| meta.user(&name));
+        let uncertified = stored.filter(|_| credentials.mechanism == Mechanism::External);
+        let uncertified = uncertified.and_then(|user| cx.config.certificate_users.refusal(&name, user));
+        let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| !endpoint.caller.is_link());
+        let wrong_host =
+            restricted.and_then(|users| users.refusal(&name, endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip)));
+        let needs_no_password = match credentials.mechanism {
+            Mechanism::External => !endpoint.plain_port && uncertified.is_none() && wrong_host.is_none(),
+            Mechanism::Anonymous => true,
+            Mechanism::Plain | Mechanism::AmqPlain => false,
+        };
+        if let Some(user) = stored.filter(|_| needs_no_password) {
+            endpoint.identity = Identity::stored(&name, &user.tags).into();
+            return connections.logged_in(conn, true, cx);
+        }
+        endpoint.identity = Identity { name: name.clone(), ..Identity::default() }.into();
+        // Every refusal takes this way, so that its time tells nothing.
+        let has_password = matches!(credentials.mechanism, Mechanism::Plain | Mechanism::AmqPlain);
+        self.last_token += 1;
+        let token = PasswordToken(self.last_token);
+        endpoint.login = Some(token);
+        let audit = endpoint.audit(AuditLevel::Changes, AuditRecord::LOGIN, cx);
+        self.pending.insert(
+            token,
+            Pending { conn, user: name.clone(), peer: endpoint.peer.clone(), uncertified, wrong_host, audit },
+        );
+        let attempt =
+            LoginAttempt { name, password: has_password.then_some(credentials.password), stored: stored.cloned() };
+        cx.outputs.push_back(Output::CheckPassword { token, attempt });
+    }
+
+    pub(crate) fn password_checked(
+        &mut self,
+        token: PasswordToken,
+        outcome: Result<Identity, LoginRefusal>,
+        connections: &mut Connections,
+        cx: &mut Cx,
+    ) {
+        let Some(Pending { conn, user, peer, uncertified, wrong_host, audit }) = self.pending.remove(&token) else {
+            return;
+        };
+        // A token names its own user, whatever name the client has sent.
+        let is_of_provider = outcome.as_ref().is_ok_and(|identity| identity.source != Source::Stored);
+        let outcome = wrong_host.filter(|_| !is_of_provider).map_or(outcome, Err);
+        // A client that has not waited for its refusal is counted and logged, too.
+        if let Err(refusal) = &outcome {
+            cx.metrics.logins_refused += 1;
+            connections.audit.record(
+                audit,
+                AuditOutcome::Denied,
+                refusal.reason.as_deref().or(uncertified).unwrap_or_default(),
+            );
+            if let Some(line) = self.refused.line(&user, &peer, cx.now.0 / 1000) {
+                let why = uncertified.map(|why| format!("; a certificate cannot name this user, since {why}"));
+                let advice = connections.connected.get(&conn).and_then(|client| client.session.login_advice());
+                let why = why.or(advice.map(|advice| format!("; {advice}")));
+                cx.event(Severity::Warning, refusal.explain(line) + &why.unwrap_or_default());
+            }
+        }
+        let Some(endpoint) = connections.endpoint_mut(conn).filter(|it| it.login == Some(token)) else { return };
+        let ok = outcome.map(|identity| endpoint.identity = identity.into()).is_ok();
+        connections.logged_in(conn, ok, cx);
+    }
+
+    pub(crate) fn open_vhost(
+        &mut self,
+        conn: ConnId,
+        vhost: &str,
+        connections: &mut Connections,
+        cluster: &Cluster,
+        cx: &mut Cx,
+    ) {
+        if let Some(why) = cluster.why_closed() {
+            return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
+        }
+        if let Some(required) = connections.connected.get(&conn).and_then(|client| client.requirement)
+            && cluster.metadata().is_some_and(|meta| meta.version() < required.version)
+        {
+            let refusal = Refusal::new(ReplyCode::ConnectionForced, required.refusal);
+            return connections.vhost_opened(conn, Err(refusal), cx);
+        }
+        let most = cx.config.budgets.connections;
+        // Connections that have not logged in do not count. The node closes them when it needs their room.
+        let is_full = connections.len() > most && connections.entered >= most;
+        let Some(endpoint) = connections.endpoint_mut(conn) else { return };
+        let user = &endpoint.identity;
+        let result = match cluster.metadata() {
+            _ if is_full && !endpoint.caller.is_link() => {
+                Err(format!("connection refused: node connection limit ({most}) is reached"))
+            }
+            Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
+            Some(meta) if endpoint.has_lost_user(meta) => {
+                Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: Lack::Vhost }.to_string())
+            }
+            Some(meta) => match Gate::new(meta, user, vhost).admit(Operation::Enter, Resource::Vhost) {
+                Err(denial) => Err(denial.to_string()),
+                Ok(_) => {
+                    // The user is still the same, and the virtual host may be younger than the login.
+                    endpoint.login_era = meta.access_era();
+                    Ok(())
+                }
+            },
+            None => Err("this member is not part of a cluster yet".to_owned()),
+        };
+        let is_impersonator = cluster.metadata().is_some_and(|meta| user.has_tag(meta, "impersonator"));
+        endpoint.vhost = vhost.to_owned();
+        if !endpoint.caller.is_link() && !std::mem::replace(&mut endpoint.has_entered, true) {
+            connections.entered += 1;
+        }
+        if let Some(client) = connections.connected.get_mut(&conn) {
+            client.note_forwarder();
+            if client.forwarder.is_some() || client.endpoint.caller.moving().is_some() {
+                client.session.deliver_origins();
+            }
+            if is_impersonator || client.endpoint.caller.moving().is_some_and(|it| it.takes_any_user_id) {
+                client.session.allow_impersonation();
+            }
+        }
+        if result.is_err() || !self.counts_before_open(conn, connections, cluster) {
+            connections.vhost_opened(conn, result.map_err(|text| Refusal::new(ReplyCode::NotAllowed, text)), cx);
+        }
+    }
+}
+
+impl Connections {
+    fn logged_in(&mut self, conn: ConnId, ok: bool, cx: &mut Cx) {
+        let Some(endpoint) = self.endpoint_mut(conn) else { return };
+        endpoint.login = None;
+        cx.metrics.logins_accepted += u64::from(ok && endpoint.caller.is_listed());
+        let Some(client) = self.connected.get_mut(&conn) else {
+            return self.sessionless.notify(conn, Notice::Authenticated(ok));
+        };
+        client.session.set_user(ShortStr::truncated(&client.endpoint.identity.name));
+        client.session.reply_authenticated(ok, cx.now.0);
+        self.touch(conn);
+    }
+
+    pub(super) fn vhost_opened(&mut self, conn: ConnId, result: Result<(), Refusal>, cx: &Cx) {
+        let (level, outcome, detail) = match &result {
+            Ok(()) => (AuditLevel::All, AuditOutcome::Success, ""),
+            Err(Refusal { code: ReplyCode::NotAllowed, text }) => {
+                (AuditLevel::Changes, AuditOutcome::Denied, text.as_str())
+            }
+            Err(Refusal { text, .. }) => (AuditLevel::All, AuditOutcome::Failed, text.as_str()),
+        };
+        let record = self.endpoint(conn).and_then(|endpoint| endpoint.audit(level, "connection.open", cx));
+        self.audit.record(record, outcome, detail);
+        let Some(client) = self.connected.get_mut(&conn) else {
+            return self.sessionless.notify(conn, Notice::Opened(result));
+        };
+        client.session.reply_vhost(result, cx.now.0);
+        self.touch(conn);
+    }
+}

@@ -1,0 +1,76 @@
+//! Queues that are closed to publishers while the operator counts and deletes them. From the moment of the order, this
+//! member confirms no publish to them. So a count after the order includes every confirmed message.
+
+use std::collections::BTreeMap;
+
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::{ClosedQueues, QueueInfo};
+use holdfast_queue::queue::QueueCommand;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::clients::commands::copies::Target;
+use crate::clients::{Commands, Connections, Publishers};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::waiting::Tracked;
+
+/// Queues reopen after this time, in case the operator has died.
+const CLOSED_FOR_MS: u64 = 60_000;
+
+/// The order for each virtual host, and when it ends.
+#[derive(Default)]
+pub(in crate::clients) struct Closures(BTreeMap<String, (ClosedQueues, Instant)>);
+
+impl Closures {
+    fn closed<'a>(&self, queue: QueueId, cluster: &'a Cluster, now: Instant) -> Option<&'a QueueInfo> {
+        let info = cluster.metadata()?.queue(queue)?;
+        let (order, until) = self.0.get(info.vhost.as_str())?;
+        (now < *until && (order.all || order.names.contains(info.name.as_str()))).then_some(info)
+    }
+}
+
+impl Publishers {
+    /// Rejects the publishes and commits to these queues that are under way, since they may arrive after the count.
+    pub(crate) fn close_queues(
+        &mut self,
+        order: ClosedQueues,
+        at_ms: u64,
+        connections: &mut Connections,
+        commands: &mut Commands,
+        cluster: &Cluster,
+        cx: &mut Cx,
+    ) {
+        let now = cx.now;
+        self.closures.0.retain(|vhost, (_, until)| now < *until && *vhost != order.vhost);
+        let is_past = cluster.is_replaying() && cx.wall_ms.saturating_sub(at_ms) >= CLOSED_FOR_MS;
+        if is_past || !order.all && order.names.is_empty() {
+            return;
+        }
+        self.closures.0.insert(order.vhost.clone(), (order, now + Duration::from_millis(CLOSED_FOR_MS)));
+        let (clients, closures) = (&connections.connected, &self.closures);
+        let is_nacked = |command: &QueueCommand, tracked: &Tracked| {
+            let Tracked::Publish { conn, channel, seq, confirm, .. } = *tracked else { return false };
+            let Some(client) = clients.get(&conn).filter(|client| client.hears_of_publishes(channel)) else {
+                return false;
+            };
+            command.queue().is_some_and(|queue| closures.closed(queue, cluster, now).is_some())
+                && (confirm || client.channels.get(&channel).is_some_and(|open| open.commit.has(seq)))
+        };
+        let mut failed = Vec::new();
+        commands.sequences.visit_busy(|_, sequence| failed.extend(sequence.give_up_publishes(&is_nacked)));
+        for tracked in failed {
+            if let Tracked::Publish { conn, channel, seq, size, .. } = tracked {
+                connections.publish_failed(conn, channel, seq, size, cx);
+            }
+        }
+    }
+
+    /// Why a publish is rejected, if one of its queues is closed.
+    pub(crate) fn closed_target(&self, targets: &[Target], cluster: &Cluster, cx: &Cx) -> Option<String> {
+        if self.closures.0.is_empty() {
+            return None;
+        }
+        let info = targets.iter().find_map(|target| self.closures.closed(target.queue, cluster, cx.now))?;
+        Some(format!("queue '{}' in vhost '{}' is about to be deleted; publish again", info.name, info.vhost))
+    }
+}

@@ -1,0 +1,145 @@
+//! Declares and purges of queues.
+
+use holdfast_access::{Operation, Resource};
+use holdfast_amqp_codec::{FieldValue, ReplyCode, ShortStr};
+use holdfast_queue::arguments::Arguments;
+use holdfast_queue::ids::{MemberId, QueueId};
+use holdfast_queue::meta::{MetaCommand, QueueType};
+use holdfast_queue::queue::QueueCommand;
+use holdfast_session::{Call, ChannelId, Refusal, Reply};
+
+use crate::amqp::arguments::{arguments_of, refusal_of};
+use crate::clients::gate::PermittedQueue;
+use crate::clients::streams::refuse_for_stream;
+use crate::clients::topology::short_lived::Object;
+use crate::clients::{Commands, Connections};
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::seam::ConnId;
+use crate::waiting::{Declaration, Then, Waiter};
+
+pub(in crate::clients) fn declare(
+    conn: ConnId,
+    channel: ChannelId,
+    call: Call,
+    connections: &mut Connections,
+    commands: &mut Commands,
+    cluster: &mut Cluster,
+    cx: &mut Cx,
+) -> Result<(), Refusal> {
+    let Call::DeclareQueue { name, passive, durable, exclusive, auto_delete, arguments } = call else {
+        return Err(Refusal::new(ReplyCode::InternalError, "not a declare"));
+    };
+    let gate = connections.gate(conn, cluster, cx)?;
+    let (vhost, session) = (gate.vhost().to_owned(), gate.client.id);
+    let is_there = gate.meta.vhost(&vhost).is_some_and(|it| it.queues.contains_key(name.as_str()));
+    let is_own = gate.client.endpoint.caller.own_queue() == Some(name.as_str());
+    if name.as_str().starts_with("amq.") && !passive && !is_there && !is_own {
+        let text = format!("queue name '{}' contains reserved prefix 'amq.*'", name.as_str());
+        return Err(Refusal::new(ReplyCode::AccessRefused, text));
+    }
+    let name = if name.is_empty() && !passive { cx.rng.name("amq.gen-") } else { name.as_str().to_owned() };
+    if passive {
+        let PermittedQueue { queue, group, .. } = gate.queue(Operation::Count, &name)?;
+        let waiter = Waiter::Call { conn, channel, then: Then::Counts { name } };
+        commands.ask(group, QueueCommand::Stat { queue }, waiter, cluster);
+        return Ok(());
+    }
+    gate.admit(Operation::Declare, Resource::Queue(&name))?;
+    let dead_letters = if is_there { None } else { arguments.get("x-dead-letter-exchange") };
+    if let Some(exchange) = dead_letters.as_ref().and_then(FieldValue::as_text) {
+        // Check these permissions now, because dead letters are published without a check.
+        gate.admit(Operation::RouteFrom, Resource::Queue(&name))?;
+        gate.admit(Operation::Publish, Resource::Exchange(exchange))?;
+    }
+    cluster.check_room_for_queue(&vhost, &name, durable && !exclusive && !auto_delete, cx)?;
+    let mut arguments = arguments_of(&arguments);
+    QueueType::drop_undefined(&mut arguments);
+    cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
+    if !durable || exclusive || auto_delete {
+        let object = Object::Queue { name: name.clone(), is_replicated: durable && !exclusive };
+        connections.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
+    }
+    if durable && !exclusive {
+        cluster.add_default_type(&vhost, &name, auto_delete, &mut arguments);
+    }
+    let silent = if durable && !exclusive { cluster.silent_members() } else { Vec::new() };
+    let declared = name.clone();
+    let command = if silent.is_empty() {
+        MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session }
+    } else {
+        MetaCommand::DeclareQueueElsewhere { silent, vhost, name, auto_delete, arguments, session }
+    };
+    let name = declared;
+    ask_to_declare(conn, channel, Box::new(Declaration { name, exclusive, command, repeats: 3 }), cluster);
+    Ok(())
+}
+
+/// Repeats a declare of a queue that is in the metadata but not in its group. If `gone` is set, the group has
+/// deleted the queue, and the metadata must delete it too. Otherwise, the group has not created the queue yet.
+pub(in crate::clients) fn declare_again(
+    conn: ConnId,
+    channel: ChannelId,
+    mut declaration: Box<Declaration>,
+    gone: Option<QueueId>,
+    connections: &mut Connections,
+    cluster: &mut Cluster,
+    cx: &Cx,
+) {
+    let Some(repeats) = declaration.repeats.checked_sub(1) else {
+        return connections.reply(conn, channel, declared(&declaration.name, 0, 0), cx);
+    };
+    declaration.repeats = repeats;
+    match gone {
+        None => ask_to_declare(conn, channel, declaration, cluster),
+        Some(queue) => {
+            let waiter = Waiter::Call { conn, channel, then: Then::Again(declaration) };
+            cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, waiter);
+        }
+    }
+}
+
+pub(in crate::clients) fn ask_to_declare(
+    conn: ConnId,
+    channel: ChannelId,
+    declaration: Box<Declaration>,
+    cluster: &mut Cluster,
+) {
+    let command = declaration.command.clone();
+    cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Then::Declare(declaration) });
+}
+
+pub(in crate::clients) fn declared(name: &str, messages: u32, consumers: u32) -> Reply {
+    Reply::Declared { queue: ShortStr::truncated(name), messages, consumers }
+}
+
+pub(in crate::clients) fn purge(
+    conn: ConnId,
+    channel: ChannelId,
+    permitted: PermittedQueue<'_>,
+    commands: &mut Commands,
+    cluster: &mut Cluster,
+) -> Result<(), Refusal> {
+    let PermittedQueue { name, queue, group, .. } = permitted;
+    refuse_for_stream("queue.purge", queue, cluster)?;
+    let then = Then::Purge { name: name.to_owned() };
+    commands.ask(group, QueueCommand::Purge { queue }, Waiter::Call { conn, channel, then }, cluster);
+    Ok(())
+}
+
+impl Cluster {
+    /// Adds the virtual host's default queue type to a declare without a type.
+    pub(crate) fn add_default_type(&self, vhost: &str, name: &str, auto_delete: bool, arguments: &mut Arguments) {
+        let default = self.metadata().and_then(|meta| meta.vhost_details(vhost).default_queue_type);
+        if let Some(kind) = default.filter(|kind| kind.fits(name, auto_delete)) {
+            kind.add_as_default(arguments);
+        }
+    }
+
+    /// Members that do not answer, although they are running according to the metadata. They get no new queues.
+    pub(crate) fn silent_members(&self) -> Vec<MemberId> {
+        let Some(meta) = self.metadata() else { return Vec::new() };
+        let is_silent = |member: &MemberId| self.peers.get(*member).is_some_and(|peer| peer.suspected);
+        meta.members().filter(|(_, info)| info.boot.is_some()).map(|(member, _)| member).filter(is_silent).collect()
+    }
+}
