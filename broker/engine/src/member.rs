@@ -16,16 +16,17 @@ use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::ids::{BootId, GroupId};
 use holdfast_queue::time::{Duration, Instant};
 
+use crate::admin::queue_reports::queues_lacking_replicas;
 use crate::admin::requests::AdminState;
 use crate::clients::Clients;
 use crate::clients::connections::caller::Caller;
 use crate::clients::connections::endpoint::Endpoint;
 use crate::cluster::Cluster;
-use crate::cluster::hosts::Hosts;
 use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
-use crate::cluster::join::AfterIdentity;
-use crate::cluster::leases::LEASE;
-use crate::cluster::workers::Crew;
+use crate::cluster::membership::local::AfterIdentity;
+use crate::cluster::metadata::leases::LEASE;
+use crate::cluster::replicas::hosts::Hosts;
+use crate::cluster::replicas::workers::Crew;
 use crate::cx::Cx;
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
@@ -127,7 +128,7 @@ impl Member {
             next_tick: now,
             stopping: None,
         };
-        member.cluster.identity.forgetful |= recovered.forgetful;
+        member.cluster.local.identity_mut().forgetful |= recovered.forgetful;
         if blank || recovered.forgetful {
             member.cluster.write_identity(AfterIdentity::Nothing, &mut member.cx);
         }
@@ -139,7 +140,7 @@ impl Member {
     /// does it.
     #[must_use]
     pub fn with_crew(mut self, crew: Box<dyn Crew + Send>) -> Self {
-        self.cluster.set_crew(crew);
+        self.cluster.replicas.set_crew(crew);
         self
     }
 
@@ -180,14 +181,14 @@ impl Member {
             Input::Remote(news) => self.shovels.remote_news(news, &self.cx),
             Input::Written(written) => {
                 let batch = written.batch;
-                self.cluster.disk_advanced(written.sequence);
-                if let Some(host) = self.cluster.host.as_mut() {
+                self.cluster.second.disk_advanced(written.sequence, &self.cluster.local);
+                if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.written(written, self.cx.now);
                 }
                 self.cluster.identity_written(batch, &mut self.cx);
             }
             Input::Upkeep(upkeep) => self.cluster.journal_upkeep(upkeep, &mut self.cx),
-            Input::Memory(memory) => self.cluster.memory_seen(memory, &mut self.cx),
+            Input::Memory(memory) => self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx),
             Input::WriteFailed { error } => {
                 self.cx
                     .outputs
@@ -197,7 +198,7 @@ impl Member {
             Input::Hold(news) => self.safekeeping.backup.hold_news(news, &mut self.cluster, &mut self.cx),
             Input::Archive(news) => self.safekeeping.archive.news(news, &mut self.cluster, &mut self.cx),
             Input::Encoded(encoded) => {
-                if let Some(host) = self.cluster.host.as_mut() {
+                if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.handle_encoded(encoded, self.cx.now);
                 }
             }
@@ -208,7 +209,7 @@ impl Member {
                 self.clients.password_checked(token, outcome, &mut self.cluster, &mut self.cx)
             }
             Input::Admin { request, body } => self.admin(request, body),
-            Input::JoinsOnly(clusters) => self.cluster.join_only(clusters),
+            Input::JoinsOnly(clusters) => self.cluster.joining.join_only(clusters),
             Input::Shutdown => self.begin_shutdown(),
         }
     }
@@ -260,7 +261,7 @@ impl Member {
             any |= self.take_to_self();
             if self.leaders.run_transient(&mut self.cluster, &mut self.cx) {
                 any = true;
-                self.shovels.group_applied(self.cluster.transient_group());
+                self.shovels.group_applied(self.cluster.local.transient_group());
                 self.take_to_self();
                 self.leaders.release_transient(&mut self.cluster, &self.cx);
             }
@@ -270,7 +271,7 @@ impl Member {
             }
         }
         self.leaders.announce(&mut self.cluster, &mut self.cx);
-        self.cluster.peers.flush(&mut self.cx.outputs);
+        self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
         self.clients.connections.audit.flush(&mut self.cx);
     }
@@ -279,8 +280,8 @@ impl Member {
     pub fn tick(&mut self, now: Instant, wall_ms: u64) {
         self.cx.now = self.cx.now.max(now);
         (self.cx.wall_ms, self.cx.wall_read) = (wall_ms, now);
-        if let Some(host) = self.cluster.host.as_mut() {
-            host.tick(&self.cluster.peers.stalled(), self.cx.now);
+        if let Some(host) = self.cluster.replicas.hosts_mut() {
+            host.tick(&self.cluster.network.peers.stalled(), self.cx.now);
         }
         if self.cx.now >= self.next_tick {
             let late = self.cx.now.since(self.next_tick);
@@ -290,7 +291,7 @@ impl Member {
             if late >= PAUSED {
                 // The process was paused, so messages of other members may still be unread. Their silence proves
                 // nothing.
-                self.cluster.peers.forgive_silence(self.cx.now);
+                self.cluster.network.peers.forgive_silence(self.cx.now);
             }
             self.next_tick = self.cx.now + TICK;
             if !self.cluster.lease_fresh(&self.cx) {
@@ -357,7 +358,7 @@ impl Member {
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
             self.safekeeping.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
-            self.cluster.look_at_alarms(&mut self.cx);
+            self.cluster.alarms.combine(&mut self.cluster.network, &mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);
             self.cx.tick_rates();
@@ -385,7 +386,7 @@ impl Member {
             self.safekeeping.archive.tick(&mut self.cluster, &mut self.cx);
             self.cluster.check_ready(&mut self.cx);
             self.tick_shutdown();
-            self.cluster.to_self.shrink_to(KEPT_ITEMS);
+            self.cluster.network.shrink_to(KEPT_ITEMS);
             self.cx.outputs.shrink_to(KEPT_ITEMS);
         }
         self.flush(now);
@@ -395,10 +396,10 @@ impl Member {
         if self.clients.wants_round(&self.cluster, &self.cx) {
             return self.cx.now;
         }
-        let host = self.cluster.host.as_ref().and_then(Hosts::next_deadline);
+        let host = self.cluster.replicas.hosts().and_then(Hosts::next_deadline);
         host.into_iter()
             .chain(self.leaders.next_deadline())
-            .chain(self.cluster.gate.paused_until())
+            .chain(self.cluster.effect_barrier.paused_until())
             .chain(self.safekeeping.archive.next_deadline())
             .chain(self.shovels.next_deadline(&self.clients, &self.cx))
             .fold(self.next_tick, Instant::min)
@@ -436,22 +437,22 @@ impl Member {
     }
 
     pub fn identity(&self) -> &Identity {
-        &self.cluster.identity
+        self.cluster.local.identity()
     }
 
     /// The boot id changes if the cluster declares this boot ended while the process runs.
     pub fn boot(&self) -> BootId {
-        self.cluster.boot
+        self.cluster.local.boot()
     }
 
     /// True from the first time that the member was ready.
     pub fn ready(&self) -> bool {
-        self.cluster.was_ready
+        self.cluster.readiness.was_ready()
     }
 
     /// For the simulator's invariants and for tests.
     pub fn host(&self) -> Option<&Hosts> {
-        self.cluster.host.as_ref()
+        self.cluster.replicas.hosts()
     }
 
     /// The groups to which this member sends commands as a gateway. For the simulator's invariants and for tests.
@@ -472,15 +473,15 @@ impl Member {
         };
         SubjectNames {
             queue: subject.group.and_then(queue_of),
-            member: subject.member.map(|member| self.cluster.name_of(member).unwrap_or_else(|| member.to_string())),
+            member: subject.member.map(|member| self.cluster.roster().name_or_number(member)),
         }
     }
 
     pub fn metrics(&self) -> Metrics {
         let mut metrics = self.cx.metrics;
         self.cluster.count_cluster(&mut metrics);
-        metrics.queues_lacking_replicas = self.cluster.queues_lacking_replicas();
-        self.cluster.count_clocks(&mut metrics, &self.cx);
+        metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.roster());
+        self.cluster.time.count_clocks(&mut metrics, &self.cx);
         self.safekeeping.archive.shipping.count(&mut metrics, &self.cx);
         self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);
         self.clients.connections.count_clients(self.clients.commands.retained_bytes(), &mut metrics);
@@ -509,8 +510,8 @@ impl Member {
             return;
         }
         let (now, until) = (self.cx.now, self.cx.now + DRAIN_FOR);
-        let alone = self.cluster.peers.iter().all(|(_, peer)| peer.suspected);
-        match self.cluster.host.as_mut() {
+        let alone = self.cluster.network.peers.iter().all(|(_, peer)| peer.suspected);
+        match self.cluster.replicas.hosts_mut() {
             Some(host) if !alone => {
                 host.drain(until, now);
                 self.stopping = Some(Stopping::Draining { until });
@@ -524,7 +525,7 @@ impl Member {
     fn tick_shutdown(&mut self) {
         match self.stopping {
             Some(Stopping::Draining { until }) => {
-                let leaderships = self.cluster.host.as_ref().map_or(0, Hosts::leaderships);
+                let leaderships = self.cluster.replicas.hosts().map_or(0, Hosts::leaderships);
                 if (leaderships == 0 || self.cx.now >= until) && self.shovels.is_idle() {
                     self.clients.connections.close_clients("broker shutting down", &self.cx);
                     self.stopping = Some(Stopping::Closing { until: self.cx.now + CLOSE_FOR });

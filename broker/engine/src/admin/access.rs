@@ -11,17 +11,26 @@ use holdfast_queue::meta::{
 use holdfast_queue::queue::QueueCommand;
 use holdfast_queue::{Machine, MachineVersion, Publication};
 
-use crate::admin::gathering::{ExchangeCounts, Wanted};
+use crate::admin::access_reports::{access_of, access_report};
+use crate::admin::gathering::{
+    ExchangeCounts, Wanted, details_of, has_detailed_reports, need_leader, queue_details, queue_names_in, queues_in,
+    vhost_totals,
+};
 use crate::admin::imported_bindings::as_declared;
+use crate::admin::link_parameters::listed_link_parameters;
+use crate::admin::super_streams::{create_super_stream, delete_super_stream};
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
-    ManagementAction, ManagementReply, PermissionRecord, Vhosts,
+    ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports,
 };
 use crate::api::refused;
+use crate::clients::topology::queue_limits::{check_room_for_binding, check_room_for_exchange, check_room_for_queue};
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::link_command;
+use crate::cluster::admin_requests::{link_command, need_metadata};
+use crate::cluster::alarms::AlarmState;
 use crate::cluster::gateway::Gateway;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::membership::local::LocalMember;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::member::Member;
 use crate::protocol::groups::group_of;
@@ -83,15 +92,15 @@ impl Member {
         request: AdminRequestId,
         action: ManagementAction,
     ) -> Result<Option<AdminReply>, AdminError> {
-        self.cluster.need_metadata()?;
+        need_metadata(self.cluster.metadata())?;
         let now = |reply| Ok(Some(AdminReply::Management(Box::new(reply))));
         match action {
             ManagementAction::Caller { user, vhosts } => {
-                return now(ManagementReply::Caller(self.cluster.caller(&user, &vhosts)));
+                return now(ManagementReply::Caller(access_reports::caller(&user, &vhosts, self.cluster.metadata())));
             }
-            ManagementAction::Access => return now(ManagementReply::Access(self.cluster.access_report())),
+            ManagementAction::Access => return now(ManagementReply::Access(access_report(self.cluster.metadata()))),
             ManagementAction::AccessOf { users, vhosts } => {
-                return now(ManagementReply::Access(self.cluster.access_of(&users, &vhosts)));
+                return now(ManagementReply::Access(access_of(&users, &vhosts, self.cluster.metadata())));
             }
             ManagementAction::May { user, vhost, operation, name } => {
                 let may = self
@@ -105,16 +114,20 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::Exchanges { vhosts, counted: false } => {
-                return now(ManagementReply::Exchanges(self.cluster.exchange_details(&vhosts, None)));
+                return now(ManagementReply::Exchanges(exchange_details(&vhosts, None, self.cluster.metadata())));
             }
             ManagementAction::Bindings { vhosts, destination } => {
-                return now(ManagementReply::Bindings(self.cluster.bindings(&vhosts, destination.as_ref())));
+                return now(ManagementReply::Bindings(bindings(
+                    &vhosts,
+                    destination.as_ref(),
+                    self.cluster.metadata(),
+                )));
             }
             ManagementAction::OwnQueues => {
                 return now(ManagementReply::OwnQueues(self.own_queues()));
             }
             ManagementAction::Streams { vhosts } => {
-                let mut queues = self.cluster.queues_in(&vhosts, None);
+                let mut queues = queues_in(&vhosts, None, self.cluster.metadata());
                 queues.retain(|queue| self.cluster.metadata().is_some_and(|meta| meta.is_stream(*queue)));
                 if queues.is_empty() {
                     return now(ManagementReply::Queues(Vec::new()));
@@ -122,11 +135,11 @@ impl Member {
                 return self.manage(request, ManagementAction::SomeQueues { queues, counted: true });
             }
             ManagementAction::Queues { vhosts, name, counted: false } => {
-                let queues = self.cluster.queue_details(&vhosts, name.as_deref(), None, &self.cx);
+                let queues = queue_details(&vhosts, name.as_deref(), None, &self.cluster, &self.cx);
                 return now(ManagementReply::Queues(queues));
             }
             ManagementAction::Queues { vhosts, name, counted: true } => {
-                let named = name.as_deref().map(|name| self.cluster.queues_in(&vhosts, Some(name)));
+                let named = name.as_deref().map(|name| queues_in(&vhosts, Some(name), self.cluster.metadata()));
                 let question = match named.as_deref() {
                     Some([]) => return now(ManagementReply::Queues(Vec::new())),
                     Some([one]) => Question::Queue(*one),
@@ -136,34 +149,34 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::QueueNames { vhosts } => {
-                return now(ManagementReply::QueueNames(self.cluster.queue_names_in(&vhosts)));
+                return now(ManagementReply::QueueNames(queue_names_in(&vhosts, self.cluster.metadata())));
             }
             ManagementAction::SomeQueues { queues, counted: false } => {
-                return now(ManagementReply::Queues(self.cluster.details_of(&queues, None, &self.cx)));
+                return now(ManagementReply::Queues(details_of(&queues, None, &self.cluster, &self.cx)));
             }
             ManagementAction::SomeQueues { queues, counted: true } => {
-                let is_known = self.cluster.has_detailed_reports();
+                let is_known = has_detailed_reports(self.cluster.metadata());
                 let question = if is_known { Question::SomeQueues(queues.clone()) } else { Question::Queues };
                 self.gather(question, Wanted::SomeQueues { request, queues });
                 return Ok(None);
             }
             ManagementAction::Consumers { vhost, name } => {
-                let found = self.cluster.queues_in(&Vhosts::Named(vec![vhost]), Some(&name));
+                let found = queues_in(&Vhosts::Named(vec![vhost]), Some(&name), self.cluster.metadata());
                 let question = match found.first() {
                     None => return now(ManagementReply::Clients(ClientsReport::default())),
-                    Some(queue) if self.cluster.has_detailed_reports() => Question::Consumers(*queue),
+                    Some(queue) if has_detailed_reports(self.cluster.metadata()) => Question::Consumers(*queue),
                     Some(_) => Question::Clients,
                 };
                 self.gather(question, Wanted::Clients { request });
                 return Ok(None);
             }
-            ManagementAction::Counters if self.cluster.has_detailed_reports() => {
+            ManagementAction::Counters if has_detailed_reports(self.cluster.metadata()) => {
                 self.gather(Question::Counters, Wanted::Counters { request });
                 return Ok(None);
             }
             ManagementAction::Counters => return now(ManagementReply::Counters(Vec::new())),
             ManagementAction::Totals { vhosts, counted: false } => {
-                return now(ManagementReply::Totals(self.cluster.vhost_totals(&vhosts, None, &self.cx)));
+                return now(ManagementReply::Totals(vhost_totals(&vhosts, None, self.cluster.metadata(), &self.cx)));
             }
             ManagementAction::Totals { vhosts, counted: true } => {
                 self.gather(Question::Queues, Wanted::Totals { request, vhosts });
@@ -197,7 +210,13 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::Route { vhost, exchange, routing_key, headers } => {
-                return now(ManagementReply::Route(self.cluster.route(&vhost, &exchange, &routing_key, &headers)?));
+                return now(ManagementReply::Route(route(
+                    &vhost,
+                    &exchange,
+                    &routing_key,
+                    &headers,
+                    self.cluster.metadata(),
+                )?));
             }
             ManagementAction::ArchiveStatus => {
                 let status = self.safekeeping.archive.status(&self.cluster, &self.cx);
@@ -216,13 +235,15 @@ impl Member {
                 return self.ask_leader((&vhost, &name, &user), question, Wanted::Reach { request }).map(|()| None);
             }
             ManagementAction::LinkParameters { vhosts, only } => {
-                return now(ManagementReply::LinkParameters(
-                    self.cluster.listed_link_parameters(&vhosts, only.as_ref()),
-                ));
+                return now(ManagementReply::LinkParameters(listed_link_parameters(
+                    &vhosts,
+                    only.as_ref(),
+                    self.cluster.metadata(),
+                )));
             }
             ManagementAction::CopyMetadata => return now(ManagementReply::Metadata(self.copy_metadata())),
             ManagementAction::GlobalParameters => {
-                return now(ManagementReply::GlobalParameters(self.cluster.global_parameters()));
+                return now(ManagementReply::GlobalParameters(global_parameters(&self.cluster)));
             }
             ManagementAction::Members => {
                 self.gather(Question::Member, Wanted::Members { request });
@@ -249,13 +270,21 @@ impl Member {
                 }
                 MetaCommand::CloseQueues { order, at_ms: self.cx.wall_ms }
             }
-            ManagementAction::Declare { vhost, what } => self.cluster.declaration(vhost, what, &mut self.cx)?,
+            ManagementAction::Declare { vhost, what } => declaration_within_limits(
+                vhost,
+                what,
+                self.cluster.replicas.metadata(),
+                &self.cluster.local,
+                &mut self.cluster.alarms,
+                &mut self.cx,
+            )?,
             ManagementAction::ChangeLinks(command) => link_command(self.cluster.metadata(), command)?,
             ManagementAction::CreateSuperStream { user, new } => {
-                self.cluster.create_super_stream(&user, new, &mut self.cx)?
+                let (silent, metadata) = (self.cluster.roster().silent_members(), self.cluster.replicas.metadata());
+                create_super_stream(&user, new, silent, metadata, &mut self.cluster.alarms, &mut self.cx)?
             }
             ManagementAction::DeleteSuperStream { user, vhost, name } => {
-                self.cluster.delete_super_stream(&user, vhost, &name)?
+                delete_super_stream(&user, vhost, &name, self.cluster.metadata())?
             }
             action => access_command(self.cluster.metadata(), action)?,
         };
@@ -276,7 +305,7 @@ impl Member {
                 "'{name}' in vhost '{vhost}' is a stream, which cannot be purged: trim it instead"
             )));
         }
-        self.cluster.need_leader(meta, queue)?;
+        need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
         self.clients.ask(group, QueueCommand::Purge { queue }, Waiter::Admin(request), &mut self.cluster);
         Ok(())
     }
@@ -287,7 +316,7 @@ impl Member {
         if id == self.cluster.me() {
             self.clients.connections.close_client(ConnId(conn), &reason, &self.cx);
         } else {
-            self.cluster.send(id, PeerMessage::CloseClient { conn, reason }, &mut self.cx);
+            self.cluster.network.send(id, PeerMessage::CloseClient { conn, reason }, &mut self.cx);
         }
         Ok(())
     }
@@ -415,89 +444,100 @@ pub(super) fn declaration(
     })
 }
 
-impl Cluster {
-    /// As [`declaration`], and checks the limits that apply to clients.
-    fn declaration(&mut self, vhost: String, what: Declared, cx: &mut Cx) -> Result<MetaCommand, AdminError> {
-        let command =
-            declaration(self.metadata().ok_or_else(|| missing("there are no metadata"))?, self.boot, vhost, what)?;
-        let room = match &command {
-            MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, .. } => {
-                self.check_room_for_exchange(vhost, name, *durable && !auto_delete, cx)
+/// As [`declaration`], and checks the limits that apply to clients.
+fn declaration_within_limits(
+    vhost: String,
+    what: Declared,
+    metadata: Option<&MetaMachine>,
+    local: &LocalMember,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<MetaCommand, AdminError> {
+    let command = declaration(metadata.ok_or_else(|| missing("there are no metadata"))?, local.boot(), vhost, what)?;
+    let room = match &command {
+        MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, .. } => {
+            check_room_for_exchange(vhost, name, *durable && !auto_delete, metadata, alarms, cx)
+        }
+        MetaCommand::DeclareQueue { vhost, name, durable, auto_delete, .. } => {
+            check_room_for_queue(vhost, name, *durable && !auto_delete, metadata, alarms, cx)
+        }
+        MetaCommand::Bind { vhost, binding, .. } => check_room_for_binding(vhost, binding, metadata, alarms, cx),
+        _ => Ok(()),
+    };
+    room.map(|()| command).map_err(|refusal| bad(refusal.text))
+}
+
+/// Returns the names of the queues that a message with this routing key and these headers would reach. The message
+/// has no other properties.
+fn route(
+    vhost: &str,
+    exchange: &str,
+    routing_key: &str,
+    headers: &Arguments,
+    metadata: Option<&MetaMachine>,
+) -> Result<Vec<String>, AdminError> {
+    let Some(meta) = metadata else { return Ok(Vec::new()) };
+    let publication = Publication {
+        vhost,
+        exchange,
+        routing_keys: &[routing_key.as_bytes()],
+        headers: &|| headers.clone(),
+        property: &|_| None,
+        draw: 0,
+        by_broker: true,
+    };
+    let mut found = Vec::new();
+    let routed = meta.router().route(&publication, &mut found);
+    routed.map_err(|error| missing(error.refusal(vhost, exchange).text))?;
+    Ok(found.into_iter().filter_map(|queue| meta.queue(queue)).map(|info| info.name.clone()).collect())
+}
+
+fn global_parameters(cluster: &Cluster) -> GlobalParametersReport {
+    let set = cluster.metadata().into_iter().flat_map(MetaMachine::global_parameters);
+    let parameters = set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    GlobalParametersReport { cluster_name: cluster.cluster_name(), parameters }
+}
+
+/// Describes exchanges, with figures only if the members were asked for `counts`.
+pub(super) fn exchange_details(
+    vhosts: &Vhosts,
+    counts: Option<&ExchangeCounts>,
+    metadata: Option<&MetaMachine>,
+) -> Vec<ExchangeDetail> {
+    let Some(meta) = metadata else { return Vec::new() };
+    let wanted = meta.user_vhosts().filter(|(name, _)| vhosts.include(name));
+    wanted.flat_map(|(vhost, info)| exchanges_of(meta, vhost, info, counts)).collect()
+}
+
+fn bindings(
+    vhosts: &Vhosts,
+    destination: Option<&Destination>,
+    metadata: Option<&MetaMachine>,
+) -> Vec<(String, Binding)> {
+    let wanted = metadata.into_iter().flat_map(|meta| meta.user_vhosts()).filter(|(name, _)| vhosts.include(name));
+    let mut found = Vec::new();
+    for (vhost, info) in wanted {
+        match destination {
+            Some(destination) => {
+                let queue = match destination {
+                    Destination::Queue { name } => info.queues.get_key_value(name).map(|(name, _)| name),
+                    Destination::Exchange { .. } => None,
+                };
+                let declared = info.bindings.get(destination).into_iter().flatten().cloned();
+                let all = queue.map(|queue| to_default_exchange(queue)).into_iter().chain(declared);
+                found.extend(all.map(|binding| (vhost.to_owned(), binding)));
             }
-            MetaCommand::DeclareQueue { vhost, name, durable, auto_delete, .. } => {
-                self.check_room_for_queue(vhost, name, *durable && !auto_delete, cx)
-            }
-            MetaCommand::Bind { vhost, binding, .. } => self.check_room_for_binding(vhost, binding, cx),
-            _ => Ok(()),
-        };
-        room.map(|()| command).map_err(|refusal| bad(refusal.text))
-    }
-
-    /// Returns the names of the queues that a message with this routing key and these headers would reach. The message
-    /// has no other properties.
-    fn route(
-        &self,
-        vhost: &str,
-        exchange: &str,
-        routing_key: &str,
-        headers: &Arguments,
-    ) -> Result<Vec<String>, AdminError> {
-        let Some(meta) = self.metadata() else { return Ok(Vec::new()) };
-        let publication = Publication {
-            vhost,
-            exchange,
-            routing_keys: &[routing_key.as_bytes()],
-            headers: &|| headers.clone(),
-            property: &|_| None,
-            draw: 0,
-            by_broker: true,
-        };
-        let mut found = Vec::new();
-        let routed = meta.router().route(&publication, &mut found);
-        routed.map_err(|error| missing(error.refusal(vhost, exchange).text))?;
-        Ok(found.into_iter().filter_map(|queue| meta.queue(queue)).map(|info| info.name.clone()).collect())
-    }
-
-    fn global_parameters(&self) -> GlobalParametersReport {
-        let set = self.metadata().into_iter().flat_map(MetaMachine::global_parameters);
-        let parameters = set.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
-        GlobalParametersReport { cluster_name: self.cluster_name(), parameters }
-    }
-
-    /// Describes exchanges, with figures only if the members were asked for `counts`.
-    pub(super) fn exchange_details(&self, vhosts: &Vhosts, counts: Option<&ExchangeCounts>) -> Vec<ExchangeDetail> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let wanted = meta.user_vhosts().filter(|(name, _)| vhosts.include(name));
-        wanted.flat_map(|(vhost, info)| exchanges_of(meta, vhost, info, counts)).collect()
-    }
-
-    fn bindings(&self, vhosts: &Vhosts, destination: Option<&Destination>) -> Vec<(String, Binding)> {
-        let wanted =
-            self.metadata().into_iter().flat_map(|meta| meta.user_vhosts()).filter(|(name, _)| vhosts.include(name));
-        let mut found = Vec::new();
-        for (vhost, info) in wanted {
-            match destination {
-                Some(destination) => {
-                    let queue = match destination {
-                        Destination::Queue { name } => info.queues.get_key_value(name).map(|(name, _)| name),
-                        Destination::Exchange { .. } => None,
-                    };
-                    let declared = info.bindings.get(destination).into_iter().flatten().cloned();
-                    let all = queue.map(|queue| to_default_exchange(queue)).into_iter().chain(declared);
-                    found.extend(all.map(|binding| (vhost.to_owned(), binding)));
-                }
-                None => {
-                    let all = info
-                        .queues
-                        .keys()
-                        .map(|queue| to_default_exchange(queue))
-                        .chain(info.bindings.values().flatten().cloned());
-                    found.extend(all.map(|binding| (vhost.to_owned(), binding)));
-                }
+            None => {
+                let all = info
+                    .queues
+                    .keys()
+                    .map(|queue| to_default_exchange(queue))
+                    .chain(info.bindings.values().flatten().cloned());
+                found.extend(all.map(|binding| (vhost.to_owned(), binding)));
             }
         }
-        found
     }
+    found
 }
 
 /// Returns the binding that every queue has to the default exchange, with the queue's name as routing key.

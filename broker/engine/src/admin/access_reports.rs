@@ -4,40 +4,37 @@ use holdfast_access::{Gate, Identity, LoopbackUsers, Operation, Resource};
 use holdfast_queue::meta::{CANARY_VHOST, Limits, MetaMachine, NewUser};
 
 use crate::admin::{AccessReport, Caller, PermissionRecord, VhostReport, Which};
-use crate::cluster::Cluster;
 
-impl Cluster {
-    pub(super) fn caller(&self, user: &Identity, vhosts: &Which) -> Caller {
-        let Some(meta) = self.metadata() else { return Caller::default() };
-        let vhosts = vhosts.among(meta.user_vhosts().map(|(name, _)| name));
-        let known = vhosts.into_iter().filter(|name| *name != CANARY_VHOST && meta.vhost(name).is_some());
-        Caller {
-            vhosts: known
-                .map(|vhost| (vhost.to_owned(), Gate::new(meta, user, vhost).allows(Operation::Enter, Resource::Vhost)))
-                .collect(),
+pub(super) fn caller(user: &Identity, vhosts: &Which, metadata: Option<&MetaMachine>) -> Caller {
+    let Some(meta) = metadata else { return Caller::default() };
+    let vhosts = vhosts.among(meta.user_vhosts().map(|(name, _)| name));
+    let known = vhosts.into_iter().filter(|name| *name != CANARY_VHOST && meta.vhost(name).is_some());
+    Caller {
+        vhosts: known
+            .map(|vhost| (vhost.to_owned(), Gate::new(meta, user, vhost).allows(Operation::Enter, Resource::Vhost)))
+            .collect(),
+    }
+}
+
+pub(super) fn access_report(metadata: Option<&MetaMachine>) -> AccessReport {
+    let Some(meta) = metadata else { return AccessReport::default() };
+    AccessReport {
+        permissions: meta.all_permissions().map(|(vhost, user, patterns)| record(vhost, user, patterns)).collect(),
+        topic_permissions: meta.topic_permissions().collect(),
+        ..without_permissions(meta, &Which::All, &Which::All)
+    }
+}
+
+pub(super) fn access_of(users: &Which, vhosts: &Which, metadata: Option<&MetaMachine>) -> AccessReport {
+    let Some(meta) = metadata else { return AccessReport::default() };
+    let mut report = without_permissions(meta, users, vhosts);
+    for VhostReport { name: vhost, .. } in &report.vhosts {
+        for NewUser { name: user, .. } in &report.users {
+            report.permissions.extend(meta.permissions(user, vhost).map(|patterns| record(vhost, user, patterns)));
+            report.topic_permissions.extend(meta.topic_permissions_of(user, vhost));
         }
     }
-
-    pub(super) fn access_report(&self) -> AccessReport {
-        let Some(meta) = self.metadata() else { return AccessReport::default() };
-        AccessReport {
-            permissions: meta.all_permissions().map(|(vhost, user, patterns)| record(vhost, user, patterns)).collect(),
-            topic_permissions: meta.topic_permissions().collect(),
-            ..without_permissions(meta, &Which::All, &Which::All)
-        }
-    }
-
-    pub(super) fn access_of(&self, users: &Which, vhosts: &Which) -> AccessReport {
-        let Some(meta) = self.metadata() else { return AccessReport::default() };
-        let mut report = without_permissions(meta, users, vhosts);
-        for VhostReport { name: vhost, .. } in &report.vhosts {
-            for NewUser { name: user, .. } in &report.users {
-                report.permissions.extend(meta.permissions(user, vhost).map(|patterns| record(vhost, user, patterns)));
-                report.topic_permissions.extend(meta.topic_permissions_of(user, vhost));
-            }
-        }
-        report
-    }
+    report
 }
 
 fn without_permissions(meta: &MetaMachine, users: &Which, vhosts: &Which) -> AccessReport {

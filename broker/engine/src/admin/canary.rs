@@ -12,69 +12,61 @@ use crate::api::{AdminError, CanaryReadiness};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
-use crate::seam::AdminRequestId;
 
 /// Removes the queue once the canary is turned off, also after a return to a release without canaries.
 const EXPIRES_MS: i64 = 300_000;
 
-impl Cluster {
-    pub(super) fn canary_readiness(&self, cx: &Cx) -> CanaryReadiness {
-        let Some(meta) = self.metadata().filter(|_| self.was_ready) else {
-            return CanaryReadiness::Idle("the member is not ready");
-        };
-        if self.is_at_rest(cx) {
-            CanaryReadiness::Idle("the cluster serves no clients")
-        } else if meta.member(self.me()).is_none_or(|own| own.standing != Standing::Present) {
-            CanaryReadiness::Idle("the member is leaving the cluster")
-        } else if self.host.as_ref().is_some_and(|host| host.is_draining()) {
-            CanaryReadiness::Idle("the member is transferring its leaders")
-        } else if self.alarms.cluster.any() {
-            CanaryReadiness::Blocked(if self.alarms.cluster.disk { "a disk alarm" } else { "a memory alarm" })
-        } else if self.canary_commands(meta, cx).is_empty() {
-            CanaryReadiness::Ready
-        } else {
-            CanaryReadiness::Unprepared
-        }
+pub(super) fn canary_readiness(cluster: &Cluster, cx: &Cx) -> CanaryReadiness {
+    let Some(meta) = cluster.metadata().filter(|_| cluster.readiness.was_ready()) else {
+        return CanaryReadiness::Idle("the member is not ready");
+    };
+    if cluster.is_at_rest(cx) {
+        CanaryReadiness::Idle("the cluster serves no clients")
+    } else if meta.member(cluster.me()).is_none_or(|own| own.standing != Standing::Present) {
+        CanaryReadiness::Idle("the member is leaving the cluster")
+    } else if cluster.replicas.hosts().is_some_and(|host| host.is_draining()) {
+        CanaryReadiness::Idle("the member is transferring its leaders")
+    } else if cluster.alarms.cluster.any() {
+        CanaryReadiness::Blocked(if cluster.alarms.cluster.disk { "a disk alarm" } else { "a memory alarm" })
+    } else if canary_commands(meta, cluster, cx).is_empty() {
+        CanaryReadiness::Ready
+    } else {
+        CanaryReadiness::Unprepared
     }
+}
 
-    /// Returns whether the response follows later.
-    pub(super) fn prepare_canary(&mut self, request: AdminRequestId, cx: &Cx) -> Result<bool, AdminError> {
-        self.need_service(cx)?;
-        // Without quorum, the commands of each probe would pile up.
-        let meta = self.metadata().filter(|_| self.lease_fresh(cx));
-        let commands = meta.map(|meta| self.canary_commands(meta, cx)).unwrap_or_default();
-        let count = commands.len();
-        for (number, command) in (1..).zip(commands) {
-            self.ask_for_admin(request, (number == count).then_some(request), command, cx)?;
-        }
-        Ok(count > 0)
-    }
+/// The commands that prepare the canary, if they may be sent now.
+pub(super) fn canary_preparation(cluster: &Cluster, cx: &Cx) -> Result<Vec<MetaCommand>, AdminError> {
+    cluster.need_service(cx)?;
+    // Without quorum, the commands of each probe would pile up.
+    let meta = cluster.metadata().filter(|_| cluster.lease_fresh(cx));
+    Ok(meta.map(|meta| canary_commands(meta, cluster, cx)).unwrap_or_default())
+}
 
-    /// Also deletes the queues of members that are down or leaving. Such a queue may have lost quorum, and would hold up
-    /// backups and the member's removal.
-    fn canary_commands(&self, meta: &MetaMachine, cx: &Cx) -> Vec<MetaCommand> {
-        let (own, vhost) = (&cx.config.name, meta.vhost(CANARY_VHOST));
-        let leads = |queue: &QueueId| group_of(meta, *queue).is_some_and(|group| self.led.contains_key(&group));
-        let runs = |name: &String| {
-            meta.members().any(|(_, it)| it.name == *name && it.standing == Standing::Present && it.boot.is_some())
-        };
-        let queues = vhost.into_iter().flat_map(|vhost| &vhost.queues);
-        let useless = queues.filter(|(name, queue)| if *name == own { !leads(queue) } else { !runs(name) });
-        let mut commands: Vec<_> = useless.map(|(_, queue)| MetaCommand::DeleteQueue { queue: *queue }).collect();
-        if !vhost.and_then(|vhost| vhost.queues.get(own)).is_some_and(leads) {
-            commands.push(MetaCommand::PutVhost { name: CANARY_VHOST.into() });
-            commands.push(MetaCommand::DeclareQueueElsewhere {
-                silent: self.silent_members(),
-                vhost: CANARY_VHOST.into(),
-                name: own.clone(),
-                auto_delete: false,
-                arguments: match meta.version() >= MachineVersion::QUEUE_LIMITS {
-                    true => Arguments::from([("x-expires", Value::I64(EXPIRES_MS))]),
-                    false => Arguments::default(),
-                },
-                session: SessionId { boot: self.boot, conn: 0 },
-            });
-        }
-        commands
+/// Also deletes the queues of members that are down or leaving. Such a queue may have lost quorum, and would hold up
+/// backups and the member's removal.
+fn canary_commands(meta: &MetaMachine, cluster: &Cluster, cx: &Cx) -> Vec<MetaCommand> {
+    let (own, vhost) = (&cx.config.name, meta.vhost(CANARY_VHOST));
+    let leads = |queue: &QueueId| group_of(meta, *queue).is_some_and(|group| cluster.leaders.leads(group));
+    let runs = |name: &String| {
+        meta.members().any(|(_, it)| it.name == *name && it.standing == Standing::Present && it.boot.is_some())
+    };
+    let queues = vhost.into_iter().flat_map(|vhost| &vhost.queues);
+    let useless = queues.filter(|(name, queue)| if *name == own { !leads(queue) } else { !runs(name) });
+    let mut commands: Vec<_> = useless.map(|(_, queue)| MetaCommand::DeleteQueue { queue: *queue }).collect();
+    if !vhost.and_then(|vhost| vhost.queues.get(own)).is_some_and(leads) {
+        commands.push(MetaCommand::PutVhost { name: CANARY_VHOST.into() });
+        commands.push(MetaCommand::DeclareQueueElsewhere {
+            silent: cluster.roster().silent_members(),
+            vhost: CANARY_VHOST.into(),
+            name: own.clone(),
+            auto_delete: false,
+            arguments: match meta.version() >= MachineVersion::QUEUE_LIMITS {
+                true => Arguments::from([("x-expires", Value::I64(EXPIRES_MS))]),
+                false => Arguments::default(),
+            },
+            session: SessionId { boot: cluster.local.boot(), conn: 0 },
+        });
     }
+    commands
 }

@@ -5,6 +5,7 @@ use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaCommand;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 
+use crate::admin::gathering::need_leader;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
 use crate::cluster::gateway::Gateway;
@@ -27,8 +28,8 @@ impl Member {
             let error = format!("there is no queue '{name}' in vhost '{vhost}'");
             return Err(refused(AdminErrorKind::NotFound, error, "GET /v1/queues lists them"));
         };
-        self.cluster.need_leader(meta, queue)?;
-        self.cluster.expect_answer(request, &self.cx);
+        need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
+        self.cluster.admin_requests.expect_answer(request, &self.cx);
         let command = QueueCommand::DeleteQueue { queue, if_unused, if_empty };
         self.clients.ask(group, command, Waiter::AdminDelete { request, queue }, &mut self.cluster);
         Ok(())
@@ -40,8 +41,12 @@ impl Member {
             QueueReply::NotEmpty => ("Queue is not empty", "consume or purge its messages first"),
             _ => return self.cluster.ask_metadata(MetaCommand::DeleteQueue { queue }, Waiter::Admin(request)),
         };
-        if self.cluster.is_expected(request) {
-            self.cluster.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, hint)), &mut self.cx);
+        if self.cluster.admin_requests.is_expected(request) {
+            self.cluster.admin_requests.reply(
+                request,
+                Err(refused(AdminErrorKind::Conflict, error, hint)),
+                &mut self.cx,
+            );
         }
     }
 }

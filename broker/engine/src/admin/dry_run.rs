@@ -18,7 +18,7 @@ impl Member {
             QueueLimit::Replicas(most) => (u64::MAX, most),
         };
         let meta = self.cluster.metadata().cloned().unwrap_or_default();
-        Box::new(MetadataCopy { meta, boot: self.cluster.boot, most_queues, most_replicas })
+        Box::new(MetadataCopy { meta, boot: self.cluster.local.boot(), most_queues, most_replicas })
     }
 }
 

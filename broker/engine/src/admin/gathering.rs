@@ -9,8 +9,11 @@ use holdfast_queue::meta::{MetaMachine, Placement, Vhost};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
+use crate::admin::access::exchange_details;
 use crate::admin::last_known::{Answers, LastKnown};
+use crate::admin::queue_reports::queue_report;
 use crate::admin::requests::AdminState;
+use crate::admin::zone_risks::with_unreported_risks;
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientReport, ClientsReport, ConsumerActivity, ConsumerDetails,
     ExchangeFigures, ManagementReply, MemberCounters, MembersReport, MessagePaths, OwnLink, QueueDetail, QueueFigures,
@@ -18,7 +21,9 @@ use crate::admin::{
 };
 use crate::api::refused;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::figures::{ReaderCounts, Uses};
 use crate::leaders::peeks::Peek;
@@ -165,8 +170,9 @@ impl Member {
         let knows_reports = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::MANAGEMENT);
         let members = self.cluster.metadata().into_iter().flat_map(|meta| meta.members());
         let others: Vec<MemberId> = members.map(|(member, _)| member).filter(|member| *member != me).collect();
-        let answers =
-            |member: &MemberId| knows_reports && self.cluster.peers.get(*member).is_some_and(|peer| !peer.suspected);
+        let answers = |member: &MemberId| {
+            knows_reports && self.cluster.network.peers.get(*member).is_some_and(|peer| !peer.suspected)
+        };
         let (waits_for, silent): (BTreeSet<MemberId>, BTreeSet<MemberId>) = others.into_iter().partition(answers);
         let number = self.ask_for_reports(&question, wanted, waits_for, silent);
         let parts = self.report(&question);
@@ -208,7 +214,7 @@ impl Member {
         gatherings.last += 1;
         let number = gatherings.last;
         for member in &gathering.waits_for {
-            self.cluster.send_or_take(
+            self.cluster.network.send_or_take(
                 *member,
                 PeerMessage::AskReport { number, question: question.clone() },
                 &mut self.cx,
@@ -240,10 +246,10 @@ impl Member {
         }
         if meta.queue(queue).is_some_and(|info| info.exclusive.is_some()) {
             // The request belongs to no connection, so it is refused as that of another connection is.
-            let nobody = SessionId { boot: self.cluster.boot, conn: u64::MAX };
+            let nobody = SessionId { boot: self.cluster.local.boot(), conn: u64::MAX };
             meta.queue_named(vhost, name, nobody).map_err(|it| refused(AdminErrorKind::BadRequest, it.text, ""))?;
         }
-        let leader = self.cluster.need_leader(meta, queue)?;
+        let leader = need_leader(meta, queue, &self.cluster.replicas, &self.cluster.leaders)?;
         self.ask_for_reports(&question(queue), wanted, BTreeSet::from([leader]), BTreeSet::new());
         Ok(())
     }
@@ -275,11 +281,11 @@ impl Member {
         let last = parts.len() - 1;
         for (at, part) in parts.into_iter().enumerate() {
             let is_last = at == last;
-            let message = match self.cluster.has_detailed_reports() {
+            let message = match has_detailed_reports(self.cluster.metadata()) {
                 true => PeerMessage::DetailedReport { number, is_last, part: Box::new(part) },
                 false => PeerMessage::Report { number, is_last, part: Box::new(part) },
             };
-            self.cluster.send_or_take(from, message, &mut self.cx);
+            self.cluster.network.send_or_take(from, message, &mut self.cx);
         }
     }
 }
@@ -311,7 +317,7 @@ impl AdminState {
             self.gatherings.known.forget_old(now);
         }
         for gathering in over {
-            let name = |member: MemberId| cluster.name_of(member).unwrap_or_else(|| member.to_string());
+            let name = |member: MemberId| cluster.roster().name_or_number(member);
             let late: BTreeSet<String> = gathering.waits_for.iter().map(|member| name(*member)).collect();
             let silent: Vec<String> =
                 gathering.silent.iter().map(|member| name(*member)).chain(late.iter().cloned()).collect();
@@ -327,25 +333,25 @@ impl AdminState {
                     continue;
                 }
                 Wanted::Queues { request, vhosts, name } => {
-                    let queues = cluster.queue_details(vhosts, name.as_deref(), Some(answers), cx);
+                    let queues = queue_details(vhosts, name.as_deref(), Some(answers), cluster, cx);
                     (*request, ManagementReply::Queues(queues))
                 }
                 Wanted::SomeQueues { request, queues } => {
-                    (*request, ManagementReply::Queues(cluster.details_of(queues, Some(answers), cx)))
+                    (*request, ManagementReply::Queues(details_of(queues, Some(answers), cluster, cx)))
                 }
                 Wanted::Counters { request } => {
                     let counters = gathering.counters.into_iter().map(|(member, counters)| (name(member), counters));
                     (*request, ManagementReply::Counters(counters.collect()))
                 }
                 Wanted::Totals { request, vhosts } => {
-                    (*request, ManagementReply::Totals(cluster.vhost_totals(vhosts, Some(answers), cx)))
+                    (*request, ManagementReply::Totals(vhost_totals(vhosts, Some(answers), cluster.metadata(), cx)))
                 }
                 Wanted::History { request } => {
                     let samples = gathering.history.into_iter().collect();
                     (*request, ManagementReply::History { now_ms: cx.wall_ms, samples })
                 }
                 Wanted::Exchanges { request, vhosts } => {
-                    let exchanges = cluster.exchange_details(vhosts, Some(&gathering.exchanges));
+                    let exchanges = exchange_details(vhosts, Some(&gathering.exchanges), cluster.metadata());
                     (*request, ManagementReply::Exchanges(exchanges))
                 }
                 Wanted::Links { request, vhosts } => {
@@ -357,7 +363,11 @@ impl AdminState {
                 }
                 Wanted::Messages { request } | Wanted::Reach { request } if !silent.is_empty() => {
                     let error = "the queue's leader has not answered";
-                    cluster.admin_reply(*request, Err(refused(AdminErrorKind::Unavailable, error, "ask again")), cx);
+                    cluster.admin_requests.reply(
+                        *request,
+                        Err(refused(AdminErrorKind::Unavailable, error, "ask again")),
+                        cx,
+                    );
                     continue;
                 }
                 Wanted::Reach { request } => (*request, ManagementReply::Reach(gathering.reach)),
@@ -365,139 +375,151 @@ impl AdminState {
                 Wanted::Members { request } => {
                     let all = cluster.metadata().into_iter().flat_map(|meta| meta.members());
                     let members = all.filter_map(|(member, _)| answers.of_member(member, name(member), cx));
-                    let (members, risks) = (members.collect(), cluster.with_unreported_risks(gathering.risks));
-                    let (repairs, clocks) = (gathering.repairs, cluster.clock_offsets_ms(cx));
+                    let (members, risks) =
+                        (members.collect(), with_unreported_risks(gathering.risks, cluster.roster()));
+                    let (repairs, clocks) = (gathering.repairs, cluster.time.clock_offsets_ms(cluster.roster(), cx));
                     (*request, ManagementReply::Members(MembersReport { members, risks, repairs, silent, clocks }))
                 }
                 Wanted::Clients { request } => {
                     let clients = gathering.clients.into_iter().map(|(member, mut client)| {
-                        cluster.add_activities(&mut client, &gathering.single_active);
+                        add_activities(&mut client, &gathering.single_active, cluster.metadata());
                         (name(member), client)
                     });
                     (*request, ManagementReply::Clients(ClientsReport { clients: clients.collect(), silent }))
                 }
             };
-            cluster.admin_reply(request, Ok(AdminReply::Management(Box::new(reply))), cx);
+            cluster.admin_requests.reply(request, Ok(AdminReply::Management(Box::new(reply))), cx);
         }
     }
 }
 
-impl Cluster {
-    pub(super) fn has_detailed_reports(&self) -> bool {
-        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::DETAILED_REPORTS)
-    }
+pub(super) fn has_detailed_reports(metadata: Option<&MetaMachine>) -> bool {
+    metadata.is_some_and(|meta| meta.version() >= MachineVersion::DETAILED_REPORTS)
+}
 
-    /// Notes which of a client's consumers get messages. `single_active` is what the leaders of queues have reported.
-    fn add_activities(&self, client: &mut ClientReport, single_active: &BTreeMap<QueueId, ConsumerId>) {
-        let Some((meta, vhost)) = self.metadata().and_then(|meta| Some((meta, meta.vhost(&client.vhost)?))) else {
-            return;
+/// Notes which of a client's consumers get messages. `single_active` is what the leaders of queues have reported.
+fn add_activities(
+    client: &mut ClientReport,
+    single_active: &BTreeMap<QueueId, ConsumerId>,
+    metadata: Option<&MetaMachine>,
+) {
+    let Some((meta, vhost)) = metadata.and_then(|meta| Some((meta, meta.vhost(&client.vhost)?))) else {
+        return;
+    };
+    for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
+        let Some(queue) = vhost.queues.get(&consumer.queue) else { continue };
+        consumer.activity = match (single_active.get(queue), &consumer.details) {
+            (_, Some(ConsumerDetails { place: Some(place), .. })) => Some(place.activity),
+            (Some(active), Some(it)) if *active == it.id => Some(ConsumerActivity::SingleActive),
+            (Some(_), Some(_)) => Some(ConsumerActivity::Waiting),
+            _ if meta.settings_of(*queue).is_some_and(|(_, limits)| limits.single_active) => None,
+            _ => Some(ConsumerActivity::Up),
         };
-        for consumer in client.channels.iter_mut().flat_map(|channel| &mut channel.consumers) {
-            let Some(queue) = vhost.queues.get(&consumer.queue) else { continue };
-            consumer.activity = match (single_active.get(queue), &consumer.details) {
-                (_, Some(ConsumerDetails { place: Some(place), .. })) => Some(place.activity),
-                (Some(active), Some(it)) if *active == it.id => Some(ConsumerActivity::SingleActive),
-                (Some(_), Some(_)) => Some(ConsumerActivity::Waiting),
-                _ if meta.settings_of(*queue).is_some_and(|(_, limits)| limits.single_active) => None,
-                _ => Some(ConsumerActivity::Up),
-            };
+    }
+}
+
+/// The queues of these virtual hosts, in the order of their creation. With `name`, only those of this name.
+pub(super) fn queues_in(vhosts: &Vhosts, name: Option<&str>, metadata: Option<&MetaMachine>) -> Vec<QueueId> {
+    let Some(meta) = metadata else { return Vec::new() };
+    let wanted = vhosts.within(meta).into_iter().map(|(_, vhost)| &vhost.queues);
+    let mut queues: Vec<QueueId> = match name {
+        Some(name) => wanted.filter_map(|queues| queues.get(name)).copied().collect(),
+        None => wanted.flat_map(|queues| queues.values()).copied().collect(),
+    };
+    queues.sort_unstable();
+    queues
+}
+
+pub(super) fn queue_names_in(vhosts: &Vhosts, metadata: Option<&MetaMachine>) -> Vec<QueueName> {
+    let Some(meta) = metadata else { return Vec::new() };
+    let wanted = vhosts.within(meta).into_iter();
+    let queues = wanted.flat_map(|(vhost, info)| info.queues.iter().map(move |(name, queue)| (vhost, name, *queue)));
+    let named = queues.map(|(vhost, name, queue)| {
+        let policy = meta.policy_of(queue);
+        QueueName {
+            queue,
+            vhost: vhost.to_owned(),
+            name: name.clone(),
+            policy: policy.and_then(|policy| policy.user.clone()),
+            operator_policy: policy.and_then(|policy| policy.operator.clone()),
         }
-    }
+    });
+    named.collect()
+}
 
-    /// The queues of these virtual hosts, in the order of their creation. With `name`, only those of this name.
-    pub(super) fn queues_in(&self, vhosts: &Vhosts, name: Option<&str>) -> Vec<QueueId> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let wanted = vhosts.within(meta).into_iter().map(|(_, vhost)| &vhost.queues);
-        let mut queues: Vec<QueueId> = match name {
-            Some(name) => wanted.filter_map(|queues| queues.get(name)).copied().collect(),
-            None => wanted.flat_map(|queues| queues.values()).copied().collect(),
-        };
-        queues.sort_unstable();
-        queues
-    }
+/// Describes queues. Without `answers`, their leaders were not asked.
+pub(super) fn queue_details(
+    vhosts: &Vhosts,
+    name: Option<&str>,
+    answers: Option<Answers>,
+    cluster: &Cluster,
+    cx: &Cx,
+) -> Vec<QueueDetail> {
+    details_of(&queues_in(vhosts, name, cluster.metadata()), answers, cluster, cx)
+}
 
-    pub(super) fn queue_names_in(&self, vhosts: &Vhosts) -> Vec<QueueName> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let wanted = vhosts.within(meta).into_iter();
-        let queues =
-            wanted.flat_map(|(vhost, info)| info.queues.iter().map(move |(name, queue)| (vhost, name, *queue)));
-        let named = queues.map(|(vhost, name, queue)| {
-            let policy = meta.policy_of(queue);
-            QueueName {
-                queue,
-                vhost: vhost.to_owned(),
-                name: name.clone(),
-                policy: policy.and_then(|policy| policy.user.clone()),
-                operator_policy: policy.and_then(|policy| policy.operator.clone()),
-            }
-        });
-        named.collect()
-    }
+/// The same for chosen queues.
+pub(super) fn details_of(queues: &[QueueId], answers: Option<Answers>, cluster: &Cluster, cx: &Cx) -> Vec<QueueDetail> {
+    let Some(meta) = cluster.metadata() else { return Vec::new() };
+    let detail = |queue: QueueId| {
+        let info = meta.queue(queue)?;
+        let report = queue_report(meta, queue, info, cluster);
+        let known = answers.and_then(|answers| answers.of_queue(queue, cx));
+        let usage = answers.and_then(|answers| answers.usage_of(queue));
+        let is_late = answers.zip(report.leader.as_ref()).is_some_and(|(it, leader)| it.late.contains(leader));
+        let (figures, stale_since_ms) = (known.map(|(figures, _)| figures), known.and_then(|(_, since)| since));
+        let stream_rules = meta.stream_rules(queue);
+        let topic_settings = meta.topic_settings(queue).clone();
+        Some(QueueDetail {
+            info: info.clone(),
+            report,
+            stream_rules,
+            topic_settings,
+            figures,
+            usage,
+            stale_since_ms,
+            is_late,
+        })
+    };
+    queues.iter().copied().filter_map(detail).collect()
+}
 
-    /// Describes queues. Without `answers`, their leaders were not asked.
-    pub(super) fn queue_details(
-        &self,
-        vhosts: &Vhosts,
-        name: Option<&str>,
-        answers: Option<Answers>,
-        cx: &Cx,
-    ) -> Vec<QueueDetail> {
-        self.details_of(&self.queues_in(vhosts, name), answers, cx)
-    }
+/// Sums up the queues of virtual hosts. Without `answers`, their leaders were not asked.
+pub(super) fn vhost_totals(
+    vhosts: &Vhosts,
+    answers: Option<Answers>,
+    metadata: Option<&MetaMachine>,
+    cx: &Cx,
+) -> Vec<VhostTotals> {
+    let sum = |vhost: &Vhost, answers: Answers| {
+        let mut sum = QueueFigures::default();
+        let known = vhost.queues.values().filter_map(|queue| answers.of_queue(*queue, cx));
+        known.for_each(|(figures, _)| sum += &figures);
+        sum
+    };
+    let of = |(name, vhost): (&str, &Vhost)| VhostTotals {
+        vhost: name.to_owned(),
+        queues: vhost.queues.len(),
+        figures: answers.map(|answers| sum(vhost, answers)),
+    };
+    let all = metadata.into_iter().flat_map(|meta| meta.user_vhosts());
+    all.filter(|(name, _)| vhosts.include(name)).map(of).collect()
+}
 
-    /// The same for chosen queues.
-    pub(super) fn details_of(&self, queues: &[QueueId], answers: Option<Answers>, cx: &Cx) -> Vec<QueueDetail> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let detail = |queue: QueueId| {
-            let info = meta.queue(queue)?;
-            let report = self.queue_report(meta, queue, info);
-            let known = answers.and_then(|answers| answers.of_queue(queue, cx));
-            let usage = answers.and_then(|answers| answers.usage_of(queue));
-            let is_late = answers.zip(report.leader.as_ref()).is_some_and(|(it, leader)| it.late.contains(leader));
-            let (figures, stale_since_ms) = (known.map(|(figures, _)| figures), known.and_then(|(_, since)| since));
-            let stream_rules = meta.stream_rules(queue);
-            let topic_settings = meta.topic_settings(queue).clone();
-            Some(QueueDetail {
-                info: info.clone(),
-                report,
-                stream_rules,
-                topic_settings,
-                figures,
-                usage,
-                stale_since_ms,
-                is_late,
-            })
-        };
-        queues.iter().copied().filter_map(detail).collect()
-    }
-
-    /// Sums up the queues of virtual hosts. Without `answers`, their leaders were not asked.
-    pub(super) fn vhost_totals(&self, vhosts: &Vhosts, answers: Option<Answers>, cx: &Cx) -> Vec<VhostTotals> {
-        let sum = |vhost: &Vhost, answers: Answers| {
-            let mut sum = QueueFigures::default();
-            let known = vhost.queues.values().filter_map(|queue| answers.of_queue(*queue, cx));
-            known.for_each(|(figures, _)| sum += &figures);
-            sum
-        };
-        let of = |(name, vhost): (&str, &Vhost)| VhostTotals {
-            vhost: name.to_owned(),
-            queues: vhost.queues.len(),
-            figures: answers.map(|answers| sum(vhost, answers)),
-        };
-        let all = self.metadata().into_iter().flat_map(|meta| meta.user_vhosts());
-        all.filter(|(name, _)| vhosts.include(name)).map(of).collect()
-    }
-
-    /// Returns the member that leads this queue, or fails if there is none.
-    pub(super) fn need_leader(&self, meta: &MetaMachine, queue: QueueId) -> Result<MemberId, AdminError> {
-        let leader = match meta.queue(queue).map(|info| info.placement) {
-            Some(Placement::Transient { owner }) => Some(owner.member),
-            Some(Placement::Replicated { group }) => {
-                let announced = self.announced.get(&group).map(|(leader, _)| *leader);
-                self.host.as_ref().and_then(|host| host.leader(group)).or(announced)
-            }
-            None => None,
-        };
-        leader.ok_or_else(|| refused(AdminErrorKind::Unavailable, "the queue has no leader now", "ask again"))
-    }
+/// Returns the member that leads this queue, or fails if there is none.
+pub(super) fn need_leader(
+    meta: &MetaMachine,
+    queue: QueueId,
+    replicas: &Replicas,
+    leaders: &KnownLeaders,
+) -> Result<MemberId, AdminError> {
+    let leader = match meta.queue(queue).map(|info| info.placement) {
+        Some(Placement::Transient { owner }) => Some(owner.member),
+        Some(Placement::Replicated { group }) => {
+            let announced = leaders.leader_of(group);
+            replicas.hosts().and_then(|host| host.leader(group)).or(announced)
+        }
+        None => None,
+    };
+    leader.ok_or_else(|| refused(AdminErrorKind::Unavailable, "the queue has no leader now", "ask again"))
 }

@@ -7,7 +7,9 @@ use holdfast_queue::queue::{Meter, QueueMachine, QueueStats};
 use holdfast_queue::time::Duration;
 use holdfast_session::{ConsumerView, HandshakeView};
 
-use crate::admin::stream_watch::lag_ms;
+use crate::admin::queue_reports::members_behind;
+use crate::admin::stream_watch::{lag_ms, stream_room};
+use crate::admin::zone_risks::zone_risks;
 use crate::admin::{
     ChannelReport, ClientDetails, ClientReport, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth,
     MemberFigures, MoveReport, MoveState, OwnQueue, QueueFigures, QueueUsage, Rate, RepairReport, ZoneRisk,
@@ -117,16 +119,16 @@ impl Member {
 
     /// The queues that this member leads or has alone, each with its group and machine. With `only`, those among these.
     fn led_queues(&self, only: Option<&[QueueId]>) -> Vec<(GroupId, &QueueMachine, QueueId)> {
-        let own = self.cluster.transient_group();
+        let own = self.cluster.local.transient_group();
         let machine_of = |group| self.leaders.queue_machine(group, &self.cluster);
         let Some(only) = only else {
-            let groups = self.cluster.led.keys().copied().chain([own]);
+            let groups = self.cluster.leaders.led_here().chain([own]);
             let machines = groups.filter_map(|group| Some((group, machine_of(group)?)));
             return machines.flat_map(|(group, it)| it.queues().map(move |(queue, _)| (group, it, queue))).collect();
         };
         let led = |queue: &QueueId| {
             let group = group_of(self.cluster.metadata()?, *queue)?;
-            let is_led = group == own || self.cluster.led.contains_key(&group);
+            let is_led = group == own || self.cluster.leaders.leads(group);
             Some((group, machine_of(group).filter(|_| is_led)?, *queue))
         };
         only.iter().filter_map(led).collect()
@@ -236,10 +238,11 @@ impl Member {
     }
 
     fn member_figures(&self) -> (MemberFigures, Vec<ZoneRisk>) {
-        let statuses = self.cluster.statuses();
-        let behind = self.cluster.members_behind(&statuses).into_iter();
-        let (memory, space) = (self.cluster.alarms.memory, self.cluster.space.unwrap_or_default());
-        let slowest_write = self.cluster.host.as_ref().map_or(Duration::ZERO, |it| it.slowest_write_time(self.cx.now));
+        let statuses = self.cluster.replicas.statuses();
+        let behind = members_behind(&statuses, self.cluster.roster()).into_iter();
+        let (memory, space) = (self.cluster.alarms.memory, self.cluster.alarms.space().unwrap_or_default());
+        let slowest_write =
+            self.cluster.replicas.hosts().map_or(Duration::ZERO, |it| it.slowest_write_time(self.cx.now));
         let figures = MemberFigures {
             leading: statuses.iter().filter(|(_, status)| status.me_leading).count() as u64,
             replicas: statuses.len() as u64,
@@ -249,14 +252,14 @@ impl Member {
             disk_free_bytes: space.free_bytes,
             disk_total_bytes: space.total_bytes,
             disk_limit_bytes: space.limit_bytes,
-            write_us: self.cluster.write_time(&self.cx).as_micros() as u64,
+            write_us: self.cluster.replicas.write_time(&self.cx).as_micros() as u64,
             slowest_write_us: slowest_write.as_micros() as u64,
             still_ms: (self.cx.still_ms.per_1000_s(self.cx.wall_ms) / 1000).min(1000),
             connections: self.clients.connections.endpoints().filter(|(_, it)| it.caller.is_listed()).count() as u64,
             dead_letters: self.leaders.dead_letters_waiting(&self.cluster),
-            streams: Some(self.cluster.stream_room()),
+            streams: Some(stream_room(&self.cluster.replicas, &self.cluster.alarms)),
         };
-        (figures, self.cluster.zone_risks(&statuses))
+        (figures, zone_risks(&statuses, self.cluster.roster()))
     }
 }
 

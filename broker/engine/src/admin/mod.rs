@@ -23,7 +23,7 @@ mod last_known;
 mod link_parameters;
 pub(crate) mod member_report;
 mod message_paths;
-mod queue_reports;
+pub(crate) mod queue_reports;
 mod reports;
 pub(crate) mod requests;
 mod stream_changes;

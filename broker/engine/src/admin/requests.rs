@@ -4,24 +4,32 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{
-    ApplyTo, MetaCommand, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal, Standing, keys_not_honoured,
+    ApplyTo, MetaCommand, MetaMachine, MetaReply, NewMember, NewPolicy, NewUser, PolicyKind, Refusal, Standing,
+    keys_not_honoured,
 };
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::admin::access::streams_too_new;
+use crate::admin::canary::{canary_preparation, canary_readiness};
 use crate::admin::gathering::Gatherings;
+use crate::admin::queue_reports::{policy_reports, queue_deletion, queue_reports};
+use crate::admin::reports::{group_reports, members_health, user_reports};
 use crate::admin::stream_watch::RoomWarnings;
 use crate::admin::{
     AdminAction, AdminError, AdminErrorKind, AdminReply, AdminRequest, ExpectedMember, Failover, UserCredentials,
 };
 use crate::api::refused;
 use crate::cluster::Cluster;
-use crate::cluster::join::AfterIdentity;
+use crate::cluster::admin_requests::{AdminRequests, need_metadata};
+use crate::cluster::membership::local::LocalMember;
+use crate::cluster::membership::roster::Roster;
+use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::member::Member;
 use crate::safekeeping::archive::coordinator::Coordinator;
 use crate::safekeeping::archive::coordinator::requests::no_archive;
+use crate::safekeeping::in_place::restore_id;
 use crate::seam::AdminRequestId;
 use crate::shovels::Shovels;
 use crate::waiting::Waiter;
@@ -68,109 +76,93 @@ pub(super) fn refusal_of_metadata(refusal: Refusal) -> AdminError {
     refused(kind, refusal.text, "")
 }
 
-impl Cluster {
-    /// Checks the token of a request. Each operator process that takes over the cluster has a higher token than its
-    /// predecessor. A lower token therefore belongs to an operator that was replaced.
-    fn check_token(&mut self, token: Option<u64>, cx: &mut Cx) -> Result<(), AdminError> {
-        let Some(token) = token else { return Ok(()) };
-        if token < self.identity.admin_token {
-            // The refused operator parses the number at the end of this text. If it still holds its Lease, it continues
-            // with a higher token.
-            let error = format!("token {token} is older than {}", self.identity.admin_token);
-            return Err(refused(AdminErrorKind::Conflict, error, "another operator has taken over"));
-        }
-        if token > self.identity.admin_token {
-            self.identity.admin_token = token;
-            self.write_identity(AfterIdentity::Nothing, cx);
-        }
-        Ok(())
-    }
+/// Tells whether this member founded the cluster and has not created group 0 yet. After a forced recovery, member 1
+/// may also lack group 0, although other members have it. It does not count as the founder, because the recovery
+/// has set `meta_generation` in its identity to more than 0.
+fn is_founder_without_metadata(local: &LocalMember, replicas: &Replicas) -> bool {
+    let has_metadata = replicas.hosts().is_some_and(|host| host.key(GroupId::META).is_some());
+    let own = local.identity().membership.as_ref();
+    !has_metadata && own.is_some_and(|own| own.member == MemberId(1) && own.meta_generation == 0)
+}
 
-    /// Tells whether this member founded the cluster and has not created group 0 yet. After a forced recovery, member 1
-    /// may also lack group 0, although other members have it. It does not count as the founder, because the recovery
-    /// has set `meta_generation` in its identity to more than 0.
-    fn is_founder_without_metadata(&self) -> bool {
-        let has_metadata = self.host.as_ref().is_some_and(|host| host.key(GroupId::META).is_some());
-        let own = self.identity.membership.as_ref();
-        !has_metadata && own.is_some_and(|own| own.member == MemberId(1) && own.meta_generation == 0)
-    }
-
-    /// Returns the member of this name, if it can leave now without a loss of majority in any group.
-    fn member_to_remove(&self, name: &str) -> Result<MemberId, AdminError> {
-        let Some(meta) = self.metadata() else {
-            return Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", "ask another member"));
-        };
-        // Of two members with this name, one has replaced the other. Select the new one, because the replaced one is
-        // already leaving.
-        let mut named = meta.members().filter(|(_, info)| info.name == name).collect::<Vec<_>>();
-        named.sort_by_key(|(_, info)| matches!(info.standing, Standing::Replaced { .. }));
-        let Some((id, _)) = named.first().copied() else {
-            return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{name}'"), ""));
-        };
-        let answers =
-            |member: MemberId| member == self.me() || self.peers.get(member).is_some_and(|peer| !peer.suspected);
-        for (group, info) in meta.groups() {
-            let others: Vec<MemberId> =
-                info.voters.iter().map(|voter| voter.member).filter(|member| *member != id).collect();
-            let concerned = others.len() < info.voters.len();
-            let able = others.iter().filter(|member| answers(**member)).count();
-            if concerned && !others.is_empty() && able <= others.len() / 2 {
-                let error = format!(
-                    "without member '{name}' only {able} of the other {} voters of group {group} would answer",
-                    others.len()
-                );
-                let hint = "wait until the other members are up, or repair them first";
-                return Err(refused(AdminErrorKind::Conflict, error, hint));
-            }
+/// Returns the member of this name, if it can leave now without a loss of majority in any group.
+fn member_to_remove(name: &str, roster: Roster<'_>) -> Result<MemberId, AdminError> {
+    let Some(meta) = roster.metadata else {
+        return Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", "ask another member"));
+    };
+    // Of two members with this name, one has replaced the other. Select the new one, because the replaced one is
+    // already leaving.
+    let mut named = meta.members().filter(|(_, info)| info.name == name).collect::<Vec<_>>();
+    named.sort_by_key(|(_, info)| matches!(info.standing, Standing::Replaced { .. }));
+    let Some((id, _)) = named.first().copied() else {
+        return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{name}'"), ""));
+    };
+    let answers =
+        |member: MemberId| member == roster.me || roster.peers.get(member).is_some_and(|peer| !peer.suspected);
+    for (group, info) in meta.groups() {
+        let others: Vec<MemberId> =
+            info.voters.iter().map(|voter| voter.member).filter(|member| *member != id).collect();
+        let concerned = others.len() < info.voters.len();
+        let able = others.iter().filter(|member| answers(**member)).count();
+        if concerned && !others.is_empty() && able <= others.len() / 2 {
+            let error = format!(
+                "without member '{name}' only {able} of the other {} voters of group {group} would answer",
+                others.len()
+            );
+            let hint = "wait until the other members are up, or repair them first";
+            return Err(refused(AdminErrorKind::Conflict, error, hint));
         }
-        Ok(id)
     }
+    Ok(id)
+}
 
-    fn transfer(&mut self, group: GroupId, to: &str) -> Result<(), AdminError> {
-        let member = self.metadata().and_then(|meta| meta.members().find(|(_, member)| member.name == to));
-        let Some(member) = member.map(|(id, _)| id) else {
-            return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{to}'"), ""));
-        };
-        let Some(host) = self.host.as_mut() else {
-            return Err(refused(AdminErrorKind::Unavailable, "this member is blank", ""));
-        };
-        if host.key(group).is_none() {
-            return Err(refused(AdminErrorKind::NotFound, format!("there is no group {group} here"), ""));
-        }
-        host.transfer_leader(group, member)
-            .map_err(|error| refused(AdminErrorKind::Conflict, error.to_string(), "ask the group's leader, or later"))
+fn transfer_leader(group: GroupId, to: &str, replicas: &mut Replicas) -> Result<(), AdminError> {
+    let member = replicas.metadata().and_then(|meta| meta.members().find(|(_, member)| member.name == to));
+    let Some(member) = member.map(|(id, _)| id) else {
+        return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{to}'"), ""));
+    };
+    let Some(host) = replicas.hosts_mut() else {
+        return Err(refused(AdminErrorKind::Unavailable, "this member is blank", ""));
+    };
+    if host.key(group).is_none() {
+        return Err(refused(AdminErrorKind::NotFound, format!("there is no group {group} here"), ""));
     }
+    host.transfer_leader(group, member)
+        .map_err(|error| refused(AdminErrorKind::Conflict, error.to_string(), "ask the group's leader, or later"))
+}
 
-    /// Creates or updates a user. A new user becomes an administrator, and a known user keeps its tags. A user without
-    /// permissions in any virtual host gets all permissions in `/`.
-    fn put_user(&mut self, request: AdminRequestId, user: UserCredentials, cx: &Cx) -> Result<(), AdminError> {
-        self.need_metadata()?;
-        let UserCredentials { name, password_hash } = user;
-        let tags = self.metadata().and_then(|meta| meta.user(&name)).map(|known| known.tags.clone());
-        let needs_grant =
-            self.metadata().is_some_and(|meta| meta.vhosts_of(&name).next().is_none() && meta.vhost("/").is_some());
-        let tags = tags.unwrap_or_else(|| vec!["administrator".into()]);
-        let command = MetaCommand::PutUser { user: NewUser { name: name.clone(), hash: password_hash, tags } };
-        if !needs_grant {
-            return self.ask_for_admin(request, Some(request), command, cx);
-        }
-        self.ask_for_admin(request, None, command, cx)?;
-        let all = || ".*".to_owned();
-        let (vhost, configure, write, read) = ("/".to_owned(), all(), all(), all());
-        let grant = MetaCommand::SetPermissions { vhost, user: name, configure, write, read };
-        self.ask_for_admin(request, Some(request), grant, cx)
+/// Creates or updates a user. A new user becomes an administrator, and a known user keeps its tags. A user without
+/// permissions in any virtual host gets all permissions in `/`.
+fn commands_to_put_user(user: UserCredentials, metadata: Option<&MetaMachine>) -> Result<Vec<MetaCommand>, AdminError> {
+    need_metadata(metadata)?;
+    let UserCredentials { name, password_hash } = user;
+    let tags = metadata.and_then(|meta| meta.user(&name)).map(|known| known.tags.clone());
+    let needs_grant = metadata.is_some_and(|meta| meta.vhosts_of(&name).next().is_none() && meta.vhost("/").is_some());
+    let tags = tags.unwrap_or_else(|| vec!["administrator".into()]);
+    let command = MetaCommand::PutUser { user: NewUser { name: name.clone(), hash: password_hash, tags } };
+    if !needs_grant {
+        return Ok(vec![command]);
     }
+    let all = || ".*".to_owned();
+    let (vhost, configure, write, read) = ("/".to_owned(), all(), all(), all());
+    let grant = MetaCommand::SetPermissions { vhost, user: name, configure, write, read };
+    Ok(vec![command, grant])
+}
 
-    pub(crate) fn admin_answered(&mut self, request: AdminRequestId, reply: MetaReply, cx: &mut Cx) {
-        if !self.is_expected(request) {
-            return; // The request was already answered with a time-out error.
-        }
-        let reply = match reply {
-            MetaReply::Refused { refusal } => Err(refusal_of_metadata(refusal)),
-            _ => Ok(AdminReply::Done),
-        };
-        self.admin_reply(request, reply, cx);
+pub(crate) fn admin_answered(
+    request: AdminRequestId,
+    reply: MetaReply,
+    admin_requests: &mut AdminRequests,
+    cx: &mut Cx,
+) {
+    if !admin_requests.is_expected(request) {
+        return; // The request was already answered with a time-out error.
     }
+    let reply = match reply {
+        MetaReply::Refused { refusal } => Err(refusal_of_metadata(refusal)),
+        _ => Ok(AdminReply::Done),
+    };
+    admin_requests.reply(request, reply, cx);
 }
 
 impl AdminState {
@@ -183,7 +175,7 @@ impl AdminState {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<Option<AdminReply>, AdminError> {
-        if let Some(own) = &cluster.identity.membership
+        if let Some(own) = &cluster.local.identity().membership
             && own.cluster_id != cluster_id
         {
             let error = format!("this member belongs to cluster '{}' already", own.cluster_id);
@@ -201,22 +193,26 @@ impl AdminState {
             return Err(refused(AdminErrorKind::BadRequest, "the cluster id must have 1 to 255 bytes", ""));
         }
         let joined_elsewhere = cluster.me() != MemberId(0) && cluster.me() != MemberId(1);
-        let made_elsewhere = cluster.peers.greeted().any(|(_, hello)| hello.cluster_id.as_deref() == Some(&cluster_id));
-        if cluster.identity.membership.is_none() && made_elsewhere {
+        let made_elsewhere =
+            cluster.network.peers.greeted().any(|(_, hello)| hello.cluster_id.as_deref() == Some(&cluster_id));
+        if cluster.local.identity().membership.is_none() && made_elsewhere {
             // Another member was bootstrapped first. Wait for its invitation to this member, which is on the way.
-            cluster.expect_answer(request, cx);
+            cluster.admin_requests.expect_answer(request, cx);
             self.bootstrap.insert(request);
             return Ok(None);
         }
-        if cluster.identity.membership.is_none() {
+        if cluster.local.identity().membership.is_none() {
             let addresses = members.iter().map(|member| member.address.clone());
             let peers = addresses.filter(|address| *address != cx.config.advertise_peer).collect();
             cluster.found_cluster(cluster_id.clone(), peers, cx);
-        } else if cluster.is_founder_without_metadata() && !cluster.cluster_is_there() && !cluster.is_metadata_lost() {
+        } else if is_founder_without_metadata(&cluster.local, &cluster.replicas)
+            && !cluster.local.cluster_is_there(&cluster.network.peers)
+            && !cluster.is_metadata_lost()
+        {
             // An earlier run of this member ended after it wrote the identity and before it created group 0.
-            cluster.create_metadata(cx);
+            cluster.replicas.create_metadata(&cluster.local, cx);
         }
-        cluster.expect_answer(request, cx);
+        cluster.admin_requests.expect_answer(request, cx);
         self.bootstrap.insert(request);
         if joined_elsewhere {
             return Ok(None); // The member has joined the cluster, and the metadata are on their way.
@@ -229,14 +225,14 @@ impl AdminState {
             default_min_in_sync_replicas: u32::from(min_in_sync),
             user: Some(NewUser { name: user.name, hash: user.password_hash, tags: vec!["administrator".into()] }),
             first: NewMember {
-                uuid: cluster.identity.uuid.to_string(),
+                uuid: cluster.local.identity().uuid.to_string(),
                 name: own.name,
                 zone: own.zone,
                 address: own.address,
-                boot: Some(cluster.boot),
+                boot: Some(cluster.local.boot()),
             },
         };
-        cluster.asks_for_boot();
+        cluster.joining.asks_for_boot(&cluster.local);
         cluster.ask_metadata(init, Waiter::Bootstrap);
         Ok(None)
     }
@@ -247,7 +243,7 @@ impl AdminState {
             _ => Ok(AdminReply::Done),
         };
         for request in std::mem::take(&mut self.bootstrap) {
-            cluster.admin_reply(request, reply.clone(), cx);
+            cluster.admin_requests.reply(request, reply.clone(), cx);
         }
     }
 
@@ -260,11 +256,16 @@ impl AdminState {
         if !self.bootstrap.is_empty() && cluster.metadata().is_some() {
             self.bootstrap_answered(MetaReply::Done, cluster, cx);
         }
-        for request in cluster.late_admin_requests(now) {
+        for request in cluster.admin_requests.late(now) {
             self.bootstrap.remove(&request);
-            let but = if cluster.withdraw(request) { "" } else { "; it may still be carried out" };
+            let but =
+                if cluster.questions.withdraw(request, &cluster.local) { "" } else { "; it may still be carried out" };
             let error = format!("no quorum answered in time{but}");
-            cluster.admin_reply(request, Err(refused(AdminErrorKind::Unavailable, error, "repeat the request")), cx);
+            cluster.admin_requests.reply(
+                request,
+                Err(refused(AdminErrorKind::Unavailable, error, "repeat the request")),
+                cx,
+            );
         }
     }
 
@@ -273,18 +274,18 @@ impl AdminState {
             return; // Counting the leaderships takes long, because it looks at every group.
         }
         let now = cx.now;
-        let remaining = cluster.host.as_ref().map_or(0, |host| host.leaderships());
+        let remaining = cluster.replicas.hosts().map_or(0, |host| host.leaderships());
         let drained = self.drains.iter().filter(|(_, until)| remaining == 0 || now >= **until);
         for request in drained.map(|(request, _)| *request).collect::<Vec<_>>() {
             self.drains.remove(&request);
-            cluster.admin_reply(request, Ok(AdminReply::Drained { remaining }), cx);
+            cluster.admin_requests.reply(request, Ok(AdminReply::Drained { remaining }), cx);
         }
     }
 
     /// Records a failover if this member has become leader of a group whose old leader is suspected.
     pub(crate) fn record_failover(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some((before, _)) = cluster.announced.get(&group).copied() else { return };
-        let Some(peer) = cluster.peers.get(before).filter(|peer| peer.suspected) else { return };
+        let Some((before, _)) = cluster.leaders.announced(group) else { return };
+        let Some(peer) = cluster.network.peers.get(before).filter(|peer| peer.suspected) else { return };
         let duration_ms = cx.now.since(peer.last_heard()).as_millis() as u64;
         self.last_failover = Some(Failover { at_ms: cx.wall_ms, duration_ms });
         self.failovers += 1;
@@ -295,15 +296,15 @@ impl AdminState {
 impl Member {
     pub(crate) fn admin(&mut self, request: AdminRequestId, body: AdminRequest) {
         match self.admin_action(request, body) {
-            Ok(Some(reply)) => self.cluster.admin_reply(request, Ok(reply), &mut self.cx),
+            Ok(Some(reply)) => self.cluster.admin_requests.reply(request, Ok(reply), &mut self.cx),
             Ok(None) => {}
-            Err(error) => self.cluster.admin_reply(request, Err(error), &mut self.cx),
+            Err(error) => self.cluster.admin_requests.reply(request, Err(error), &mut self.cx),
         }
     }
 
     /// Carries out a request. Returns the answer, or `None` if it is sent later.
     fn admin_action(&mut self, request: AdminRequestId, body: AdminRequest) -> Result<Option<AdminReply>, AdminError> {
-        self.cluster.check_token(body.token, &mut self.cx)?;
+        self.cluster.local.check_token(body.token, &mut self.cluster.replicas, &mut self.cx)?;
         if let AdminAction::PutPolicy { .. }
         | AdminAction::DeletePolicy { .. }
         | AdminAction::DeleteQueue { .. }
@@ -315,15 +316,15 @@ impl Member {
         match body.action {
             AdminAction::Health => Ok(Some(AdminReply::Health(Box::new(self.health())))),
             AdminAction::Members => {
-                self.cluster.need_metadata()?;
-                Ok(Some(AdminReply::Members(self.cluster.members_health())))
+                need_metadata(self.cluster.metadata())?;
+                Ok(Some(AdminReply::Members(members_health(self.cluster.roster(), &self.cluster.readiness))))
             }
             AdminAction::Users => {
-                self.cluster.need_metadata()?;
-                Ok(Some(AdminReply::Users(self.cluster.user_reports())))
+                need_metadata(self.cluster.metadata())?;
+                Ok(Some(AdminReply::Users(user_reports(self.cluster.metadata()))))
             }
             AdminAction::DeleteUser { name } => {
-                self.cluster.need_metadata()?;
+                need_metadata(self.cluster.metadata())?;
                 if self.cluster.metadata().is_some_and(|meta| meta.user(&name).is_none()) {
                     let hint = "GET /v1/users lists them";
                     return Err(refused(AdminErrorKind::NotFound, format!("there is no user '{name}'"), hint));
@@ -331,7 +332,9 @@ impl Member {
                 self.cluster.ask_for_admin(request, Some(request), MetaCommand::DeleteUser { name }, &self.cx)?;
                 Ok(None)
             }
-            AdminAction::Groups { limit } => Ok(Some(AdminReply::Groups(self.cluster.group_reports(limit)))),
+            AdminAction::Groups { limit } => {
+                Ok(Some(AdminReply::Groups(group_reports(limit, self.cluster.roster(), &self.cluster.replicas))))
+            }
             AdminAction::Bootstrap {
                 cluster_id,
                 members,
@@ -342,32 +345,39 @@ impl Member {
                 let defaults = (default_replication_factor, default_min_in_sync_replicas);
                 self.admin.bootstrap(request, (cluster_id, members), user, defaults, &mut self.cluster, &mut self.cx)
             }
-            AdminAction::Transfer { group, to } => self.cluster.transfer(group, &to).map(|()| Some(AdminReply::Done)),
+            AdminAction::Transfer { group, to } => {
+                transfer_leader(group, &to, &mut self.cluster.replicas).map(|()| Some(AdminReply::Done))
+            }
             AdminAction::DrainLeaders { deadline_ms } => {
                 let until = self.cx.now + Duration::from_millis(deadline_ms.min(60_000));
                 let now = self.cx.now;
-                if let Some(host) = self.cluster.host.as_mut() {
+                if let Some(host) = self.cluster.replicas.hosts_mut() {
                     host.drain(until, now);
                 }
                 self.admin.drains.insert(request, until);
                 Ok(None)
             }
             AdminAction::CanaryReadiness => {
-                Ok(Some(AdminReply::CanaryReadiness(self.cluster.canary_readiness(&self.cx))))
+                Ok(Some(AdminReply::CanaryReadiness(canary_readiness(&self.cluster, &self.cx))))
             }
             AdminAction::PrepareCanary => {
-                Ok((!self.cluster.prepare_canary(request, &self.cx)?).then_some(AdminReply::Done))
+                let commands = canary_preparation(&self.cluster, &self.cx)?;
+                let reply = commands.is_empty().then_some(AdminReply::Done);
+                self.cluster.ask_all_for_admin(request, commands, &self.cx).map(|()| reply)
             }
             AdminAction::ReleaseMachineVersion => {
                 self.cx.config.holds_version = false;
                 Ok(Some(AdminReply::Done))
             }
             AdminAction::DiscardDiverged => {
-                self.cluster.discard_diverged(&mut self.cx)?;
+                self.cluster.diverged.discard(self.cluster.local.me(), &mut self.cluster.replicas, &mut self.cx)?;
                 self.placement.defer_births();
                 Ok(Some(AdminReply::Done))
             }
-            AdminAction::PutUser(user) => self.cluster.put_user(request, user, &self.cx).map(|()| None),
+            AdminAction::PutUser(user) => {
+                let commands = commands_to_put_user(user, self.cluster.metadata())?;
+                self.cluster.ask_all_for_admin(request, commands, &self.cx).map(|()| None)
+            }
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 let version = self.cluster.metadata().map(|meta| meta.version()).unwrap_or_default();
                 let command = policy_command(version, kind, (vhost, name), policy)?;
@@ -379,8 +389,10 @@ impl Member {
                 self.cluster.ask_for_admin(request, Some(request), command, &self.cx)?;
                 Ok(None)
             }
-            AdminAction::Policies { kind } => Ok(Some(AdminReply::Policies(self.cluster.policy_reports(kind)))),
-            AdminAction::Queues { limit } => Ok(Some(AdminReply::Queues(self.cluster.queue_reports(limit)))),
+            AdminAction::Policies { kind } => {
+                Ok(Some(AdminReply::Policies(policy_reports(kind, self.cluster.metadata()))))
+            }
+            AdminAction::Queues { limit } => Ok(Some(AdminReply::Queues(queue_reports(limit, &self.cluster)))),
             AdminAction::QueueAction { vhost, name, action } => {
                 self.placement.queue_action(request, (&vhost, &name), action, &mut self.cluster, &self.cx)?;
                 Ok(None)
@@ -411,7 +423,7 @@ impl Member {
                 Ok(None)
             }
             AdminAction::RemoveMember { name } => {
-                let member = self.cluster.member_to_remove(&name)?;
+                let member = member_to_remove(&name, self.cluster.roster())?;
                 self.cluster.ask_for_admin(request, Some(request), MetaCommand::RetireMember { member }, &self.cx)?;
                 Ok(None)
             }
@@ -424,7 +436,8 @@ impl Member {
                 .recover_queues(request, scope, plan_hash, &self.placement, &mut self.cluster, &mut self.cx)
                 .map(|()| None),
             AdminAction::DeleteQueue { vhost, name } => {
-                self.cluster.delete_queue_by_admin(request, &vhost, &name, &self.cx).map(|()| None)
+                let command = queue_deletion(&vhost, &name, self.cluster.metadata())?;
+                self.cluster.ask_for_admin(request, Some(request), command, &self.cx).map(|()| None)
             }
             AdminAction::AppendLost { batch } => self.in_place().append_lost(request, batch),
             AdminAction::RestoreStep(step) => self.in_place().restore_step(request, *step),
@@ -441,13 +454,13 @@ impl Member {
                 self.safekeeping.archive.coordinator.release(request, name, &self.cluster, &self.cx)
             }
             AdminAction::HandOver { id } => Coordinator::hand_over(request, id, &mut self.cluster, &self.cx),
-            AdminAction::RestoreId { vhost, name } => self.cluster.restore_id(&vhost, &name),
+            AdminAction::RestoreId { vhost, name } => restore_id(&vhost, &name, self.cluster.metadata()),
             AdminAction::Manage(action) => self.manage(request, action),
             AdminAction::Rebalance => match self.placement.rebalance_report(&self.cluster, &self.cx) {
                 Some(report) => Ok(Some(AdminReply::Rebalance(Box::new(report)))),
                 None => {
-                    let leader = self.cluster.announced.get(&GroupId::META).map(|(leader, _)| *leader);
-                    let name = leader.and_then(|leader| self.cluster.name_of(leader));
+                    let leader = self.cluster.leaders.leader_of(GroupId::META);
+                    let name = leader.and_then(|leader| self.cluster.roster().name_of(leader));
                     let hint = name.map_or("ask again soon".to_owned(), |name| format!("ask member '{name}'"));
                     let error = "this member does not lead the metadata, which coordinates moves";
                     Err(refused(AdminErrorKind::Unavailable, error, &hint))

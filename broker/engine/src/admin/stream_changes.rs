@@ -29,7 +29,7 @@ impl Member {
             }
             StreamChange::DeleteOffset { name } => QueueCommand::ResetOffset { queue, name, to: None },
         };
-        self.cluster.expect_answer(request, &self.cx);
+        self.cluster.admin_requests.expect_answer(request, &self.cx);
         self.clients.ask(group, command, Waiter::StreamChange(request), &mut self.cluster);
         Ok(())
     }
@@ -48,9 +48,9 @@ impl Member {
             )),
             _ => Err(refused(AdminErrorKind::NotFound, "the stream was deleted", "")),
         };
-        if self.cluster.is_expected(request) {
+        if self.cluster.admin_requests.is_expected(request) {
             let reply = result.map(|number| AdminReply::Management(Box::new(ManagementReply::StreamChanged(number))));
-            self.cluster.admin_reply(request, reply, &mut self.cx);
+            self.cluster.admin_requests.reply(request, reply, &mut self.cx);
         }
     }
 }

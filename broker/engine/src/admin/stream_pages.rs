@@ -3,6 +3,7 @@
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::queue::StreamStart;
 
+use crate::admin::gathering::need_leader;
 use crate::api::{AdminError, AdminErrorKind, refused};
 use crate::member::Member;
 use crate::protocol::groups::group_of;
@@ -39,7 +40,7 @@ impl Member {
             ));
         };
         Gate::new(meta, user, vhost).admit(operation, Resource::Queue(name))?;
-        self.cluster.need_leader(meta, stream.queue)?;
+        need_leader(meta, stream.queue, &self.cluster.replicas, &self.cluster.leaders)?;
         Ok(stream)
     }
 }

@@ -4,10 +4,13 @@ use std::collections::BTreeMap;
 
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::Stream;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::alarms::AlarmState;
+use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::figures::{LagSums, ReaderCounts, StreamRoom};
@@ -28,8 +31,8 @@ pub(crate) struct RoomWarnings {
     may_fill_disk: bool,
 }
 
-fn has_no_limit(id: StreamId, stream: &Stream, cluster: &Cluster) -> bool {
-    let is_compacted = cluster.metadata().is_some_and(|meta| meta.topic_settings(id.queue).compacts());
+fn has_no_limit(id: StreamId, stream: &Stream, metadata: Option<&MetaMachine>) -> bool {
+    let is_compacted = metadata.is_some_and(|meta| meta.topic_settings(id.queue).compacts());
     stream.rules().max_age_ms.is_none() && stream.rules().max_bytes.is_none() && !is_compacted
 }
 
@@ -39,29 +42,26 @@ pub(super) fn lag_ms(stream: &Stream, offset: u64, now_ms: u64) -> u64 {
     stream.payloads_from(offset).next().map_or(0, |payload| now_ms.saturating_sub(payload.arrived_ms))
 }
 
-impl Cluster {
-    /// The streams that have a replica here.
-    fn own_streams(&self) -> impl Iterator<Item = (StreamId, &Stream)> {
-        let groups = self.metadata().into_iter().flat_map(|meta| meta.groups());
-        let machines = groups
-            .filter_map(|(group, _)| Some((group, self.host.as_ref()?.machine(group).and_then(AnyMachine::queue)?)));
-        machines.flat_map(|(group, machine)| {
-            machine.streams().map(move |(queue, stream)| (StreamId { group, queue }, stream))
-        })
-    }
+/// The streams that have a replica here.
+fn own_streams(replicas: &Replicas) -> impl Iterator<Item = (StreamId, &Stream)> {
+    let groups = replicas.metadata().into_iter().flat_map(|meta| meta.groups());
+    let machines =
+        groups.filter_map(|(group, _)| Some((group, replicas.hosts()?.machine(group).and_then(AnyMachine::queue)?)));
+    machines
+        .flat_map(|(group, machine)| machine.streams().map(move |(queue, stream)| (StreamId { group, queue }, stream)))
+}
 
-    pub(super) fn stream_room(&self) -> StreamRoom {
-        let mut room = StreamRoom { volume_bytes: self.space.unwrap_or_default().total_bytes, ..StreamRoom::default() };
-        for (id, stream) in self.own_streams() {
-            let (bytes, limit) = (stream.bytes(), stream.rules().max_bytes);
-            room.streams += 1;
-            room.without_limit += u64::from(has_no_limit(id, stream, self));
-            room.bytes += bytes;
-            room.unbounded_bytes += if limit.is_none() { bytes } else { 0 };
-            room.claimed_bytes = room.claimed_bytes.saturating_add(bytes.max(limit.unwrap_or_default()));
-        }
-        room
+pub(super) fn stream_room(replicas: &Replicas, alarms: &AlarmState) -> StreamRoom {
+    let mut room = StreamRoom { volume_bytes: alarms.space().unwrap_or_default().total_bytes, ..StreamRoom::default() };
+    for (id, stream) in own_streams(replicas) {
+        let (bytes, limit) = (stream.bytes(), stream.rules().max_bytes);
+        room.streams += 1;
+        room.without_limit += u64::from(has_no_limit(id, stream, replicas.metadata()));
+        room.bytes += bytes;
+        room.unbounded_bytes += if limit.is_none() { bytes } else { 0 };
+        room.claimed_bytes = room.claimed_bytes.saturating_add(bytes.max(limit.unwrap_or_default()));
     }
+    room
 }
 
 impl RoomWarnings {
@@ -77,9 +77,10 @@ impl RoomWarnings {
         if let Some(meta) = cluster.metadata() {
             cx.stream_traffic.retain(|queue, _| meta.queue(*queue).is_some());
         }
-        let room = cluster.stream_room();
+        let room = stream_room(&cluster.replicas, &cluster.alarms);
         if std::mem::replace(&mut self.without_limit, room.without_limit) < room.without_limit
-            && let Some((newest, _)) = cluster.own_streams().filter(|(id, it)| has_no_limit(*id, it, cluster)).last()
+            && let Some((newest, _)) =
+                own_streams(&cluster.replicas).filter(|(id, it)| has_no_limit(*id, it, cluster.metadata())).last()
         {
             let text = format!(
                 "this stream has no limit, so it grows until the disk is full and all publishers wait: set max-age or \
@@ -108,10 +109,10 @@ impl RoomWarnings {
 
 impl Member {
     pub(crate) fn count_streams(&self, metrics: &mut Metrics) {
-        metrics.stream_room = self.cluster.stream_room();
+        metrics.stream_room = stream_room(&self.cluster.replicas, &self.cluster.alarms);
         metrics.queue_consumers += self.readers_for(&Question::Queues).values().map(|it| it.consumers).sum::<u64>();
         let mut lags = LagSums::default();
-        for (id, stream) in self.cluster.own_streams().filter(|(id, _)| self.cluster.led.contains_key(&id.group)) {
+        for (id, stream) in own_streams(&self.cluster.replicas).filter(|(id, _)| self.cluster.leaders.leads(id.group)) {
             let now_ms = self.leaders.time_of(id.group, &self.cluster, &self.cx);
             for consumer in self.kafka.lags.consumers_of(id.queue, stream) {
                 lags.names += 1;

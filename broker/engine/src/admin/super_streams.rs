@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_kafka::topics::settings;
 use holdfast_queue::codec::Codec;
+use holdfast_queue::ids::MemberId;
 use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -13,7 +14,8 @@ use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
-use crate::cluster::Cluster;
+use crate::clients::topology::queue_limits::check_room_for_queue;
+use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
 
 pub(super) fn set_topic_config(
@@ -37,62 +39,59 @@ pub(super) fn set_topic_config(
     })
 }
 
-impl Cluster {
-    fn metadata_with_streams(&self) -> Result<&MetaMachine, AdminError> {
-        self.metadata().filter(|meta| meta.version() >= MachineVersion::STREAMS).ok_or_else(streams_too_new)
-    }
+fn metadata_with_streams(metadata: Option<&MetaMachine>) -> Result<&MetaMachine, AdminError> {
+    metadata.filter(|meta| meta.version() >= MachineVersion::STREAMS).ok_or_else(streams_too_new)
+}
 
-    pub(super) fn create_super_stream(
-        &mut self,
-        user: &Identity,
-        new: NewSuperStream,
-        cx: &mut Cx,
-    ) -> Result<MetaCommand, AdminError> {
-        let meta = self.metadata_with_streams()?;
-        let gate = Gate::new(meta, user, &new.vhost);
-        // First, so that the answer tells others nothing about what exists.
-        gate.admit(Operation::Declare, Resource::Name(&new.name))?;
-        meta.check_super_stream(&new).map_err(refusal_of_metadata)?;
-        // Each partition gets a copy of the arguments.
-        if new.arguments.to_bytes().len() * new.count() > MOST_ARGUMENTS_BYTES * 8 {
-            return Err(bad(format!(
-                "the arguments of all partitions have more than {} bytes",
-                MOST_ARGUMENTS_BYTES * 8
-            )));
-        }
-        let exchanges = new.exchanges().map(|(name, _)| (name, Operation::RouteFrom));
-        for (name, to_bind) in exchanges.chain(new.streams().map(|(_, name)| (name, Operation::BindTo))) {
-            gate.admit(Operation::Declare, Resource::Name(&name))?;
-            gate.admit(to_bind, Resource::Name(&name))?;
-        }
-        if let Some(why) = cx.config.budgets.queues.reached_after(meta, new.count() as u64 - 1) {
-            let error = format!("there is no room for {} partitions", new.count());
-            return Err(refused(AdminErrorKind::BadRequest, error, &why));
-        }
-        for (_, name) in new.streams() {
-            self.check_room_for_queue(&new.vhost, &name, true, cx).map_err(|refusal| bad(refusal.text))?;
-        }
-        Ok(MetaCommand::CreateSuperStream { new, silent: self.silent_members() })
+pub(super) fn create_super_stream(
+    user: &Identity,
+    new: NewSuperStream,
+    silent: Vec<MemberId>,
+    metadata: Option<&MetaMachine>,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<MetaCommand, AdminError> {
+    let meta = metadata_with_streams(metadata)?;
+    let gate = Gate::new(meta, user, &new.vhost);
+    // First, so that the answer tells others nothing about what exists.
+    gate.admit(Operation::Declare, Resource::Name(&new.name))?;
+    meta.check_super_stream(&new).map_err(refusal_of_metadata)?;
+    // Each partition gets a copy of the arguments.
+    if new.arguments.to_bytes().len() * new.count() > MOST_ARGUMENTS_BYTES * 8 {
+        return Err(bad(format!("the arguments of all partitions have more than {} bytes", MOST_ARGUMENTS_BYTES * 8)));
     }
+    let exchanges = new.exchanges().map(|(name, _)| (name, Operation::RouteFrom));
+    for (name, to_bind) in exchanges.chain(new.streams().map(|(_, name)| (name, Operation::BindTo))) {
+        gate.admit(Operation::Declare, Resource::Name(&name))?;
+        gate.admit(to_bind, Resource::Name(&name))?;
+    }
+    if let Some(why) = cx.config.budgets.queues.reached_after(meta, new.count() as u64 - 1) {
+        let error = format!("there is no room for {} partitions", new.count());
+        return Err(refused(AdminErrorKind::BadRequest, error, &why));
+    }
+    for (_, name) in new.streams() {
+        check_room_for_queue(&new.vhost, &name, true, metadata, alarms, cx).map_err(|refusal| bad(refusal.text))?;
+    }
+    Ok(MetaCommand::CreateSuperStream { new, silent })
+}
 
-    pub(super) fn delete_super_stream(
-        &self,
-        user: &Identity,
-        vhost: String,
-        name: &str,
-    ) -> Result<MetaCommand, AdminError> {
-        let meta = self.metadata_with_streams()?;
-        let gate = Gate::new(meta, user, &vhost);
-        gate.admit(Operation::Delete, Resource::Name(name))?;
-        if !meta.is_super_stream(&vhost, name) {
-            return Err(missing(format!("there is no super stream '{name}' in vhost '{vhost}'")));
-        }
-        let (exchanges, partitions) = (meta.exchanges_of_super_stream(&vhost, name), meta.partitions_of(&vhost, name));
-        let streams = partitions.iter().filter_map(|id| Some(&meta.queue(*id)?.name));
-        exchanges
-            .iter()
-            .chain(streams)
-            .try_for_each(|name| gate.admit(Operation::Delete, Resource::Name(name)).map(drop))?;
-        Ok(MetaCommand::DeleteSuperStream { vhost, exchanges, partitions })
+pub(super) fn delete_super_stream(
+    user: &Identity,
+    vhost: String,
+    name: &str,
+    metadata: Option<&MetaMachine>,
+) -> Result<MetaCommand, AdminError> {
+    let meta = metadata_with_streams(metadata)?;
+    let gate = Gate::new(meta, user, &vhost);
+    gate.admit(Operation::Delete, Resource::Name(name))?;
+    if !meta.is_super_stream(&vhost, name) {
+        return Err(missing(format!("there is no super stream '{name}' in vhost '{vhost}'")));
     }
+    let (exchanges, partitions) = (meta.exchanges_of_super_stream(&vhost, name), meta.partitions_of(&vhost, name));
+    let streams = partitions.iter().filter_map(|id| Some(&meta.queue(*id)?.name));
+    exchanges
+        .iter()
+        .chain(streams)
+        .try_for_each(|name| gate.admit(Operation::Delete, Resource::Name(name)).map(drop))?;
+    Ok(MetaCommand::DeleteSuperStream { vhost, exchanges, partitions })
 }

@@ -6,55 +6,54 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_replica::GroupStatus;
 
 use crate::admin::ZoneRisk;
-use crate::cluster::Cluster;
+use crate::admin::reports::explained_zone_risks;
+use crate::cluster::membership::roster::Roster;
 
-impl Cluster {
-    /// Finds the groups led here that would lose their quorum if a zone failed. Only voters that answer and are nearly
-    /// up to date count.
-    pub(super) fn zone_risks(&self, statuses: &[(GroupId, GroupStatus)]) -> Vec<ZoneRisk> {
-        let risk = |(group, zone, left, needed, _): (GroupId, &str, u64, u64, String)| {
-            self.zone_risk(group, zone, left, needed)
-        };
-        self.explained_zone_risks(statuses).into_iter().map(risk).collect()
+/// Finds the groups led here that would lose their quorum if a zone failed. Only voters that answer and are nearly
+/// up to date count.
+pub(super) fn zone_risks(statuses: &[(GroupId, GroupStatus)], roster: Roster<'_>) -> Vec<ZoneRisk> {
+    let risk = |(group, zone, left, needed, _): (GroupId, &str, u64, u64, String)| {
+        zone_risk(group, zone, left, needed, roster)
+    };
+    explained_zone_risks(statuses, roster).into_iter().map(risk).collect()
+}
+
+/// Adds the groups whose leaders have reported no risk because they are dead, slow or not elected yet. These groups
+/// are found by the members that hold their voters. If both ways find a group, the smaller number of copies counts.
+pub(super) fn with_unreported_risks(reported: BTreeSet<ZoneRisk>, roster: Roster<'_>) -> Vec<ZoneRisk> {
+    let mut all: BTreeMap<(String, String), ZoneRisk> = BTreeMap::new();
+    for risk in reported.into_iter().chain(risks_by_members(roster)) {
+        let known = all.entry((risk.zone.clone(), risk.queue.clone())).or_insert_with(|| risk.clone());
+        if risk.left < known.left {
+            *known = risk;
+        }
     }
+    all.into_values().collect()
+}
 
-    /// Adds the groups whose leaders have reported no risk because they are dead, slow or not elected yet. These groups
-    /// are found by the members that hold their voters. If both ways find a group, the smaller number of copies counts.
-    pub(super) fn with_unreported_risks(&self, reported: BTreeSet<ZoneRisk>) -> Vec<ZoneRisk> {
-        let mut all: BTreeMap<(String, String), ZoneRisk> = BTreeMap::new();
-        for risk in reported.into_iter().chain(self.risks_by_members()) {
-            let known = all.entry((risk.zone.clone(), risk.queue.clone())).or_insert_with(|| risk.clone());
-            if risk.left < known.left {
-                *known = risk;
+/// Finds the groups of which too few voters would be left if a zone failed, and those that have too few already. A
+/// voter counts if its member answers.
+fn risks_by_members(roster: Roster<'_>) -> Vec<ZoneRisk> {
+    let Some(meta) = roster.metadata else { return Vec::new() };
+    let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
+    let answers =
+        |member: MemberId| member == roster.me || roster.peers.get(member).is_some_and(|peer| !peer.suspected);
+    let mut risks = Vec::new();
+    for (group, info) in meta.groups() {
+        let needed = info.voters.len() / 2 + 1;
+        let zones: BTreeSet<&str> = info.voters.iter().map(|voter| zone_of(voter.member)).collect();
+        for zone in zones {
+            let elsewhere = info.voters.iter().filter(|voter| zone_of(voter.member) != zone);
+            let left = elsewhere.filter(|voter| answers(voter.member)).count();
+            if left < needed {
+                risks.push(zone_risk(group, zone, left as u64, needed as u64, roster));
             }
         }
-        all.into_values().collect()
     }
+    risks
+}
 
-    /// Finds the groups of which too few voters would be left if a zone failed, and those that have too few already. A
-    /// voter counts if its member answers.
-    fn risks_by_members(&self) -> Vec<ZoneRisk> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let zone_of = |member: MemberId| meta.member(member).map_or("", |member| member.zone.as_str());
-        let answers =
-            |member: MemberId| member == self.me() || self.peers.get(member).is_some_and(|peer| !peer.suspected);
-        let mut risks = Vec::new();
-        for (group, info) in meta.groups() {
-            let needed = info.voters.len() / 2 + 1;
-            let zones: BTreeSet<&str> = info.voters.iter().map(|voter| zone_of(voter.member)).collect();
-            for zone in zones {
-                let elsewhere = info.voters.iter().filter(|voter| zone_of(voter.member) != zone);
-                let left = elsewhere.filter(|voter| answers(voter.member)).count();
-                if left < needed {
-                    risks.push(self.zone_risk(group, zone, left as u64, needed as u64));
-                }
-            }
-        }
-        risks
-    }
-
-    fn zone_risk(&self, group: GroupId, zone: &str, left: u64, needed: u64) -> ZoneRisk {
-        let queue = self.queue_names(group).into_iter().next().unwrap_or_default();
-        ZoneRisk { zone: zone.to_owned(), queue, left, needed }
-    }
+fn zone_risk(group: GroupId, zone: &str, left: u64, needed: u64, roster: Roster<'_>) -> ZoneRisk {
+    let queue = roster.queue_names(group).into_iter().next().unwrap_or_default();
+    ZoneRisk { zone: zone.to_owned(), queue, left, needed }
 }

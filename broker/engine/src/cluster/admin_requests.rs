@@ -1,5 +1,7 @@
 //! The admin requests that wait for an answer. Any part may give the answer.
 
+use std::collections::BTreeMap;
+
 use holdfast_access::{Gate, Identity, Operation, Resource};
 use holdfast_queue::meta::{Author, Binding, Component, LinkCommand, MetaCommand, MetaMachine, ParameterName};
 use holdfast_queue::time::{Duration, Instant};
@@ -63,29 +65,34 @@ fn may_inherit_backlog(author: &Author, name: &ParameterName, meta: &MetaMachine
     })
 }
 
-impl Cluster {
-    pub(crate) fn need_metadata(&self) -> Result<(), AdminError> {
-        if self.metadata().is_some() {
-            return Ok(());
-        }
-        let hint = "bootstrap the cluster first, or wait until this member has joined";
-        Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", hint))
-    }
+#[derive(Default)]
+pub(crate) struct AdminRequests {
+    /// The deadline of each admin request that waits for an answer.
+    deadlines: BTreeMap<AdminRequestId, Instant>,
+}
 
-    pub(crate) fn admin_reply(&mut self, request: AdminRequestId, reply: Result<AdminReply, AdminError>, cx: &mut Cx) {
-        self.admin_deadlines.remove(&request);
+impl AdminRequests {
+    pub(crate) fn reply(&mut self, request: AdminRequestId, reply: Result<AdminReply, AdminError>, cx: &mut Cx) {
+        self.deadlines.remove(&request);
         cx.outputs.push_back(Output::AdminReply { request, reply });
     }
 
     /// Sets the deadline of a request. If there is no answer by then, the request gets a time-out error.
     pub(crate) fn expect_answer(&mut self, request: AdminRequestId, cx: &Cx) {
-        self.admin_deadlines.insert(request, cx.now + ANSWER_WITHIN);
+        self.deadlines.insert(request, cx.now + ANSWER_WITHIN);
     }
 
     pub(crate) fn is_expected(&self, request: AdminRequestId) -> bool {
-        self.admin_deadlines.contains_key(&request)
+        self.deadlines.contains_key(&request)
     }
 
+    /// Returns the requests whose deadlines have come.
+    pub(crate) fn late(&self, now: Instant) -> Vec<AdminRequestId> {
+        self.deadlines.iter().filter(|(_, until)| now >= **until).map(|(request, _)| *request).collect()
+    }
+}
+
+impl Cluster {
     pub(crate) fn ask_for_admin(
         &mut self,
         request: AdminRequestId,
@@ -93,14 +100,31 @@ impl Cluster {
         command: MetaCommand,
         cx: &Cx,
     ) -> Result<(), AdminError> {
-        self.need_metadata()?;
-        self.admin_deadlines.insert(request, cx.now + ANSWER_WITHIN);
+        need_metadata(self.metadata())?;
+        self.admin_requests.expect_answer(request, cx);
         self.ask_metadata(command, waiter.map_or(Waiter::AdminStep(request), Waiter::Admin));
         Ok(())
     }
 
-    /// Returns the requests whose deadlines have come.
-    pub(crate) fn late_admin_requests(&self, now: Instant) -> Vec<AdminRequestId> {
-        self.admin_deadlines.iter().filter(|(_, until)| now >= **until).map(|(request, _)| *request).collect()
+    /// Sends commands to the metadata in order. The response to the last one answers the request.
+    pub(crate) fn ask_all_for_admin(
+        &mut self,
+        request: AdminRequestId,
+        commands: Vec<MetaCommand>,
+        cx: &Cx,
+    ) -> Result<(), AdminError> {
+        let count = commands.len();
+        for (number, command) in (1..).zip(commands) {
+            self.ask_for_admin(request, (number == count).then_some(request), command, cx)?;
+        }
+        Ok(())
     }
+}
+
+pub(crate) fn need_metadata(metadata: Option<&MetaMachine>) -> Result<(), AdminError> {
+    if metadata.is_some() {
+        return Ok(());
+    }
+    let hint = "bootstrap the cluster first, or wait until this member has joined";
+    Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", hint))
 }

@@ -4,14 +4,16 @@
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
 //! in, acknowledge, purge and delete.
 
-use holdfast_journal::Upkeep;
+use holdfast_journal::{Space, Upkeep};
 use holdfast_queue::ids::MemberId;
 use holdfast_queue::time::Instant;
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::hosts::Hosts;
-use crate::cluster::to_self::ToSelf;
+use crate::cluster::network::Network;
+use crate::cluster::network::peers::Peers;
+use crate::cluster::network::to_self::ToSelf;
+use crate::cluster::replicas::hosts::Hosts;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::seam::{Memory, Severity};
@@ -31,17 +33,23 @@ pub(crate) struct AlarmState {
     pub(crate) transient_full: bool,
     /// When this member last logged that it refused to create an object for want of memory.
     pub(crate) refused_at: Option<Instant>,
+    space: Option<Space>,
 }
 
-impl Cluster {
-    pub(crate) fn memory_seen(&mut self, memory: Memory, cx: &mut Cx) {
-        self.alarms.memory = memory;
-        let limit = match self.alarms.own.memory {
+impl AlarmState {
+    /// The journal's last report on the disk. `None` before the first report.
+    pub(crate) fn space(&self) -> Option<Space> {
+        self.space
+    }
+
+    pub(crate) fn memory_seen(&mut self, memory: Memory, network: &mut Network, cx: &mut Cx) {
+        self.memory = memory;
+        let limit = match self.own.memory {
             true => memory.high_watermark_bytes - memory.high_watermark_bytes / MEMORY_HYSTERESIS_PART,
             false => memory.high_watermark_bytes,
         };
         let high = memory.high_watermark_bytes > 0 && memory.used_bytes > limit;
-        if high != self.alarms.own.memory {
+        if high != self.own.memory {
             let (used, high_watermark) = (memory.used_bytes >> 20, memory.high_watermark_bytes >> 20);
             let text = match high {
                 true => format!(
@@ -51,14 +59,14 @@ impl Cluster {
             };
             cx.event(if high { Severity::Warning } else { Severity::Info }, text);
         }
-        self.alarms.own.memory = high;
-        self.look_at_alarms(cx);
+        self.own.memory = high;
+        self.combine(network, cx);
     }
 
     /// Returns the reason if clients may not create queues, exchanges and other lasting objects now. The limit is
     /// halfway between the high watermark and the process's limit.
     pub(crate) fn memory_runs_out(&self) -> Option<String> {
-        let Memory { used_bytes, high_watermark_bytes: watermark, limit_bytes: limit } = self.alarms.memory;
+        let Memory { used_bytes, high_watermark_bytes: watermark, limit_bytes: limit } = self.memory;
         let most = watermark + limit.saturating_sub(watermark) / 2;
         (watermark > 0 && limit > 0 && used_bytes > most).then(|| {
             let (used, limit) = (used_bytes >> 20, limit >> 20);
@@ -67,21 +75,21 @@ impl Cluster {
     }
 
     /// The alarms of this member, and of all members that are not suspected.
-    pub(crate) fn alarms_of_members(&self) -> impl Iterator<Item = (MemberId, Alarms)> {
-        let peers = self.peers.iter().filter(|(_, peer)| !peer.suspected).map(|(member, peer)| (member, peer.alarms));
-        peers.chain([(self.me(), self.alarms.own)])
+    pub(crate) fn of_members(&self, me: MemberId, peers: &Peers) -> impl Iterator<Item = (MemberId, Alarms)> {
+        let peers = peers.iter().filter(|(_, peer)| !peer.suspected).map(|(member, peer)| (member, peer.alarms));
+        peers.chain([(me, self.own)])
     }
 
     /// The members with an alarm that makes all publishers wait.
-    pub(crate) fn alarmed_members(&self) -> Vec<(MemberId, Alarms)> {
-        self.alarms_of_members().filter(|(_, alarms)| alarms.any()).collect()
+    pub(crate) fn alarmed_members(&self, me: MemberId, peers: &Peers) -> Vec<(MemberId, Alarms)> {
+        self.of_members(me, peers).filter(|(_, alarms)| alarms.any()).collect()
     }
 
     /// Combines the alarms of all members. Publishers are unblocked when the last alarm ends.
-    pub(crate) fn look_at_alarms(&mut self, cx: &mut Cx) {
-        self.alarms.own.disk = self.space.is_some_and(|space| space.low);
-        let full = self.alarms.transient_full;
-        if std::mem::replace(&mut self.alarms.own.transient, full) != full {
+    pub(crate) fn combine(&mut self, network: &mut Network, cx: &mut Cx) {
+        self.own.disk = self.space.is_some_and(|space| space.low);
+        let full = self.transient_full;
+        if std::mem::replace(&mut self.own.transient, full) != full {
             let (severity, text) = match full {
                 true => (
                     Severity::Warning,
@@ -91,23 +99,28 @@ impl Cluster {
             };
             cx.event(severity, format!("the transient queues of this member {text}"));
         }
-        let now = self.alarmed_members().into_iter().fold(Alarms::default(), |all, (_, alarms)| all.and(alarms));
-        let before = std::mem::replace(&mut self.alarms.cluster, now);
+        let now = self
+            .alarmed_members(network.me(), &network.peers)
+            .into_iter()
+            .fold(Alarms::default(), |all, (_, alarms)| all.and(alarms));
+        let before = std::mem::replace(&mut self.cluster, now);
         if !before.any() || now.any() {
             return;
         }
-        self.to_self.push_back(ToSelf::AlarmsOver);
+        network.tell_self(ToSelf::AlarmsOver);
     }
+}
 
+impl Cluster {
     pub(crate) fn journal_upkeep(&mut self, upkeep: Upkeep, cx: &mut Cx) {
         for finding in &upkeep.findings {
             cx.event(Severity::Error, format!("the journal is damaged: {finding}"));
         }
-        if let Some(host) = self.host.as_mut() {
+        if let Some(host) = self.replicas.hosts_mut() {
             host.handle_upkeep(&upkeep, cx.now);
         }
         if let Some(space) = upkeep.space {
-            let low_before = self.space.is_some_and(|before| before.low);
+            let low_before = self.alarms.space.is_some_and(|before| before.low);
             if space.low != low_before {
                 let text = match space.low {
                     true => format!("the disk is nearly full: {} MiB are free", space.free_bytes >> 20),
@@ -115,20 +128,20 @@ impl Cluster {
                 };
                 cx.event(if space.low { Severity::Error } else { Severity::Info }, text);
             }
-            self.space = Some(space);
-            self.look_at_alarms(cx);
+            self.alarms.space = Some(space);
+            self.alarms.combine(&mut self.network, cx);
         }
     }
 
     pub(crate) fn count_cluster(&self, metrics: &mut Metrics) {
         let alarms = &self.alarms;
-        metrics.groups = self.host.as_ref().map_or(0, |host| host.group_count() as u64);
-        metrics.groups_leading = self.led.len() as u64;
-        metrics.replicas_diverged = self.diverged_replicas().count() as u64;
-        metrics.replicas_stuck = self.host.iter().flat_map(Hosts::stuck_replicas).count() as u64;
-        metrics.queues_woken = self.host.as_ref().map_or(0, Hosts::woken_count);
-        metrics.write_us = self.host.as_ref().map_or(0, |host| host.usual_write_time().as_micros() as u64);
-        metrics.raft = self.host.as_ref().map(Hosts::log_totals).unwrap_or_default();
+        metrics.groups = self.replicas.hosts().map_or(0, |host| host.group_count() as u64);
+        metrics.groups_leading = self.leaders.led_here().len() as u64;
+        metrics.replicas_diverged = self.diverged.kept(&self.replicas).count() as u64;
+        metrics.replicas_stuck = self.replicas.hosts().into_iter().flat_map(Hosts::stuck_replicas).count() as u64;
+        metrics.queues_woken = self.replicas.hosts().map_or(0, Hosts::woken_count);
+        metrics.write_us = self.replicas.hosts().map_or(0, |host| host.usual_write_time().as_micros() as u64);
+        metrics.raft = self.replicas.hosts().map(Hosts::log_totals).unwrap_or_default();
         metrics.memory_high_watermark_bytes = alarms.memory.high_watermark_bytes;
         metrics.memory_alarm = alarms.own.memory;
         metrics.disk_alarm = alarms.own.disk;

@@ -26,7 +26,7 @@ pub(crate) struct Cx {
     pub(crate) config: MemberConfig,
     pub(crate) now: Instant,
     /// This member's own clock, in milliseconds since 1970. It may be wrong, so the time of queues is another one
-    /// ([`crate::cluster::clocks`]).
+    /// ([`crate::cluster::time::clocks`]).
     pub(crate) wall_ms: u64,
     /// When `wall_ms` was read.
     pub(crate) wall_read: Instant,

@@ -60,6 +60,6 @@ impl Arrival {
 
     /// The arrival of the next request, in the time of the cluster.
     pub(super) fn agreed_ms(&self, cluster: &Cluster, cx: &Cx) -> u64 {
-        cluster.best_time_ms(cx).saturating_sub(cx.now.since(self.earliest).as_millis() as u64)
+        cluster.time.best_time_ms(cx).saturating_sub(cx.now.since(self.earliest).as_millis() as u64)
     }
 }

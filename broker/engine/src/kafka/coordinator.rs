@@ -81,7 +81,7 @@ fn surrounded(of: StreamId, shared: &Shared, cluster: &Cluster, cx: &Cx, act: im
     let Some((meta, info)) = cluster.metadata().and_then(|meta| Some((meta, meta.queue(of.queue)?))) else { return };
     act(&Surroundings {
         now_ms: cx.now.0 / 1000,
-        wall_ms: cluster.best_time_ms(cx),
+        wall_ms: cluster.time.best_time_ms(cx),
         topic: &|name| shared.catalog.topic(meta, &info.vhost, name),
         is_deleted: &|stream| meta.was_declared(stream) && meta.queue(stream).is_none(),
     });

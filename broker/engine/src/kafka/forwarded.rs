@@ -43,13 +43,16 @@ impl Forwarded {
         let mut access = serving.viewing(|view| Access::of(&request, view, host, pattern)).unwrap_or_default();
         access.guards.arrived_ms = arrived_ms;
         // The id of a boot is random.
-        access.guards.connection = serving.cluster.boot.0.rotate_left(32) ^ serving.conn.0;
+        access.guards.connection = serving.cluster.local.boot().0.rotate_left(32) ^ serving.conn.0;
         serving.audit_all(|| audit::of_access(&request, &access));
         let is_idle = groups_of(&request).into_iter().flatten().all(|id| access.denied_groups.contains(id));
         let Serving { cluster, user, cx, .. } = serving;
         if !is_idle && cluster.metadata().is_some_and(|meta| groups_queue(meta, &user.vhost).is_none()) {
             let command = TopicCommand::DeclareGroups { vhost: user.vhost.to_string() };
-            cluster.ask_metadata(MetaCommand::Topics { command, silent: cluster.silent_members() }, Waiter::Nobody);
+            cluster.ask_metadata(
+                MetaCommand::Topics { command, silent: cluster.roster().silent_members() },
+                Waiter::Nobody,
+            );
         }
         Self { request, access, question: None, is_idle, until: cx.now + ANSWER_WITHIN }
     }

@@ -10,7 +10,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::questions::leader_of;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::protocol::kafka::{GroupPosition, KafkaMessage, Positions};
@@ -39,7 +39,7 @@ pub(super) fn report(of: GroupId, coordinator: &Coordinator, cluster: &mut Clust
         reports.entry(leader.member).or_default().entry(it.stream).or_default().push(position);
     }
     for (member, positions) in reports {
-        cluster.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Positions { of, positions }.into()), cx);
+        cluster.network.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Positions { of, positions }.into()), cx);
     }
 }
 

@@ -1,4 +1,5 @@
-//! A leader's answers to gateways. They leave as effects do: under a proven lease, and not while the gate is closed.
+//! A leader's answers to gateways. They leave as effects do: under a proven lease, and not while the effect barrier is
+//! closed.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +14,7 @@ use super::questions::ANSWER_WITHIN;
 use super::serving::Shared;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::kafka::{Ask, Bounds, Finding, KafkaMessage, Question};
 use crate::protocol::streams::StreamId;
@@ -44,25 +45,25 @@ pub(super) struct Leading {
 impl Asker {
     pub(super) fn tell(self, finding: Finding, cluster: &mut Cluster, cx: &mut Cx) {
         let answer = KafkaMessage::Answer { number: self.number, finding };
-        cluster.send_or_take(self.member, PeerMessage::Kafka(answer.into()), cx);
+        cluster.network.send_or_take(self.member, PeerMessage::Kafka(answer.into()), cx);
     }
 }
 
 /// The term in which this member serves a group as its leader.
 fn term_of(group: GroupId, cluster: &Cluster) -> Option<u64> {
-    cluster.led.get(&group).copied().filter(|term| cluster.announced.get(&group) == Some(&(cluster.me(), *term)))
+    cluster.leaders.own_term(group).filter(|term| cluster.leaders.announced(group) == Some((cluster.me(), *term)))
 }
 
 /// This wakes a quiesced group.
 pub(super) fn may_answer(group: GroupId, cluster: &mut Cluster, cx: &Cx) -> bool {
     term_of(group, cluster).is_some()
-        && cluster.lease_fresh_for(group, cx)
-        && !cluster.gate.holds_back(group, cx.now)
-        && cluster.host.as_ref().is_some_and(|host| host.may_emit(group, cx.now))
+        && cluster.freshness.lease_fresh_for(group, cx)
+        && !cluster.effect_barrier.holds_back(group, cx.now)
+        && cluster.replicas.hosts().is_some_and(|host| host.may_emit(group, cx.now))
 }
 
 pub(super) fn machine_of(group: GroupId, cluster: &Cluster) -> Option<&QueueMachine> {
-    cluster.host.as_ref()?.machine(group)?.queue()
+    cluster.replicas.hosts()?.machine(group)?.queue()
 }
 
 fn bounds_of(stream: &Stream, asked: i64) -> Bounds {

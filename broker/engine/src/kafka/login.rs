@@ -14,6 +14,7 @@ use holdfast_session::{Credentials, Mechanism, Refusal};
 use super::connection::send;
 use super::serving::{Serving, User};
 use crate::clients::Clients;
+use crate::cluster::service;
 use crate::seam::listeners::ListenerClient;
 
 const WITHIN: Duration = Duration::from_secs(10);
@@ -77,7 +78,7 @@ impl Login {
         if serving.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
             return Err("Kafka clients are served once all members run this release".to_owned());
         }
-        if let Some(why) = serving.cluster.why_closed() {
+        if let Some(why) = service::why_closed(serving.cluster.metadata()) {
             return Err(why);
         }
         if let Some(endpoint) = serving.clients.connections.endpoint(serving.conn).filter(|_| self.is_done()) {

@@ -8,7 +8,7 @@ use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::kafka::{Ask, Finding, KafkaMessage, Question};
 use crate::protocol::streams::StreamId;
@@ -27,9 +27,9 @@ pub(super) struct Leader {
 
 /// A group's leader, if it is known and can be reached.
 pub(super) fn leader_of(group: GroupId, cluster: &Cluster) -> Option<Leader> {
-    let &(member, term) = cluster.announced.get(&group)?;
+    let (member, term) = cluster.leaders.announced(group)?;
     let is_there =
-        if member == cluster.me() { cluster.led.contains_key(&group) } else { cluster.peers.is_reachable(member) };
+        if member == cluster.me() { cluster.leaders.leads(group) } else { cluster.network.peers.is_reachable(member) };
     is_there.then_some(Leader { member, term })
 }
 
@@ -62,15 +62,17 @@ impl Open {
     fn recipient(&self, cluster: &Cluster) -> Option<Leader> {
         match self.to {
             Addressee::Leader => leader_of(self.of.group, cluster),
-            Addressee::Gateway(member) => cluster.peers.is_reachable(member).then_some(Leader { member, term: 0 }),
+            Addressee::Gateway(member) => {
+                cluster.network.peers.is_reachable(member).then_some(Leader { member, term: 0 })
+            }
         }
     }
 
     fn send(&mut self, number: u64, cluster: &mut Cluster, cx: &mut Cx) {
         (self.asked, self.asked_at) = (self.recipient(cluster), cx.now);
         if let Some(Leader { member, term }) = self.asked {
-            let ask = Ask { boot: cluster.boot, number, of: self.of, term, question: self.question.clone() };
-            cluster.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Ask { ask }.into()), cx);
+            let ask = Ask { boot: cluster.local.boot(), number, of: self.of, term, question: self.question.clone() };
+            cluster.network.send_or_take(member, PeerMessage::Kafka(KafkaMessage::Ask { ask }.into()), cx);
         }
     }
 

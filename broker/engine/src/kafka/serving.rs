@@ -30,7 +30,7 @@ pub(super) struct Shared {
 
 impl Shared {
     pub(super) fn follow(&mut self, cluster: &Cluster) {
-        if std::mem::replace(&mut self.catalog_at, cluster.meta_applied) != cluster.meta_applied {
+        if std::mem::replace(&mut self.catalog_at, cluster.freshness.applied()) != cluster.freshness.applied() {
             self.catalog = Catalog::default();
         }
     }
@@ -55,7 +55,7 @@ pub(super) struct Serving<'a> {
 }
 
 pub(super) fn is_fresh(cluster: &Cluster, cx: &Cx) -> bool {
-    cluster.lease_fresh(cx) && cluster.registered() && !cluster.is_asking_store(cx)
+    cluster.lease_fresh(cx) && cluster.registered() && !cluster.service.is_asking_store(cluster.metadata(), cx)
 }
 
 impl Serving<'_> {
@@ -84,7 +84,8 @@ impl Serving<'_> {
         clients.streams.learn_floor(of, floor);
         let meta = cluster.metadata().filter(|meta| meta.version() >= MachineVersion::TOLD_REMOVALS);
         let members = meta.into_iter().flat_map(|meta| meta.members()).map(|(member, _)| member);
-        let others: Vec<_> = members.filter(|it| *it != cluster.me() && cluster.peers.is_reachable(*it)).collect();
+        let others: Vec<_> =
+            members.filter(|it| *it != cluster.me() && cluster.network.peers.is_reachable(*it)).collect();
         let tell =
             |to| shared.questions.ask(*conn, Addressee::Gateway(to), of, Question::Deleted { floor }, cluster, cx);
         others.into_iter().map(tell).collect()

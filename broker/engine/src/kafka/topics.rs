@@ -7,6 +7,7 @@ use holdfast_kafka::topics::{Address, Changes, Pending};
 use holdfast_queue::meta::{MetaCommand, MetaReply, TopicCommand};
 
 use super::serving::Serving;
+use crate::clients::topology::queue_limits::check_room_for_queue;
 use crate::waiting::Waiter;
 
 pub(super) struct AboutTopics {
@@ -31,7 +32,8 @@ fn check_room(command: &TopicCommand, planned: &mut u64, serving: &mut Serving<'
         return Err(why);
     }
     for (_, name) in new.streams().skip(from) {
-        cluster.check_room_for_queue(&new.vhost, &name, true, cx).map_err(|refusal| refusal.text)?;
+        check_room_for_queue(&new.vhost, &name, true, cluster.replicas.metadata(), &mut cluster.alarms, cx)
+            .map_err(|refusal| refusal.text)?;
     }
     *planned = total;
     Ok(())
@@ -63,7 +65,7 @@ impl AboutTopics {
             }
             for Pending { item, mut command } in std::mem::take(&mut self.changes.pending) {
                 if let MetaCommand::Topics { command, silent } = &mut command {
-                    *silent = serving.cluster.silent_members();
+                    *silent = serving.cluster.roster().silent_members();
                     if let (Request::Metadata(_), TopicCommand::Create { new, .. }) = (&self.request, &*command) {
                         self.created.push((item, new.name.clone()));
                     }

@@ -72,12 +72,12 @@ impl Leaders {
 
     pub(crate) fn look_up_arrival(&mut self, old: OldMessage, cluster: &mut Cluster, cx: &mut Cx) {
         let OldMessage { group, queue, index } = old;
-        let Some(host) = &cluster.host else { return };
+        let Some(host) = cluster.replicas.hosts() else { return };
         let payload = match host.payload_now(group, index) {
             Ok(payload) => payload,
             Err(PayloadError::OnDisk(location)) => match self.reads.payload(&location) {
                 Some(Ok(payload)) => payload,
-                Some(Err(error)) => return cluster.payload_lost(group, index, location, &error, cx),
+                Some(Err(error)) => return cluster.replicas.payload_lost(group, index, location, &error, cx),
                 None => {
                     let message = std::iter::once(MessageRef { index, sub: 0 });
                     return self.read_for(Asked::Arrival(old), message, cluster, cx);

@@ -47,11 +47,11 @@ pub(crate) struct Cleaning {
 
 /// A stream that is led here and may be compacted now.
 fn cleanable<'a>(of: StreamId, cluster: &'a Cluster, cx: &Cx) -> Option<&'a Stream> {
-    let may = cluster.led.contains_key(&of.group)
-        && cluster.lease_fresh_for(of.group, cx)
+    let may = cluster.leaders.leads(of.group)
+        && cluster.freshness.lease_fresh_for(of.group, cx)
         && !cluster.is_at_rest(cx)
         && cluster.metadata()?.topic_settings(of.queue).compacts();
-    cluster.host.as_ref().filter(|_| may)?.machine(of.group)?.queue()?.stream(of.queue)
+    cluster.replicas.hosts().filter(|_| may)?.machine(of.group)?.queue()?.stream(of.queue)
 }
 
 impl Cleaning {
@@ -104,7 +104,7 @@ fn begin(of: StreamId, leaders: &mut Leaders, cluster: &mut Cluster, cx: &mut Cx
     }
     Some(Work {
         of,
-        term: *cluster.led.get(&of.group)?,
+        term: cluster.leaders.own_term(of.group)?,
         pass: Some(pass?.into()),
         awaited: None,
         until: cx.now,
@@ -115,14 +115,14 @@ fn begin(of: StreamId, leaders: &mut Leaders, cluster: &mut Cluster, cx: &mut Cx
 /// Returns `None` if the pass is over.
 fn step(mut work: Work, leaders: &mut Leaders, cluster: &mut Cluster, cx: &mut Cx) -> Option<Work> {
     let group = work.of.group;
-    let stream = cleanable(work.of, cluster, cx).filter(|_| cluster.led.get(&group) == Some(&work.term))?;
+    let stream = cleanable(work.of, cluster, cx).filter(|_| cluster.leaders.own_term(group) == Some(work.term))?;
     if work.awaited.is_some_and(|result| !Proposal::is_applied(result, stream)) {
         return (cx.now < work.until).then_some(work);
     }
     match work.pass.as_mut()?.step(stream) {
         Step::Read(chunk) => {
             work.reads = (chunk.first, if work.reads.0 == chunk.first { work.reads.1 + 1 } else { 1 });
-            let host = cluster.host.as_ref().filter(|_| work.reads.1 < MOST_READS)?;
+            let host = cluster.replicas.hosts().filter(|_| work.reads.1 < MOST_READS)?;
             let find = |payload: Payload| match host.place_on_disk(group, payload.index) {
                 Some(location) => Some((payload, Content::OnDisk(location))),
                 None => Some((payload, Content::Here(host.payload_now(group, payload.index).ok()?))),

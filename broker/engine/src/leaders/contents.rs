@@ -8,7 +8,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use holdfast_replica::PayloadError;
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::GatewayEffect;
+use crate::cluster::network::peer_message::GatewayEffect;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::reads::Asked;
@@ -102,17 +102,17 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<Message, Unread> {
-        if group == cluster.transient_group()
+        if group == cluster.local.transient_group()
             && let Some(copy) = self.transient_copy(at)
         {
             return Ok(copy);
         }
         let cached = self.leaderships.last_payload.as_ref();
         if cached.is_none_or(|(in_group, index, _)| *in_group != group || *index != at.index) {
-            let payload = if group == cluster.transient_group() {
+            let payload = if group == cluster.local.transient_group() {
                 self.transient_payload(at.index).ok_or_else(|| "it is gone".to_owned())
             } else {
-                let host = cluster.host.as_mut().ok_or(Unread::Lost)?;
+                let host = cluster.replicas.hosts_mut().ok_or(Unread::Lost)?;
                 match host.payload_now(group, at.index) {
                     Err(PayloadError::OnDisk(location)) => {
                         let read = self.reads.payload(&location).ok_or(Unread::OnDisk)?;

@@ -17,7 +17,10 @@ use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 
@@ -79,21 +82,26 @@ impl Copies {
     }
 }
 
-impl Cluster {
-    fn tell_in_sync(&mut self, group: GroupId, cx: &mut Cx) {
-        for member in self.peers.iter().map(|(member, _)| member).collect::<Vec<_>>() {
-            self.tell_in_sync_to(member, group, cx);
-        }
-        let me = self.me();
-        self.tell_in_sync_to(me, group, cx);
+fn tell_in_sync(group: GroupId, replicas: &Replicas, leaders: &KnownLeaders, network: &mut Network, cx: &mut Cx) {
+    for member in network.peers.iter().map(|(member, _)| member).collect::<Vec<_>>() {
+        tell_in_sync_to(member, group, replicas, leaders, network, cx);
     }
+    let me = network.me();
+    tell_in_sync_to(me, group, replicas, leaders, network, cx);
+}
 
-    fn tell_in_sync_to(&mut self, to: MemberId, group: GroupId, cx: &mut Cx) {
-        let Some(term) = self.led.get(&group).copied() else { return };
-        let replicas = self.host.as_ref().map_or(0, |host| host.voters_in_sync(group));
-        let replicas = u32::try_from(replicas).unwrap_or(u32::MAX);
-        self.send_or_take(to, PeerMessage::InSync { group, term, replicas }, cx);
-    }
+fn tell_in_sync_to(
+    to: MemberId,
+    group: GroupId,
+    replicas: &Replicas,
+    leaders: &KnownLeaders,
+    network: &mut Network,
+    cx: &mut Cx,
+) {
+    let Some(term) = leaders.own_term(group) else { return };
+    let replicas = replicas.hosts().map_or(0, |host| host.voters_in_sync(group));
+    let replicas = u32::try_from(replicas).unwrap_or(u32::MAX);
+    network.send_or_take(to, PeerMessage::InSync { group, term, replicas }, cx);
 }
 
 impl Leaders {
@@ -101,10 +109,10 @@ impl Leaders {
     /// repeated later.
     pub(crate) fn count_copies(&mut self, group: GroupId, index: u64, effect: &QueueEffect, cluster: &Cluster) -> u8 {
         let QueueEffect::Confirm { boot, seq } = effect else { return 0 };
-        if group == cluster.transient_group() {
+        if group == cluster.local.transient_group() {
             return 0; // Transient queues require no copies.
         }
-        let copies = cluster.host.as_ref().map_or(0, |host| host.copies(group, index));
+        let copies = cluster.replicas.hosts().map_or(0, |host| host.copies(group, index));
         let wanted = cluster.metadata().map_or(0, |meta| meta.group_copies_to_confirm(group));
         if copies < wanted as usize {
             self.copies.short.entry(group).or_default().add(*boot, index, *seq);
@@ -115,12 +123,12 @@ impl Leaders {
     /// Repeats the confirms whose entries have reached enough disks. Returns true if there were any. This member must
     /// prove that it still leads, because a replaced leader may count a member that is no longer a voter.
     pub(crate) fn release_copied(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        if self.copies.short.is_empty() || cluster.gate_is_closed(cx) {
+        if self.copies.short.is_empty() || cluster.effect_barrier.is_closed(cx.now) {
             return false;
         }
         let mut any = false;
         for group in self.copies.short.keys().copied().collect::<Vec<_>>() {
-            let Some(host) = cluster.host.as_ref() else { return any };
+            let Some(host) = cluster.replicas.hosts() else { return any };
             let wanted = cluster.metadata().map_or(0, |meta| meta.group_copies_to_confirm(group)).max(1);
             let reached = host.durable_on(group, wanted as usize);
             let ready = |confirms: &VecDeque<(u64, u64)>| confirms.front().is_some_and(|(at, _)| *at <= reached);
@@ -142,7 +150,7 @@ impl Leaders {
 
     /// Must be called when the group's voters, or the requirements of its queues, may have changed.
     pub(crate) fn watch_copies(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        if !cluster.led.contains_key(&group) {
+        if !cluster.leaders.leads(group) {
             return;
         }
         let wanted = cluster.metadata().map_or(0, |meta| meta.group_min_in_sync_replicas(group));
@@ -151,19 +159,19 @@ impl Leaders {
             self.copies.watched.entry(group).or_insert(None);
             self.copies.recheck = true;
         } else if self.copies.watched.remove(&group).flatten().is_some() {
-            cluster.tell_in_sync(group, cx);
+            tell_in_sync(group, &cluster.replicas, &cluster.leaders, &mut cluster.network, cx);
         }
     }
 
     pub(crate) fn watch_all_copies(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        for group in cluster.led.keys().copied().collect::<Vec<_>>() {
+        for group in cluster.leaders.led_here().collect::<Vec<_>>() {
             self.watch_copies(group, cluster, cx);
         }
     }
 
     /// Tells all members which groups led here have just lost or regained enough voters in sync.
     pub(crate) fn tick_copies(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(host) = cluster.host.as_ref().filter(|_| !self.copies.watched.is_empty()) else { return };
+        let Some(host) = cluster.replicas.hosts().filter(|_| !self.copies.watched.is_empty()) else { return };
         let awake: BTreeSet<GroupId> = host.awake_groups().collect();
         let repeats = cx.now >= self.copies.next_telling;
         if repeats {
@@ -179,7 +187,7 @@ impl Leaders {
                 continue;
             }
             let in_sync = u32::try_from(host.voters_in_sync(*group)).unwrap_or(u32::MAX);
-            let wanted = cluster.led.get(group).and(host.machine(GroupId::META)).and_then(|it| it.meta());
+            let wanted = cluster.leaders.own_term(*group).and(host.machine(GroupId::META)).and_then(|it| it.meta());
             let wanted = wanted.map_or(0, |meta| meta.group_min_in_sync_replicas(*group));
             let now = (in_sync < wanted).then_some(in_sync);
             if *told != now {
@@ -189,7 +197,7 @@ impl Leaders {
         }
         news.dedup();
         for group in news {
-            cluster.tell_in_sync(group, cx);
+            tell_in_sync(group, &cluster.replicas, &cluster.leaders, &mut cluster.network, cx);
         }
     }
 
@@ -197,7 +205,7 @@ impl Leaders {
     pub(crate) fn tell_all_in_sync_to(&self, member: MemberId, cluster: &mut Cluster, cx: &mut Cx) {
         let lacking = self.copies.watched.iter().filter(|(_, told)| told.is_some());
         for group in lacking.map(|(group, _)| *group).collect::<Vec<_>>() {
-            cluster.tell_in_sync_to(member, group, cx);
+            tell_in_sync_to(member, group, &cluster.replicas, &cluster.leaders, &mut cluster.network, cx);
         }
     }
 

@@ -295,7 +295,7 @@ enum Way {
 impl Leaders {
     /// Gives a command of the leader to a group, or to the transient queues.
     fn tell_machine(&mut self, group: GroupId, command: QueueCommand, cluster: &mut Cluster, cx: &mut Cx) {
-        match group == cluster.transient_group() {
+        match group == cluster.local.transient_group() {
             true => self.transient_command(command),
             false => self.propose_own(group, vec![command], cluster, cx),
         }
@@ -394,7 +394,7 @@ impl Leaders {
             true => 0,
             false => self.dead_letters.unroutable_at(group, machine.dead_letters(), any_parked),
         };
-        if unroutable_at < cluster.meta_applied {
+        if unroutable_at < cluster.freshness.applied() {
             self.dead_letters.hurry(group, cx.now);
         }
         let bytes = |number: u64| Bytes::copy_from_slice(&number.to_be_bytes());
@@ -444,7 +444,7 @@ impl Publisher<'_> {
         // Wait for fresh metadata. Old metadata could send a letter to a queue that is no longer bound, or drop it
         // although a queue is bound.
         if self.leaders.dead_letters.due.is_empty()
-            || self.cluster.gate_is_closed(self.cx)
+            || self.cluster.effect_barrier.is_closed(self.cx.now)
             || !self.cluster.lease_fresh(self.cx)
             || !self.cluster.registered()
         {
@@ -453,7 +453,8 @@ impl Publisher<'_> {
         // A successor sends the letters of replicated queues. It does not get those of transient ones.
         let is_at_rest = self.cluster.is_at_rest(self.cx);
         for group in std::mem::take(&mut self.leaders.dead_letters.due) {
-            if self.cluster.lease_fresh_for(group, self.cx) && (!is_at_rest || group == self.cluster.transient_group())
+            if self.cluster.freshness.lease_fresh_for(group, self.cx)
+                && (!is_at_rest || group == self.cluster.local.transient_group())
             {
                 any |= self.send_dead_letters_of(group);
             } else {
@@ -472,7 +473,7 @@ impl Publisher<'_> {
     }
 
     fn send_dead_letters_of(&mut self, group: GroupId) -> bool {
-        let serves = group == self.cluster.transient_group() || self.cluster.led.contains_key(&group);
+        let serves = group == self.cluster.local.transient_group() || self.cluster.leaders.leads(group);
         let Some(machine) =
             self.leaders.queue_machine(group, self.cluster).filter(|machine| serves && machine.dead_letter_count() > 0)
         else {
@@ -484,7 +485,9 @@ impl Publisher<'_> {
         let is_dropped = |number: &u64| !is_in(&line, *number) && machine.dead_letter(*number).is_none();
         let dropped: Vec<u64> = letters.under_way.told().filter(is_dropped).collect();
         let stored = letters.stored_range(machine);
-        self.leaders.dead_letters.change(group, |letters| letters.catch_up(&dropped, &line, self.cluster.meta_applied));
+        self.leaders
+            .dead_letters
+            .change(group, |letters| letters.catch_up(&dropped, &line, self.cluster.freshness.applied()));
         // The oldest letters go first.
         let mut any = self.look_at_parked(group, stored);
         any |= self.send_backlogs(group, stored);
@@ -501,7 +504,7 @@ impl Publisher<'_> {
             if self.leaders.dead_letters.is_full(group) {
                 break;
             }
-            if !self.leaders.dead_letters.is_open(group, letter.number, self.cluster.meta_applied) {
+            if !self.leaders.dead_letters.is_open(group, letter.number, self.cluster.freshness.applied()) {
                 continue;
             }
             match self.send_dead_letter(group, letter, stored) {
@@ -510,7 +513,7 @@ impl Publisher<'_> {
                 Err(Unread::OnDisk) => {
                     // Read this letter and the later ones from the disk. Later letters must not overtake this one.
                     let is_open = |letter: &&DeadLetter| {
-                        self.leaders.dead_letters.is_open(group, letter.number, self.cluster.meta_applied)
+                        self.leaders.dead_letters.is_open(group, letter.number, self.cluster.freshness.applied())
                     };
                     let rest: Vec<_> = line[at..].iter().filter(is_open).map(|letter| letter.message).collect();
                     self.leaders.read_for(Asked::DeadLetters { group }, rest.into_iter(), self.cluster, self.cx);

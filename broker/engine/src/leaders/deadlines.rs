@@ -43,14 +43,14 @@ impl Leaders {
             return;
         }
         // Without an agreed time, each group has a time of its own.
-        let latest_ms = cluster.clocks.agreed_ms(cx.now).unwrap_or(u64::MAX);
+        let latest_ms = cluster.time.clocks().agreed_ms(cx.now).unwrap_or(u64::MAX);
         let may_have_come = self.deadlines.0.iter().filter(|(_, at_ms)| **at_ms <= latest_ms);
         for (group, noted_ms) in may_have_come.map(|(group, at_ms)| (*group, *at_ms)).collect::<Vec<_>>() {
             let now_ms = self.stamp(group, cluster, cx).time_ms();
             if noted_ms > now_ms {
                 continue;
             }
-            let is_transient = group == cluster.transient_group();
+            let is_transient = group == cluster.local.transient_group();
             let next_ms = self.queue_machine(group, cluster).and_then(|machine| machine.next_deadline_ms());
             match next_ms.filter(|_| is_transient || self.leaderships.is_adopted(group)) {
                 None => self.deadlines.forget(group),

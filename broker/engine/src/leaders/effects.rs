@@ -4,8 +4,8 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::{Delivery, QueueEffect};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
-use crate::cluster::to_self::ToSelf;
+use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
+use crate::cluster::network::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 
@@ -39,7 +39,7 @@ impl Leaders {
         };
         let copies = self.count_copies(group, index, &effect, cluster);
         if gateway == cluster.me() {
-            return cluster.to_self.push_back(ToSelf::Effect { group, index, effect, copies });
+            return cluster.network.tell_self(ToSelf::Effect { group, index, effect, copies });
         }
         let has_room = match &effect {
             QueueEffect::Deliver { delivery } => {
@@ -48,7 +48,7 @@ impl Leaders {
             _ => true,
         };
         if let Some(effect) = self.for_gateway((group, index), effect, copies, has_room, cluster, cx) {
-            cluster.send(gateway, PeerMessage::QueueEffect { group, effect }, cx);
+            cluster.network.send(gateway, PeerMessage::QueueEffect { group, effect }, cx);
         }
     }
 
@@ -71,22 +71,22 @@ impl Leaders {
         Some(GatewayEffect { copies, ..effect })
     }
 
-    /// Sends the effects that were held back during a backup's barrier, once the gate has opened. The effects of a
-    /// group wait until it is proven that this member still leads the group. Returns true if any were sent.
+    /// Sends the effects that were held back during a backup's barrier, once the effect barrier has opened. The effects
+    /// of a group wait until it is proven that this member still leads the group. Returns true if any were sent.
     pub(crate) fn release_held_back(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        if cluster.gate.waiting().is_empty() || cluster.gate_is_closed(cx) {
+        if cluster.effect_barrier.waiting().is_empty() || cluster.effect_barrier.is_closed(cx.now) {
             return false;
         }
         let mut any = false;
-        for group in cluster.gate.waiting() {
-            if !cluster.led.contains_key(&group) {
-                cluster.gate.forget(group);
+        for group in cluster.effect_barrier.waiting() {
+            if !cluster.leaders.leads(group) {
+                cluster.effect_barrier.forget(group);
                 continue;
             }
-            if !cluster.host.as_ref().is_some_and(|host| host.may_emit(group, cx.now)) {
+            if !cluster.replicas.hosts().is_some_and(|host| host.may_emit(group, cx.now)) {
                 continue;
             }
-            for (index, effect) in cluster.gate.take_held(group) {
+            for (index, effect) in cluster.effect_barrier.take_held(group) {
                 self.route_effect(group, index, effect, cluster, cx);
                 any = true;
             }

@@ -5,7 +5,7 @@ use holdfast_queue::queue::{Delivery, Outstanding};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
+use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
@@ -27,36 +27,34 @@ pub(super) struct UnprovenAttach {
     until: Instant,
 }
 
-impl Cluster {
-    /// Answers a gateway that has asked the wrong member about a group. The replica here may already know the new
-    /// leader.
-    pub(super) fn led_elsewhere(&self, group: GroupId) -> PeerMessage {
-        let is_other = |leader: &MemberId| *leader != self.me();
-        let followed = self.host.as_ref().and_then(|host| host.leader(group)).filter(is_other);
-        let announced = || self.announced.get(&group).map(|(leader, _)| *leader).filter(is_other);
-        PeerMessage::NotLeading { group, leader: followed.or_else(announced) }
-    }
+/// Answers a gateway that has asked the wrong member about a group. The replica here may already know the new
+/// leader.
+pub(super) fn led_elsewhere(group: GroupId, cluster: &Cluster) -> PeerMessage {
+    let is_other = |leader: &MemberId| *leader != cluster.me();
+    let followed = cluster.replicas.hosts().and_then(|host| host.leader(group)).filter(is_other);
+    let announced = || cluster.leaders.leader_of(group).filter(is_other);
+    PeerMessage::NotLeading { group, leader: followed.or_else(announced) }
 }
 
 impl Leaders {
     /// Repeats all confirms and replies of a group that a gateway may have missed. Of the deliveries, the gateway gets
     /// only the number of each consumer's last one, and then asks for those that it lacks.
     pub(crate) fn attach(&mut self, group: GroupId, boot: BootId, from: MemberId, cluster: &mut Cluster, cx: &mut Cx) {
-        if group == cluster.transient_group() {
+        if group == cluster.local.transient_group() {
             self.owe(group, boot, cluster, cx);
-            return cluster.send_or_take(from, PeerMessage::Attached { group, term: 0 }, cx);
+            return cluster.network.send_or_take(from, PeerMessage::Attached { group, term: 0 }, cx);
         }
-        let Some(term) = cluster.led.get(&group).copied() else {
-            return cluster.send_or_take(from, cluster.led_elsewhere(group), cx);
+        let Some(term) = cluster.leaders.own_term(group) else {
+            return cluster.network.send_or_take(from, led_elsewhere(group, cluster), cx);
         };
-        if cluster.gate.is_paused() {
-            return cluster.gate.keep(from, PeerMessage::Attach { group, boot });
+        if cluster.effect_barrier.is_paused() {
+            return cluster.effect_barrier.keep(from, PeerMessage::Attach { group, boot });
         }
-        if !self.leaderships.is_adopted(group) || cluster.gate_is_closed(cx) {
+        if !self.leaderships.is_adopted(group) || cluster.effect_barrier.is_closed(cx.now) {
             return; // The gateway asks again when this leader announces that it serves the group.
         }
         let now = cx.now;
-        if !cluster.host.as_ref().is_some_and(|host| host.may_emit(group, now)) {
+        if !cluster.replicas.hosts().is_some_and(|host| host.may_emit(group, now)) {
             return self.unproven.push(UnprovenAttach { group, boot, from, until: now + PROVEN_WITHIN });
         }
         if group == GroupId::META {
@@ -64,12 +62,12 @@ impl Leaders {
         } else {
             self.owe(group, boot, cluster, cx);
         }
-        cluster.send_or_take(from, PeerMessage::Attached { group, term }, cx);
+        cluster.network.send_or_take(from, PeerMessage::Attached { group, term }, cx);
     }
 
     /// Handles the attaches whose groups have a lease now. Returns true if there were any.
     pub(crate) fn attach_proven(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        let Some(host) = cluster.host.as_ref().filter(|_| !self.unproven.is_empty()) else { return false };
+        let Some(host) = cluster.replicas.hosts().filter(|_| !self.unproven.is_empty()) else { return false };
         self.unproven.retain(|attach| cx.now < attach.until);
         let proven: Vec<_> = self.unproven.extract_if(.., |attach| host.may_emit(attach.group, cx.now)).collect();
         proven.iter().for_each(|it| self.attach(it.group, it.boot, it.from, cluster, cx));
@@ -80,7 +78,7 @@ impl Leaders {
         let owed = self.queue_machine(group, cluster).map(|machine| machine.state_enter()).unwrap_or_default();
         // A confirm tells how many disks have its entry. The index of this entry is not in the group's state, so the
         // last applied index is used instead: a disk with the last applied entry has all earlier ones, too.
-        let index = cluster.host.as_ref().map_or(0, |host| host.applied(group));
+        let index = cluster.replicas.hosts().map_or(0, |host| host.applied(group));
         for effect in owed.into_iter().filter(|effect| effect.gateway() == Some(boot)) {
             self.route_effect(group, index, effect, cluster, cx);
         }
@@ -96,16 +94,16 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if cluster.gate.is_paused() {
-            return cluster.gate.keep(from, PeerMessage::DeliveriesAfter { group, queue, consumer, after });
+        if cluster.effect_barrier.is_paused() {
+            return cluster.effect_barrier.keep(from, PeerMessage::DeliveriesAfter { group, queue, consumer, after });
         }
         let no_room = from != cluster.me() && !self.pushed.may_push(from, 0);
-        if no_room || cluster.gate.holds_back(group, cx.now) {
+        if no_room || cluster.effect_barrier.holds_back(group, cx.now) {
             return; // The gateway asks again.
         }
-        let serves = group == cluster.transient_group() || cluster.led.contains_key(&group);
+        let serves = group == cluster.local.transient_group() || cluster.leaders.leads(group);
         if !serves {
-            return cluster.send_or_take(from, cluster.led_elsewhere(group), cx);
+            return cluster.network.send_or_take(from, led_elsewhere(group, cluster), cx);
         }
         let Some(machine) = self.queue_machine(group, cluster) else { return };
         let Some(outstanding) = machine.deliveries_after(queue, consumer, after, OUTSTANDING_LIMIT) else { return };
@@ -141,29 +139,33 @@ impl Leaders {
             self.reads.caught_up(&consumer);
         }
         self.pushed.may_push(from, bytes);
-        cluster.send_or_take(from, PeerMessage::Outstanding { group, queue, consumer, through, deliveries }, cx);
+        cluster.network.send_or_take(
+            from,
+            PeerMessage::Outstanding { group, queue, consumer, through, deliveries },
+            cx,
+        );
     }
 
     /// Tells all other members which groups this member has begun to lead.
     pub(crate) fn announce(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let me = cluster.me();
-        let led = |group: GroupId| Some((group, (me, *cluster.led.get(&group)?)));
+        let led = |group: GroupId| Some((group, (me, cluster.leaders.own_term(group)?)));
         let groups: Vec<_> = self.leaderships.take_news().into_iter().filter_map(led).collect();
         if groups.is_empty() {
             return;
         }
-        let members: Vec<MemberId> = cluster.peers.iter().map(|(member, _)| member).collect();
+        let members: Vec<MemberId> = cluster.network.peers.iter().map(|(member, _)| member).collect();
         for member in members {
-            cluster.send(member, PeerMessage::Leaders { groups: groups.clone() }, cx);
+            cluster.network.send(member, PeerMessage::Leaders { groups: groups.clone() }, cx);
         }
     }
 
     /// Tells a member all known leaders, because it may have missed announcements.
     pub(crate) fn announce_all_to(&self, member: MemberId, cluster: &mut Cluster, cx: &mut Cx) {
-        let known = cluster.announced.iter();
+        let known = cluster.leaders.all_announced();
         let groups: Vec<_> = known.map(|(group, leader)| (*group, *leader)).collect();
         if !groups.is_empty() {
-            cluster.send(member, PeerMessage::Leaders { groups }, cx);
+            cluster.network.send(member, PeerMessage::Leaders { groups }, cx);
         }
         self.tell_all_in_sync_to(member, cluster, cx);
     }

@@ -12,12 +12,13 @@ use holdfast_queue::{AnyEffect, AnyMachine};
 use holdfast_replica::ProposeError;
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
+use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::leaders::Leaders;
 use crate::leaders::collected::{Collected, Kinds};
+use crate::leaders::gateways::led_elsewhere;
 use crate::leaders::waits::{Situation, Wait};
 use crate::seam::Severity;
 
@@ -134,7 +135,7 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if cluster.transient_group() == group {
+        if cluster.local.transient_group() == group {
             return self.transient_batch(&batch);
         }
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
@@ -197,7 +198,7 @@ impl Leaders {
     /// Proposes the commands of this round, except those that can wait. Returns true if there were any.
     pub(crate) fn propose_entries(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let (dirty, mut waits) = (std::mem::take(&mut self.leaderships.dirty), std::mem::take(&mut self.waits));
-        let write_time = cluster.host.as_ref().map(|host| host.usual_write_time()).unwrap_or_default();
+        let write_time = cluster.replicas.hosts().map(|host| host.usual_write_time()).unwrap_or_default();
         let due = waits.due(dirty, cx.now, write_time, |group| {
             self.situation(group, cluster).map_or(Wait::Nothing, |it| it.wait(cx.now))
         });
@@ -208,7 +209,7 @@ impl Leaders {
 
     /// `None` if the group is not a queue's, or has no new commands.
     fn situation(&self, group: GroupId, cluster: &Cluster) -> Option<Situation> {
-        let (leading, host) = (self.leaderships.led.get(&group)?, cluster.host.as_ref()?);
+        let (leading, host) = (self.leaderships.led.get(&group)?, cluster.replicas.hosts()?);
         Some(Situation {
             next: leading.entry.as_ref()?.kinds(),
             last: leading.last,
@@ -226,7 +227,7 @@ impl Leaders {
     }
 
     fn propose_entry(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        if group != GroupId::META && !cluster.clocks.were_compared() {
+        if group != GroupId::META && !cluster.time.clocks().were_compared() {
             return; // The entry is proposed when the group begins to serve.
         }
         let stamp = self.stamp(group, cluster, cx);
@@ -249,7 +250,7 @@ impl Leaders {
 
     /// Proposes waiting payloads in order, until the replica host accepts no more.
     fn propose_refused(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(host) = cluster.host.as_mut() else { return };
+        let Some(host) = cluster.replicas.hosts_mut() else { return };
         let Some(leading) = self.leaderships.led.get_mut(&group) else { return };
         while let Some(payload) = leading.refused.pop_front() {
             match host.propose(group, payload.clone()) {
@@ -294,7 +295,7 @@ impl Leaders {
     }
 
     pub(crate) fn no_longer_leads(&mut self, group: GroupId, cluster: &mut Cluster) {
-        cluster.led.remove(&group);
+        cluster.leaders.stop_leading(group);
         self.leaderships.no_longer(group);
         self.deadlines.forget(group);
         self.packing.forget(group);
@@ -311,7 +312,7 @@ impl Leaders {
 
     /// Compares every group led here with the metadata again, because this member may have missed changes.
     pub(crate) fn adopt_again(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let led = cluster.led.keys().copied().filter(|group| *group != GroupId::META);
+        let led = cluster.leaders.led_here().filter(|group| *group != GroupId::META);
         let led: Vec<GroupId> = led.collect();
         for group in led {
             self.adopt_queues(group, cluster, cx);
@@ -340,7 +341,7 @@ impl Leaders {
     /// the list of `known` boots.
     fn end_unknown_runs(&mut self, group: GroupId, known: &BTreeSet<BootId>, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(machine) = self.queue_machine(group, cluster) else { return };
-        let unknown = machine.boots().into_iter().filter(|boot| cluster.boot_has_ended(*boot));
+        let unknown = machine.boots().into_iter().filter(|boot| cluster.replicas.boot_has_ended(*boot));
         let (ended, newer): (Vec<BootId>, Vec<BootId>) = unknown.partition(|boot| known.contains(boot));
         self.propose_own(group, ended.into_iter().map(|boot| QueueCommand::BootEnded { boot }).collect(), cluster, cx);
         if !newer.is_empty() {
@@ -350,7 +351,7 @@ impl Leaders {
 
     /// Proposes the end of a boot to every group led here that knows it.
     pub(crate) fn propose_boot_ended(&mut self, boot: BootId, cluster: &mut Cluster, cx: &mut Cx) {
-        let groups: Vec<GroupId> = cluster.led.keys().copied().collect();
+        let groups: Vec<GroupId> = cluster.leaders.led_here().collect();
         for group in groups {
             if self.queue_machine(group, cluster).is_some_and(|machine| machine.boots().contains(&boot)) {
                 self.propose_own(group, vec![QueueCommand::BootEnded { boot }], cluster, cx);
@@ -361,16 +362,16 @@ impl Leaders {
 
     /// The machine of a queue group with a replica here, or of the transient queues.
     pub(crate) fn queue_machine<'a>(&'a self, group: GroupId, cluster: &'a Cluster) -> Option<&'a QueueMachine> {
-        if group == cluster.transient_group() {
+        if group == cluster.local.transient_group() {
             return Some(self.transient.machine());
         }
-        cluster.host.as_ref()?.machine(group).and_then(AnyMachine::queue)
+        cluster.replicas.hosts()?.machine(group).and_then(AnyMachine::queue)
     }
 
     pub(crate) fn count_leaders(&self, metrics: &mut Metrics, cluster: &Cluster) {
         metrics.transient_bytes = self.transient.held_bytes() as u64;
         metrics.dead_letters_waiting = self.dead_letters_waiting(cluster);
-        let groups = cluster.led.keys().copied().chain([cluster.transient_group()]);
+        let groups = cluster.leaders.led_here().chain([cluster.local.transient_group()]);
         let machines = groups.filter_map(|group| self.queue_machine(group, cluster));
         for (machine, (queue, stats)) in machines.flat_map(|machine| machine.queues().map(move |it| (machine, it))) {
             let (ready_bytes, unacked_bytes) = machine.body_bytes(queue);
@@ -405,9 +406,9 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
-        let is_transient = cluster.transient_group() == group;
-        if !is_transient && !cluster.led.contains_key(&group) {
-            cluster.send(from, cluster.led_elsewhere(group), cx);
+        let is_transient = cluster.local.transient_group() == group;
+        if !is_transient && !cluster.leaders.leads(group) {
+            cluster.network.send(from, led_elsewhere(group, cluster), cx);
             return false;
         }
         // The boot that sent the batch. That member may have a new boot by now.
@@ -415,7 +416,7 @@ impl Leaders {
             Err(error) => cx.malformed(group, from, &error),
             Ok(Some(boot)) if cluster.metadata().is_some_and(|meta| meta.has_ended(boot)) => {
                 let effect = GatewayEffect { effect: QueueEffect::Ended { boot }, content: None, copies: 0 };
-                cluster.send(from, PeerMessage::QueueEffect { group, effect }, cx);
+                cluster.network.send(from, PeerMessage::QueueEffect { group, effect }, cx);
             }
             Ok(_) if is_transient => self.transient_encoded(batch, cx),
             Ok(None) if group == GroupId::META => return true,
@@ -454,7 +455,7 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        if !cluster.led.contains_key(&group) {
+        if !cluster.leaders.leads(group) {
             return;
         }
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
@@ -465,10 +466,10 @@ impl Leaders {
         if !leading {
             return;
         }
-        let waits = cluster.gate.holds_back(group, cx.now);
+        let waits = cluster.effect_barrier.holds_back(group, cx.now);
         for effect in effects {
             match effect {
-                AnyEffect::Queue(effect) if waits => cluster.gate.hold_back(group, index, effect),
+                AnyEffect::Queue(effect) if waits => cluster.effect_barrier.hold_back(group, index, effect),
                 AnyEffect::Queue(effect) => self.route_effect(group, index, effect, cluster, cx),
                 AnyEffect::Meta(_) => {}
             }
@@ -478,7 +479,7 @@ impl Leaders {
     /// Forgets what belongs to the group's last term.
     pub(crate) fn end_term(&mut self, group: GroupId, cluster: &mut Cluster) {
         self.copies.stop_leading(group);
-        cluster.gate.forget(group);
+        cluster.effect_barrier.forget(group);
         self.reads.forget(group);
         self.packing.forget(group);
         self.drifts.forget(group);
@@ -486,7 +487,7 @@ impl Leaders {
 
     pub(crate) fn begin_to_lead(&mut self, group: GroupId, term: u64, cluster: &mut Cluster) {
         self.leaderships.led.insert(group, Leading::default());
-        cluster.led.insert(group, term);
+        cluster.leaders.begin_leading(group, term);
     }
 
     /// Makes a queue's group that is newly led here wait until it is compared with fresh metadata.
@@ -499,16 +500,16 @@ impl Leaders {
     /// Returns the groups that wait to be adopted, or `None` if there is nothing to compare with the metadata now.
     pub(crate) fn take_unadopted(&mut self, cluster: &Cluster, cx: &Cx) -> Option<BTreeSet<GroupId>> {
         let waits = !self.leaderships.unadopted.is_empty() || !self.leaderships.unswept.is_empty();
-        (waits && cluster.lease_fresh(cx) && cluster.clocks.were_compared())
+        (waits && cluster.lease_fresh(cx) && cluster.time.clocks().were_compared())
             .then(|| std::mem::take(&mut self.leaderships.unadopted))
     }
 
     /// Compares a group's queues with the metadata. Returns true if the group may now be served.
     pub(crate) fn adopt(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
-        if cluster.is_of_earlier_incarnation(group) {
+        if cluster.replicas.is_of_earlier_incarnation(group) {
             return false; // The group began a new incarnation while this leader was away.
         }
-        if !cluster.lease_fresh_for(group, cx) {
+        if !cluster.freshness.lease_fresh_for(group, cx) {
             self.leaderships.unadopted.insert(group);
             return false; // It is not decided yet whether the group begins a new incarnation.
         }
@@ -536,10 +537,10 @@ impl Leaders {
 
     /// Ends the boots that groups know and the metadata do not, where the metadata are fresh enough to tell.
     pub(crate) fn sweep_boots(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let (now, applied) = (cx.now, cluster.meta_applied);
+        let (now, applied) = (cx.now, cluster.freshness.applied());
         let unswept = std::mem::take(&mut self.leaderships.unswept);
         let (ready, waiting): (BTreeMap<_, _>, BTreeMap<_, _>) =
-            unswept.into_iter().partition(|(_, of)| cluster.lease.fresh_since(of.since, now, applied));
+            unswept.into_iter().partition(|(_, of)| cluster.freshness.lease().fresh_since(of.since, now, applied));
         self.leaderships.unswept = waiting;
         for (group, known) in ready {
             self.end_unknown_runs(group, &known.boots, cluster, cx);

@@ -63,7 +63,7 @@ impl Leaders {
             if bytes >= MOST_BYTES {
                 break;
             }
-            let place = cluster.host.as_ref().and_then(|host| host.place_on_disk(head.group, head.at.index));
+            let place = cluster.replicas.hosts().and_then(|host| host.place_on_disk(head.group, head.at.index));
             bytes += place.map_or(0, |place| u64::from(place.len));
             if self.look_up_head(head, cluster, cx) == Err(Unread::OnDisk) && self.reads.of_heads() < MOST_READINGS {
                 self.read_for(Asked::Head(head), std::iter::once(head.at), cluster, cx);
@@ -84,7 +84,8 @@ impl Leaders {
     pub(crate) fn head_read(&mut self, head: Head, cluster: &mut Cluster, cx: &mut Cx) {
         let machine = self.queue_machine(head.group, cluster);
         let is_first = machine.and_then(|machine| machine.head(head.queue)) == Some(head.at);
-        if is_first || cluster.host.as_ref().is_some_and(|host| host.place_on_disk(head.group, head.at.index).is_some())
+        if is_first
+            || cluster.replicas.hosts().is_some_and(|host| host.place_on_disk(head.group, head.at.index).is_some())
         {
             // If this fails, the next request tries again.
             let _ = self.look_up_head(head, cluster, cx);

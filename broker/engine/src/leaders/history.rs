@@ -144,8 +144,10 @@ impl Leaders {
         let with_queues = queue_step != history.done.1;
         history.done = (sums_step, queue_step);
         let mut sum = counted(cx);
-        let led = cluster.led.keys().copied().filter(|group| *group != GroupId::META);
-        for machine in led.chain([cluster.transient_group()]).filter_map(|group| self.queue_machine(group, cluster)) {
+        let led = cluster.leaders.led_here().filter(|group| *group != GroupId::META);
+        for machine in
+            led.chain([cluster.local.transient_group()]).filter_map(|group| self.queue_machine(group, cluster))
+        {
             for (queue, stats) in machine.queues() {
                 sum.ready += stats.ready;
                 sum.unacked += stats.unacked;
@@ -176,7 +178,7 @@ impl Leaders {
             None => (Some(&self.history.sums), sums_step, SUMS_STEP_MS, Some(counted(cx))),
             Some(queue) => {
                 let group = cluster.metadata().and_then(|meta| group_of(meta, queue));
-                let led = group.filter(|it| cluster.led.contains_key(it) || *it == cluster.transient_group());
+                let led = group.filter(|it| cluster.leaders.leads(*it) || *it == cluster.local.transient_group());
                 let machine = led.and_then(|group| self.queue_machine(group, cluster));
                 let now = machine.and_then(|machine| present(machine, queue));
                 (self.history.queues.get(&queue), queue_step, QUEUE_STEP_MS, now)

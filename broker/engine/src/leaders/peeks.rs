@@ -8,7 +8,7 @@ use holdfast_queue::queue::Ready;
 
 use crate::amqp::messages::detached;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::figures::{SHOWN_BYTES, WaitingMessage};
 use crate::leaders::Leaders;
@@ -51,7 +51,7 @@ impl Leaders {
     /// Answers with the messages that can be read now. If the first one is on the disk, the answer waits for it.
     pub(crate) fn show_messages(&mut self, peek: Peek, cluster: &mut Cluster, cx: &mut Cx) {
         let group = cluster.metadata().and_then(|meta| group_of(meta, peek.queue));
-        let is_led = |group: &GroupId| *group == cluster.transient_group() || cluster.led.contains_key(group);
+        let is_led = |group: &GroupId| *group == cluster.local.transient_group() || cluster.leaders.leads(*group);
         let Some(group) = group.filter(is_led) else { return answer(peek, Vec::new(), cluster, cx) };
         let (skip, count) = (peek.skip as usize, peek.count.min(MOST_MESSAGES) as usize);
         let machine = self.queue_machine(group, cluster);
@@ -89,7 +89,7 @@ fn as_shown(ready: &Ready, message: Message, now_ms: u64) -> WaitingMessage {
 
 fn answer(peek: Peek, messages: Vec<WaitingMessage>, cluster: &mut Cluster, cx: &mut Cx) {
     let part = ReportPart { messages, ..ReportPart::default() };
-    cluster.send_or_take(
+    cluster.network.send_or_take(
         peek.from,
         PeerMessage::Report { number: peek.number, is_last: true, part: Box::new(part) },
         cx,

@@ -38,7 +38,7 @@ impl Leaders {
                 self.create_missing_queues(group, cluster, cx);
                 self.watch_copies(group, cluster, cx);
             }
-            Placement::Transient { owner } if owner.boot == cluster.boot => {
+            Placement::Transient { owner } if owner.boot == cluster.local.boot() => {
                 let commands = cluster.metadata().map(|meta| commands_to_create(meta, queue)).unwrap_or_default();
                 commands.into_iter().for_each(|command| self.transient_command(command));
             }
@@ -96,7 +96,7 @@ impl Leaders {
 
     /// Gives this member's transient queues the settings and limits of the metadata.
     pub(crate) fn configure_transient_queues(&mut self, cluster: &Cluster) {
-        let commands = self.queues_to_configure(cluster.transient_group(), cluster);
+        let commands = self.queues_to_configure(cluster.local.transient_group(), cluster);
         commands.into_iter().for_each(|command| self.transient_command(command));
     }
 
@@ -112,7 +112,7 @@ impl Leaders {
     pub(crate) fn queue_unknown(&mut self, group: GroupId, queue: QueueId, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(meta) = cluster.metadata() else { return };
         let (is_there, was_declared) = (meta.queue(queue).is_some(), meta.was_declared(queue));
-        let is_transient = group == cluster.transient_group();
+        let is_transient = group == cluster.local.transient_group();
         let never_comes = || QueueCommand::DeleteQueue { queue, if_unused: false, if_empty: false };
         match (is_there, is_transient) {
             (true, true) => self.adopt_transient_queues(cluster),
@@ -141,6 +141,6 @@ impl Leaders {
 
     /// Called after a change of the metadata: a new version, or new settings of queues. The groups led here follow it.
     pub(crate) fn follow_metadata(&mut self, cluster: &Cluster) {
-        self.behind = cluster.led.keys().copied().filter(|group| *group != GroupId::META).collect();
+        self.behind = cluster.leaders.led_here().filter(|group| *group != GroupId::META).collect();
     }
 }

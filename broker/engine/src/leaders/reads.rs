@@ -12,6 +12,7 @@ use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::arrivals::OldMessage;
@@ -172,29 +173,11 @@ impl Reads {
     }
 }
 
-impl Cluster {
-    /// Reports a damaged payload that no request waits for any more. Another member may lead the group by now, but the
-    /// copy here must still be repaired.
-    fn nobody_waits_for(&mut self, read: PayloadsRead, cx: &mut Cx) {
-        if let Some((group, index, location, error)) = read.lost {
-            self.payload_lost(group, index, location, &error, cx);
-        }
-    }
-
-    /// Reports a payload that cannot be read, so that it is repaired. Does nothing if the payload has moved since.
-    pub(crate) fn payload_lost(
-        &mut self,
-        group: GroupId,
-        index: u64,
-        location: Location,
-        error: &ReadError,
-        cx: &mut Cx,
-    ) {
-        if let Some(host) = self.host.as_mut().filter(|host| host.place_on_disk(group, index) == Some(location)) {
-            host.payload_lost_at(group, index, location, &error.to_string());
-            let text = format!("message {index} cannot be read: {error}");
-            cx.event_about(group, Severity::Error, text);
-        }
+/// Reports a damaged payload that no request waits for any more. Another member may lead the group by now, but the
+/// copy here must still be repaired.
+fn nobody_waits_for(read: PayloadsRead, replicas: &mut Replicas, cx: &mut Cx) {
+    if let Some((group, index, location, error)) = read.lost {
+        replicas.payload_lost(group, index, location, &error, cx);
     }
 }
 
@@ -222,7 +205,7 @@ impl Leaders {
     /// faster.
     pub(crate) fn tick_reads(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for group in self.reads.late(cx.now) {
-            if cluster.host.as_mut().is_some_and(|host| host.hand_over(group)) {
+            if cluster.replicas.hosts_mut().is_some_and(|host| host.hand_over(group)) {
                 let text = "the disk has not given a message for 5 s: another member is to lead the queue";
                 cx.event_about(group, Severity::Warning, text);
             }
@@ -240,7 +223,7 @@ impl Leaders {
     ) -> u64 {
         let mut indexes: Vec<u64> = messages.map(|message| message.index).collect();
         indexes.dedup();
-        let host = cluster.host.as_ref();
+        let host = cluster.replicas.hosts();
         let place = |index: u64| Some((index, host?.place_on_disk(group, index)?));
         let mut bytes = 0;
         let fits = |(_, location): &(u64, Location)| {
@@ -257,7 +240,7 @@ impl Leaders {
 
     pub(crate) fn payloads_read(&mut self, read: PayloadsRead, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(asked) = self.reads.is_done(read.id, cx.now) else {
-            cluster.nobody_waits_for(read, cx);
+            nobody_waits_for(read, &mut cluster.replicas, cx);
             return;
         };
         self.reads.read.extend(read.payloads);
@@ -266,9 +249,9 @@ impl Leaders {
                 self.send_outstanding(group, (queue, consumer), after, from, cluster, cx);
             }
             Asked::Get { group, index, effect, .. } => {
-                let may_leave = cluster.host.as_ref().is_some_and(|host| host.may_emit(group, cx.now));
-                if cluster.gate.holds_back(group, cx.now) || !may_leave {
-                    cluster.gate.hold_back(group, index, effect);
+                let may_leave = cluster.replicas.hosts().is_some_and(|host| host.may_emit(group, cx.now));
+                if cluster.effect_barrier.holds_back(group, cx.now) || !may_leave {
+                    cluster.effect_barrier.hold_back(group, index, effect);
                 } else {
                     self.route_effect(group, index, effect, cluster, cx);
                 }

@@ -9,7 +9,8 @@ use holdfast_queue::time::Stamp;
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::clocks::Clock;
+use crate::cluster::service::archive_record;
+use crate::cluster::time::clocks::Clock;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 
@@ -42,23 +43,25 @@ impl Leaders {
         if let Some(last_ms) = self.stopped_time_ms(group, cluster, cx) {
             return Stamp::Adrift(last_ms);
         }
-        let is_unknown = cluster.clocks.were_compared() && cluster.clocks.agreed_ms(cx.now).is_none();
+        let is_unknown = cluster.time.clocks().were_compared() && cluster.time.clocks().agreed_ms(cx.now).is_none();
         let can_drift = |version| version >= MachineVersion::AGREED_TIME;
         let machine = if is_unknown { self.queue_machine(group, cluster) } else { None };
         let Some(last_ms) = machine.filter(|machine| can_drift(machine.version())).map(|machine| machine.time_ms())
         else {
-            return Stamp::Agreed(cluster.best_time_ms(cx));
+            return Stamp::Agreed(cluster.time.best_time_ms(cx));
         };
         // A new group has no last stamp.
-        let from_ms = if last_ms > 0 { last_ms } else { cluster.best_time_ms(cx) };
+        let from_ms = if last_ms > 0 { last_ms } else { cluster.time.best_time_ms(cx) };
         Stamp::Adrift(self.drifts.0.entry(group).or_insert(Clock::showing(from_ms, cx.now)).time_ms(cx.now))
     }
 
     /// The time of a replicated queue stands still while the cluster has, or may have, a successor. Otherwise the first
     /// entry after an outage would expire the messages that the failover has lost, before they are archived.
     fn stopped_time_ms(&self, group: GroupId, cluster: &Cluster, cx: &Cx) -> Option<u64> {
-        let is_superseded = cluster.archive_record().is_some_and(|record| record.superseded.is_some());
-        if !(is_superseded || cluster.is_asking_store(cx)) || group == cluster.transient_group() {
+        let is_superseded = archive_record(cluster.metadata()).is_some_and(|record| record.superseded.is_some());
+        if !(is_superseded || cluster.service.is_asking_store(cluster.metadata(), cx))
+            || group == cluster.local.transient_group()
+        {
             return None;
         }
         let machine = self.queue_machine(group, cluster)?;
@@ -68,6 +71,6 @@ impl Leaders {
 
     /// The present time of a group led here, to tell people the ages and rates of its messages.
     pub(crate) fn time_of(&self, group: GroupId, cluster: &Cluster, cx: &Cx) -> u64 {
-        self.drifts.0.get(&group).map_or_else(|| cluster.best_time_ms(cx), |clock| clock.time_ms(cx.now))
+        self.drifts.0.get(&group).map_or_else(|| cluster.time.best_time_ms(cx), |clock| clock.time_ms(cx.now))
     }
 }

@@ -1,5 +1,5 @@
 //! Tells the gateways of readers where a stream ends, and where a new reader begins. Readers see nothing beyond that
-//! end, so it leaves like an effect: only under a proven lease, and not while the gate is closed.
+//! end, so it leaves like an effect: only under a proven lease, and not while the effect barrier is closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,7 +10,7 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{AnyMachine, Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::protocol::streams::{ReaderMessage, Removed, StreamId};
@@ -70,7 +70,7 @@ impl Leaders {
         let mut news = Vec::new();
         let StreamEnds { watched, due } = &mut self.stream_ends;
         due.retain(|id| {
-            let Some(host) = cluster.host.as_ref().filter(|_| cluster.led.contains_key(&id.group)) else {
+            let Some(host) = cluster.replicas.hosts().filter(|_| cluster.leaders.leads(id.group)) else {
                 watched.remove(id);
                 return false;
             };
@@ -85,7 +85,7 @@ impl Leaders {
             if watchers.values().all(|watcher| knows_all(watcher) && watcher.starts.is_empty()) {
                 return false;
             }
-            let serves = self.leaderships.is_adopted(id.group) && !cluster.gate.holds_back(id.group, cx.now);
+            let serves = self.leaderships.is_adopted(id.group) && !cluster.effect_barrier.holds_back(id.group, cx.now);
             if !serves || !host.may_emit(id.group, cx.now) {
                 return true;
             }
@@ -105,7 +105,7 @@ impl Leaders {
         });
         let any = !news.is_empty();
         for (member, message) in news {
-            cluster.send_or_take(member, PeerMessage::Stream(message), cx);
+            cluster.network.send_or_take(member, PeerMessage::Stream(message), cx);
         }
         any
     }

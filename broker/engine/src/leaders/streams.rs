@@ -65,7 +65,7 @@ impl Packing {
 impl Leaders {
     /// The commands that give a group's streams their rules from the metadata. The rules are recorded as proposed.
     pub(super) fn streams_to_configure(&mut self, group: GroupId, cluster: &Cluster) -> Vec<QueueCommand> {
-        let machine = cluster.host.as_ref().and_then(|host| host.machine(group)?.queue());
+        let machine = cluster.replicas.hosts().and_then(|host| host.machine(group)?.queue());
         let (Some(meta), Some(machine)) = (cluster.metadata(), machine) else { return Vec::new() };
         let (Some(info), Some(leading)) = (meta.group(group), self.leaderships.led.get_mut(&group)) else {
             return Vec::new();
@@ -89,7 +89,7 @@ impl Leaders {
     ) -> Option<QueueCommand> {
         let Stamp::Adrift(_) = stamp else { return None };
         let must_jump = self.queue_machine(group, cluster)?.streams().any(|(_, stream)| stream.must_jump());
-        must_jump.then(|| QueueCommand::LeadersClock { now_ms: cluster.best_time_ms(cx) })
+        must_jump.then(|| QueueCommand::LeadersClock { now_ms: cluster.time.best_time_ms(cx) })
     }
 
     /// Takes up the packing that the group's last leader has left.
@@ -184,12 +184,12 @@ impl Leaders {
 
     /// A chunk has thousands of payloads, so even those in the cache of the operating system are read on another thread.
     fn payload_to_pack(&self, group: GroupId, index: u64, cluster: &mut Cluster, cx: &mut Cx) -> Result<Bytes, Unread> {
-        let host = cluster.host.as_ref().ok_or(Unread::Lost)?;
+        let host = cluster.replicas.hosts().ok_or(Unread::Lost)?;
         let Some(location) = host.place_on_disk(group, index) else {
             return host.payload_now(group, index).map_err(|_| Unread::Lost);
         };
         self.reads.payload(&location).ok_or(Unread::OnDisk)?.map_err(|error| {
-            cluster.payload_lost(group, index, location, &error, cx);
+            cluster.replicas.payload_lost(group, index, location, &error, cx);
             Unread::Lost
         })
     }

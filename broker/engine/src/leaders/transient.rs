@@ -209,8 +209,7 @@ impl Leaders {
     /// Brings the transient queues in line with the metadata, because this member may have missed changes.
     pub(crate) fn adopt_transient_queues(&mut self, cluster: &Cluster) {
         let Some(meta) = cluster.metadata() else { return };
-        let owns =
-            |placement: &Placement| matches!(placement, Placement::Transient { owner } if owner.boot == cluster.boot);
+        let owns = |placement: &Placement| matches!(placement, Placement::Transient { owner } if owner.boot == cluster.local.boot());
         let machine = self.transient.machine();
         let own = meta.queues().filter(|(queue, info)| owns(&info.placement) && machine.stats(*queue).is_none());
         let missing = own.flat_map(|(queue, _)| commands_to_create(meta, queue));
@@ -263,7 +262,7 @@ impl Leaders {
         if self.transient.entry.is_empty() {
             return false;
         }
-        let group = cluster.transient_group();
+        let group = cluster.local.transient_group();
         let (entry, stamp) = (std::mem::take(&mut self.transient.entry), self.stamp(group, cluster, cx));
         let last_adrift = self.drifts.end(group, stamp, cx);
         let mut effects = last_adrift.map_or_else(Vec::new, |last| self.transient.apply(EntryBuilder::new(), last));

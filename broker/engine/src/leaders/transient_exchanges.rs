@@ -14,16 +14,16 @@ use holdfast_queue::meta::{MemberInfo, MetaCommand};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
+use crate::cluster::membership::local::LocalMember;
+use crate::cluster::network::peers::Peers;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::seam::Severity;
 
-impl Cluster {
-    /// Tells whether a member still runs the boot that is registered for it in the metadata.
-    fn still_runs(&self, (member, info): (MemberId, &MemberInfo)) -> bool {
-        let is_heard = || self.peers.get(member).is_some_and(|peer| !peer.suspected);
-        info.boot.is_some_and(|boot| boot == self.boot || (self.peers.member_of(boot) == Some(member) && is_heard()))
-    }
+/// Tells whether a member still runs the boot that is registered for it in the metadata.
+fn still_runs((member, info): (MemberId, &MemberInfo), peers: &Peers, local: &LocalMember) -> bool {
+    let is_heard = || peers.get(member).is_some_and(|peer| !peer.suspected);
+    info.boot.is_some_and(|boot| boot == local.boot() || (peers.member_of(boot) == Some(member) && is_heard()))
 }
 
 impl Leaders {
@@ -33,7 +33,7 @@ impl Leaders {
         let Some(meta) = cluster.metadata().filter(|meta| meta.version() >= MachineVersion::TRANSIENT_EXCHANGES) else {
             return;
         };
-        if meta.members().any(|member| cluster.still_runs(member)) {
+        if meta.members().any(|member| still_runs(member, &cluster.network.peers, &cluster.local)) {
             return;
         }
         let count = meta.transient_exchanges().len();

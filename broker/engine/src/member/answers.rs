@@ -5,6 +5,8 @@ use holdfast_queue::meta::MetaReply;
 use holdfast_queue::queue::QueueReply;
 
 use crate::admin::AdminReply;
+use crate::admin::requests::admin_answered;
+use crate::cluster::membership::admissions;
 use crate::member::Member;
 use crate::seam::Severity;
 use crate::waiting::Waiter;
@@ -24,13 +26,15 @@ impl Member {
             Waiter::Call { conn, channel, then } => {
                 self.clients.metadata_call_answered(conn, channel, then, reply, &mut self.cluster, &mut self.cx)
             }
-            Waiter::Admin(request) => self.cluster.admin_answered(request, reply, &mut self.cx),
+            Waiter::Admin(request) => admin_answered(request, reply, &mut self.cluster.admin_requests, &mut self.cx),
             Waiter::Closing(conn) => self.clients.connections.answer_close(conn),
             Waiter::Topic { conn, item } => self.kafka.topic_changed(conn, item, reply),
             Waiter::Bootstrap => self.admin.bootstrap_answered(reply, &mut self.cluster, &mut self.cx),
             Waiter::BootStarted(boot) => self.cluster.boot_registered(boot, reply),
             Waiter::ArchiveToken(token) => self.safekeeping.archive.coordinator.token_committed(token, &self.cluster),
-            Waiter::Admit(link) => self.cluster.admitted(link, reply, &mut self.cx),
+            Waiter::Admit(link) => {
+                admissions::admitted(link, reply, self.cluster.metadata(), &self.cluster.local, &mut self.cx)
+            }
         }
     }
 
@@ -47,11 +51,11 @@ impl Member {
     }
 
     pub(crate) fn group_led_by(&mut self, group: GroupId, leader: MemberId, term: u64) {
-        let known = self.cluster.announced.get(&group).copied();
+        let known = self.cluster.leaders.announced(group);
         if known.is_some_and(|(_, known)| known > term) {
             return;
         }
-        if self.cluster.announced.insert(group, (leader, term)) != Some((leader, term)) {
+        if self.cluster.leaders.announce(group, leader, term) {
             self.placement.leader_announced(&self.cx);
             self.safekeeping.queue_recovery.led(group);
         }
@@ -60,7 +64,7 @@ impl Member {
         }
         self.later_incarnation_led(group, term);
         if group == GroupId::META {
-            self.cluster.metadata_led_by(leader, term);
+            self.cluster.questions.led_by(leader, term, &mut self.cluster.freshness);
         } else {
             self.clients.sequence_led_by(group, leader, term, &mut self.cluster, &mut self.cx);
         }
@@ -70,11 +74,11 @@ impl Member {
     /// deliveries.
     pub(crate) fn attached(&mut self, group: GroupId, from: MemberId, term: u64) {
         let now = self.cx.now;
-        if self.cluster.announced.get(&group).is_some_and(|(_, known)| *known < term) {
+        if self.cluster.leaders.announced(group).is_some_and(|(_, known)| known < term) {
             self.group_led_by(group, from, term);
         }
         if group == GroupId::META {
-            self.cluster.attached_to_metadata(from, term, now);
+            self.cluster.questions.attached(from, term, now);
         } else {
             self.clients.commands.sequence_attached(group, from, term, &self.cx);
         }
@@ -87,7 +91,7 @@ impl Member {
             Waiter::DeadLetter { group, number, attempt } => {
                 self.leaders.dead_letters.replied(group, number, attempt, &reply)
             }
-            Waiter::Admin(request) => self.cluster.admin_reply(request, Ok(AdminReply::Done), &mut self.cx),
+            Waiter::Admin(request) => self.cluster.admin_requests.reply(request, Ok(AdminReply::Done), &mut self.cx),
             Waiter::AdminDelete { request, queue } => self.conditional_delete_answered(request, queue, reply),
             Waiter::Kafka(number) => self.kafka.command_ended(number, Some(reply)),
             Waiter::StreamChange(request) => self.stream_change_answered(request, reply),

@@ -14,21 +14,21 @@ use crate::seam::ConnId;
 
 impl Member {
     pub(crate) fn after_replay(&mut self) {
-        if self.cluster.is_replayed() {
+        if self.cluster.freshness.is_replayed(&self.cluster.replicas) {
             self.compare_with_metadata();
         }
     }
 
     pub(crate) fn metadata_applied(&mut self, index: u64, leading: bool, effects: Vec<AnyEffect>) {
-        self.cluster.note_applied(index);
+        self.cluster.freshness.note_applied(index);
         for effect in effects {
             match effect {
                 AnyEffect::Meta(MetaEffect::Changed { change }) => self.metadata_changed(change),
-                AnyEffect::Meta(effect) if leading => self.cluster.owe_effect(index, effect),
+                AnyEffect::Meta(effect) if leading => self.cluster.meta_leader.owe_effect(index, effect),
                 _ => {}
             }
         }
-        if self.cluster.ends_replay(index) {
+        if self.cluster.freshness.ends_replay(index) {
             self.compare_with_metadata();
         }
     }
@@ -37,7 +37,7 @@ impl Member {
     /// the change. After the replay, [`Self::compare_with_metadata`] catches up.
     fn metadata_changed(&mut self, change: Change) {
         // Closed queues are not in the state, so no comparison would find them.
-        if self.cluster.is_replaying() && !matches!(change, Change::QueuesClosed { .. }) {
+        if self.cluster.freshness.is_replaying() && !matches!(change, Change::QueuesClosed { .. }) {
             return;
         }
         match change {
@@ -48,11 +48,11 @@ impl Member {
             }
             Change::MemberRemoved { member } => {
                 self.cluster.fence(member, "it was removed from the cluster", &mut self.cx);
-                self.cluster.peers.remove(member);
+                self.cluster.network.peers.remove(member);
                 self.cluster.dial_members(&mut self.cx);
             }
             Change::BootEnded { boot, .. } => {
-                if boot == self.cluster.boot {
+                if boot == self.cluster.local.boot() {
                     return self.declared_dead();
                 }
                 self.leaders.propose_boot_ended(boot, &mut self.cluster, &mut self.cx);
@@ -73,7 +73,7 @@ impl Member {
                 self.cluster.version_raised(&mut self.cx);
                 self.leaders.follow_metadata(&self.cluster);
             }
-            Change::ClientIdTaken { from } if from.boot == self.cluster.boot => {
+            Change::ClientIdTaken { from } if from.boot == self.cluster.local.boot() => {
                 self.clients.connections.lose_client_id(ConnId(from.conn), &self.cx)
             }
             Change::ClientIdTaken { .. } => {}
@@ -84,16 +84,16 @@ impl Member {
             Change::TransientExchangesDropped => self.clients.connections.transient_exchanges_dropped(&self.cx),
             Change::GroupDestroyed { group, incarnation } => {
                 // The replica here may still be of an earlier incarnation. It must be destroyed too.
-                let here = self.cluster.host.as_ref().and_then(|host| host.key(group)).map(incarnation_of);
+                let here = self.cluster.replicas.hosts().and_then(|host| host.key(group)).map(incarnation_of);
                 let earlier = here.filter(|here| here.counter < incarnation.counter);
                 let incarnation = earlier.unwrap_or(incarnation);
-                if let Some(host) = self.cluster.host.as_mut() {
-                    host.retire_group(group_key(group, incarnation), self.cluster.meta_applied, self.cx.now);
+                if let Some(host) = self.cluster.replicas.hosts_mut() {
+                    host.retire_group(group_key(group, incarnation), self.cluster.freshness.applied(), self.cx.now);
                 }
                 self.placement.destroy_replica(group, incarnation, &mut self.cluster);
                 self.leaders.no_longer_leads(group, &mut self.cluster);
                 self.clients.commands.forget_in_sync(group);
-                self.cluster.forget_incarnation(group);
+                self.cluster.replicas.forget_incarnation(group);
                 self.clients.end_sequence(group, &mut self.cluster, &mut self.cx);
             }
             Change::QueuesClosed { order, at_ms } => self.clients.publishers.close_queues(
@@ -107,7 +107,7 @@ impl Member {
             Change::QueueCreated { queue } => self.leaders.queue_created(queue, &mut self.cluster, &mut self.cx),
             Change::QueueDeleted { queue, owner } => {
                 self.clients.consuming().cancel_consumers_of(queue, &self.cluster, &mut self.cx);
-                if owner == Some(self.cluster.boot) {
+                if owner == Some(self.cluster.local.boot()) {
                     self.leaders.transient_command(QueueCommand::DeleteQueue {
                         queue,
                         if_unused: false,
@@ -120,7 +120,7 @@ impl Member {
 
     /// Catches up with the metadata after a start, and after a Raft snapshot of group 0.
     pub(crate) fn compare_with_metadata(&mut self) {
-        if self.cluster.metadata().is_some_and(|meta| meta.has_ended(self.cluster.boot)) {
+        if self.cluster.metadata().is_some_and(|meta| meta.has_ended(self.cluster.local.boot())) {
             // A snapshot replaced the entry that ended this boot, so `metadata_changed` did not see the change.
             self.declared_dead();
         }
@@ -143,7 +143,7 @@ impl Member {
         self.cluster.fence_outdated(&mut self.cx);
         self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
         self.leaders.adopt_transient_queues(&self.cluster);
-        self.cluster.look_for_unknown_groups();
+        self.cluster.replicas.look_for_unknown_groups();
         self.cluster.dial_members(&mut self.cx);
         self.leaders.watch_all_copies(&mut self.cluster, &mut self.cx);
         self.clients.connections.close_clients_of_deleted_users(&self.cluster, &self.cx);

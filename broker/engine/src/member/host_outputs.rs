@@ -6,7 +6,7 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_replica::{HostOutput, STUCK_AFTER};
 
-use crate::cluster::workers::{Made, Shape, lane};
+use crate::cluster::replicas::workers::{Made, Shape, lane};
 use crate::member::Member;
 use crate::seam::{Output, Severity};
 
@@ -15,14 +15,16 @@ impl Member {
     pub(crate) fn drain_host(&mut self) -> bool {
         let mut any = false;
         loop {
-            let made = self.cluster.work();
+            let made = self.cluster.replicas.work();
             if made.is_empty() {
                 return any;
             }
             any = true;
             for one in made {
                 match one {
-                    Made::Envelope { to, bytes, shape } => self.cluster.send_envelope(to, bytes, shape, &mut self.cx),
+                    Made::Envelope { to, bytes, shape } => {
+                        self.cluster.network.send_envelope(to, bytes, shape, &mut self.cx)
+                    }
                     Made::Malformed { from, error } => self.cx.bad_envelope(from, &error),
                     Made::Output(output) => self.host_output(output),
                 }
@@ -44,7 +46,7 @@ impl Member {
     fn host_output(&mut self, output: HostOutput<AnyEffect>) {
         match output {
             HostOutput::Send { to, envelope } => {
-                self.cluster.send_envelope(
+                self.cluster.network.send_envelope(
                     to,
                     envelope.encode_after(&[]),
                     Shape::Message(lane(&envelope)),
@@ -61,7 +63,7 @@ impl Member {
                 self.placement.membership_changed(group, &mut self.cluster, &self.cx)
             }
             // Expected: the leader of the next incarnation already sends to the replica that will replace this one.
-            HostOutput::OtherIncarnation { group, .. } if self.cluster.is_of_earlier_incarnation(group) => {}
+            HostOutput::OtherIncarnation { group, .. } if self.cluster.replicas.is_of_earlier_incarnation(group) => {}
             HostOutput::OtherIncarnation { group, from, theirs } => self.cx.event_about(
                 (group, from),
                 Severity::Warning,
@@ -87,7 +89,7 @@ impl Member {
                 // replica. The next tick tries again.
                 self.placement.defer_births();
                 if group == GroupId::META {
-                    self.cluster.replays_metadata();
+                    self.cluster.freshness.replays_metadata(&self.cluster.replicas);
                 }
                 let text = format!("the replica is repaired, with {entries} entries from its peers");
                 self.cx.event_about(group, Severity::Info, text);
@@ -95,7 +97,7 @@ impl Member {
             HostOutput::Quarantined { group, why } => {
                 self.publisher().stop_sending_dead_letters(group);
                 self.leaders.no_longer_leads(group, &mut self.cluster);
-                if !self.cluster.note_diverged(group, &why, &mut self.cx) {
+                if !self.cluster.diverged.note(group, &why, &self.cluster.replicas, &mut self.cx) {
                     self.cx.metrics.replicas_quarantined += 1;
                     self.cx.event_about(group, Severity::Error, format!("the replica is quarantined: {why}"));
                 }

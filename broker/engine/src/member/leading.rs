@@ -32,7 +32,7 @@ impl Member {
         self.leaders.end_term(group, &mut self.cluster);
         // Members with copies of an earlier incarnation may still elect a leader among themselves. Such a leader must
         // not serve clients.
-        if !me_leading || self.cluster.is_of_earlier_incarnation(group) {
+        if !me_leading || self.cluster.replicas.is_of_earlier_incarnation(group) {
             self.placement.stop_moving(group);
             self.publisher().stop_sending_dead_letters(group);
             return self.leaders.no_longer_leads(group, &mut self.cluster);
@@ -52,7 +52,7 @@ impl Member {
         if !self.leaders.accept_commands(group) {
             return;
         }
-        if let Some(term) = self.cluster.led.get(&group).copied() {
+        if let Some(term) = self.cluster.leaders.own_term(group) {
             self.group_led_by(group, self.cluster.me(), term);
         }
         self.placement.record_if_news(group, &mut self.cluster, &self.cx);

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::queue::QueueEffect;
 
-use crate::cluster::peer_message::{Frame, GatewayEffect, PeerMessage};
+use crate::cluster::network::peer_message::{Frame, GatewayEffect, PeerMessage};
 use crate::member::Member;
 
 /// A message between two members that proves a lease, or needs one.
@@ -64,7 +64,7 @@ pub fn overhear(from: MemberId, to: MemberId, frame: Bytes) -> Vec<Overheard> {
 impl Member {
     /// The boots that this member takes for the present ones of the other members.
     pub fn believed_boots(&self) -> impl Iterator<Item = BootId> {
-        self.cluster.peers.iter().filter_map(|(_, peer)| peer.heard_boot())
+        self.cluster.network.peers.iter().filter_map(|(_, peer)| peer.heard_boot())
     }
 
     /// Tells whether the member took its view of the metadata for fresh in its last round.
@@ -74,7 +74,7 @@ impl Member {
 
     /// As [`Member::has_lease`], but false if the group is fenced.
     pub fn has_lease_for(&self, group: GroupId) -> bool {
-        self.cluster.lease_fresh_for(group, &self.cx)
+        self.cluster.freshness.lease_fresh_for(group, &self.cx)
     }
 
     /// Tells whether the member, as the group's leader, might have sent effects in its last round.

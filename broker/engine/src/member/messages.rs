@@ -6,11 +6,12 @@ use holdfast_queue::queue::QueueEffect;
 
 use crate::clients::consumers::place_of;
 use crate::clients::publishers::direct_replies::Replied;
-use crate::cluster::gate::Paused;
-use crate::cluster::hello::Hello;
-use crate::cluster::peer_message::{Frame, PeerMessage};
-use crate::cluster::peers::Lane;
-use crate::cluster::to_self::ToSelf;
+use crate::cluster::effect_barrier::Paused;
+use crate::cluster::metadata::freshness::lease_probe;
+use crate::cluster::network::hello::Hello;
+use crate::cluster::network::peer_message::{Frame, PeerMessage};
+use crate::cluster::network::peers::Lane;
+use crate::cluster::network::to_self::ToSelf;
 use crate::member::Member;
 use crate::safekeeping::queue_recovery::QueueRecovery;
 use crate::seam::{ConnId, LinkId, Output, Severity};
@@ -26,7 +27,7 @@ impl Member {
                     return self.cluster.close_link(link, format!("it sent a malformed frame: {error}"), &mut self.cx);
                 }
             };
-            let Some(known) = self.cluster.peers.link(link) else { return };
+            let Some(known) = self.cluster.network.peers.link(link) else { return };
             let from = known.hello.as_ref().map(|hello| hello.member);
             match (message, from) {
                 (PeerMessage::Hello(hello), _) if self.cluster.may_be_recovered_copy(link, &hello, &self.cx) => {
@@ -41,15 +42,15 @@ impl Member {
                 }
                 (PeerMessage::Denounced, _) => self.cluster.denounced(&mut self.cx),
                 // A blank member dials nobody, so it cannot resolve a doubt before it has joined.
-                (PeerMessage::Invite(invite), _) if from.is_some() || self.cluster.doubts(link) => {
+                (PeerMessage::Invite(invite), _) if from.is_some() || self.cluster.second.doubts(link) => {
                     self.cluster.invited(link, invite, &mut self.cx)
                 }
                 (message, Some(Some(member))) => {
-                    self.cluster.peers.heard_directly(member, self.cx.now);
+                    self.cluster.network.peers.heard_directly(member, self.cx.now);
                     self.peer_message(member, message);
                 }
                 (_, Some(None)) => {} // Ignore other messages of a member without a cluster.
-                (_, None) if self.cluster.doubts(link) => self.cluster.ignore_message(link),
+                (_, None) if self.cluster.second.doubts(link) => self.cluster.second.ignore_message(link),
                 (_, None) => {
                     return self.cluster.close_link(link, "it spoke before it said hello".into(), &mut self.cx);
                 }
@@ -60,8 +61,8 @@ impl Member {
     /// Passes messages on to a member that their sender cannot reach. The messages may also be for this member.
     fn relayed(&mut self, from: MemberId, to: MemberId, messages: Bytes) {
         if to != self.cluster.me() {
-            if self.cluster.peers.is_linked(to) {
-                self.cluster.peers.send(
+            if self.cluster.network.peers.is_linked(to) {
+                self.cluster.network.peers.send(
                     to,
                     Lane::InOrder,
                     &PeerMessage::Relay { from, to, messages },
@@ -81,11 +82,15 @@ impl Member {
     pub(crate) fn peer_message(&mut self, from: MemberId, message: PeerMessage) {
         match message {
             PeerMessage::Hello(_) | PeerMessage::Refused { .. } | PeerMessage::Invite(_) | PeerMessage::Denounced => {}
-            PeerMessage::DiskProgress(disk) => self.cluster.disk_progress_told(from, disk),
+            PeerMessage::DiskProgress(disk) => {
+                self.cluster.second.disk_progress_told(from, disk, &self.cluster.network.peers)
+            }
             PeerMessage::Heartbeat(heartbeat) => self.cluster.heartbeat(from, &heartbeat, &mut self.cx),
-            PeerMessage::AskClock(question) => self.cluster.clock_asked(from, question, &mut self.cx),
+            PeerMessage::AskClock(question) => {
+                self.cluster.time.clock_asked(from, question, &mut self.cluster.network, &mut self.cx)
+            }
             PeerMessage::Clock { question, wall_ms, agreed_ms } => {
-                self.cluster.clock_told(from, question, wall_ms, agreed_ms, &self.cx)
+                self.cluster.time.clock_told(from, question, wall_ms, agreed_ms, &self.cluster.local, &self.cx)
             }
             PeerMessage::Envelope(bytes) => self.cluster.envelope(from, bytes, &mut self.cx),
             PeerMessage::Commands { group, batch } => self.take_commands(group, from, &batch),
@@ -124,21 +129,25 @@ impl Member {
             }
             PeerMessage::MetaEffect { effect, index } => self.cluster.metadata_effect(effect, index, &mut self.cx),
             PeerMessage::LeaseRequest { round, applied, boot } => {
-                self.cluster.lease_request(from, round, applied, boot)
+                self.cluster.meta_leader.lease_request(from, round, applied, boot, self.cluster.replicas.metadata())
             }
-            PeerMessage::LeaseProbe { round } => self.cluster.lease_probe(from, round, &mut self.cx),
+            PeerMessage::LeaseProbe { round } => {
+                lease_probe(from, round, &self.cluster.replicas, &mut self.cluster.network, &mut self.cx)
+            }
             PeerMessage::LeaseProbeAck { round, term } => {
                 let fenced = self.safekeeping.queue_recovery.fenced(term);
                 self.cluster.lease_probe_ack(from, round, term, &fenced, &mut self.cx);
             }
-            PeerMessage::LeaseGrant { round, commit, fenced } => self.cluster.lease_granted(round, commit, fenced),
-            PeerMessage::MetaApplied { index } => self.cluster.member_has_applied(from, index),
+            PeerMessage::LeaseGrant { round, commit, fenced } => {
+                self.cluster.freshness.lease_granted(round, commit, fenced)
+            }
+            PeerMessage::MetaApplied { index } => self.cluster.meta_leader.member_has_applied(from, index),
             PeerMessage::InSync { group, term, replicas } => {
                 self.clients.commands.in_sync_told(group, term, replicas, &self.cx)
             }
             PeerMessage::Permit { group } => self.placement.take_permit(from, group, &mut self.cluster, &mut self.cx),
             PeerMessage::MoveNote { group, note } => self.placement.move_noted(group, note, &self.cx),
-            PeerMessage::Lead { group, to } => self.cluster.take_lead(group, to),
+            PeerMessage::Lead { group, to } => self.cluster.replicas.take_lead(group, to),
             PeerMessage::MetadataDamaged { generation } => {
                 self.placement.metadata_damaged(from, generation, &mut self.cluster, &mut self.cx)
             }
@@ -157,7 +166,7 @@ impl Member {
             PeerMessage::OfferReply { number, address, message } => {
                 let is_refused = self.clients.connections.take_reply(address, message, &self.cluster, &mut self.cx)
                     == Replied::Refused;
-                self.cluster.send_or_take(from, PeerMessage::ReplyTaken { number, is_refused }, &mut self.cx);
+                self.cluster.network.send_or_take(from, PeerMessage::ReplyTaken { number, is_refused }, &mut self.cx);
             }
             PeerMessage::ReplyTaken { number, is_refused } => {
                 self.clients.publishers.reply_taken(number, is_refused, &mut self.clients.connections, &mut self.cx)
@@ -166,7 +175,7 @@ impl Member {
             PeerMessage::Room { from, queue, room } => self.leaders.dead_letters.room_told(from, queue, room),
             PeerMessage::AskReplyConsumer { address } => {
                 let is_there = self.clients.connections.awaits_reply(&address, &self.cluster);
-                self.cluster.send(from, PeerMessage::ReplyConsumer { address, is_there }, &mut self.cx);
+                self.cluster.network.send(from, PeerMessage::ReplyConsumer { address, is_there }, &mut self.cx);
             }
             PeerMessage::ReplyConsumer { address, is_there } => self.clients.publishers.reply_consumer_told(
                 address,
@@ -204,10 +213,10 @@ impl Member {
         }
     }
 
-    /// Opens the gate after a point: first sends the effects that it held back, then handles the messages that it kept.
-    /// Returns true if it did.
+    /// Opens the effect barrier after a point: first sends the effects that it held back, then handles the messages
+    /// that it kept. Returns true if it did.
     pub(crate) fn end_pause(&mut self) -> bool {
-        let Some(Paused { took, kept }) = self.cluster.gate.end_pause(self.cx.now) else { return false };
+        let Some(Paused { took, kept }) = self.cluster.effect_barrier.end_pause(self.cx.now) else { return false };
         self.cx.metrics.archive_pause_us = took.as_micros() as u64;
         self.leaders.release_held_back(&mut self.cluster, &mut self.cx);
         for (from, message) in kept {
@@ -218,8 +227,8 @@ impl Member {
 
     /// Returns true if there were any messages.
     pub(crate) fn take_to_self(&mut self) -> bool {
-        let any = !self.cluster.to_self.is_empty();
-        while let Some(said) = self.cluster.to_self.pop_front() {
+        let any = self.cluster.network.has_messages_to_self();
+        while let Some(said) = self.cluster.network.next_to_self() {
             match said {
                 ToSelf::Message(message) => self.peer_message(self.cluster.me(), message),
                 ToSelf::Commands(group, batch) => {
@@ -228,10 +237,10 @@ impl Member {
                 ToSelf::Questions(batch) => self.leaders.take_own_meta_commands(&batch),
                 ToSelf::Effect { group, index, effect, copies } => self.take_own_effect(group, index, effect, copies),
                 // Ignore this, because the member already leads the group's next incarnation.
-                ToSelf::StopLeading(group) if self.cluster.led.contains_key(&group) => {}
+                ToSelf::StopLeading(group) if self.cluster.leaders.leads(group) => {}
                 ToSelf::StopLeading(group) => self.leaders.no_longer_leads(group, &mut self.cluster),
                 ToSelf::Answer(waiter, reply) => self.metadata_answered(waiter, reply),
-                ToSelf::BootIsOver(boot) if boot == self.cluster.boot => self.declared_dead(),
+                ToSelf::BootIsOver(boot) if boot == self.cluster.local.boot() => self.declared_dead(),
                 ToSelf::BootIsOver(_) => {}
                 ToSelf::Stored(Tracked::Kafka(number)) => self.kafka.command_ended(number, None),
                 ToSelf::Stored(tracked) => self.leaders.dead_letter_stored(tracked, &self.cluster, &self.cx),
@@ -277,11 +286,11 @@ impl Member {
     /// The member keeps running if the forced recovery relies on this disk. The recovery can then be applied here too,
     /// through the admin API. The member confirms nothing meanwhile.
     fn look_at_epoch(&mut self, hello: &Hello) {
-        let Some(own) = &self.cluster.identity.membership else { return };
+        let Some(own) = &self.cluster.local.identity().membership else { return };
         if hello.cluster_id.as_ref() != Some(&own.cluster_id) || hello.cluster_epoch <= own.cluster_epoch {
             return;
         }
-        if hello.awaits.contains(&self.cluster.identity.uuid.0) {
+        if hello.awaits.contains(&self.cluster.local.identity().uuid.0) {
             let text = format!(
                 "a forced recovery has begun epoch {} of cluster {} (as {} says) and counts on this disk, which is still of \
                  epoch {}: this member stands still until the same plan is applied here too. Keep the disk",

@@ -2,13 +2,14 @@
 
 use holdfast_queue::ids::GroupId;
 
+use crate::cluster::metadata::own_replica::report_damaged_metadata;
 use crate::member::Member;
 use crate::protocol::groups::FIRST_LATER_TERM;
 
 impl Member {
     pub(super) fn tend_replica(&mut self, group: GroupId) {
         let Self { safekeeping, placement, cluster, cx, .. } = self;
-        cluster.note_incarnation(group);
+        cluster.replicas.note_incarnation(group);
         if !cluster.keeps_diverged(group, cx) && !safekeeping.next_incarnations.tend(group, placement, cluster, cx) {
             placement.tend_replica(group, cluster, cx);
         }
@@ -26,7 +27,7 @@ impl Member {
         self.cluster.tick_diverged(&mut self.cx);
         for group in self.placement.look_for_damaged(&mut self.cluster, &mut self.cx) {
             if group == GroupId::META {
-                self.cluster.report_damaged_metadata(&mut self.cx);
+                report_damaged_metadata(&self.cluster.local, &mut self.cluster.network, &mut self.cx);
             } else if self.placement.renew_replica(group, &mut self.cluster, &mut self.cx) {
                 self.tend_replica(group);
             }
@@ -36,7 +37,7 @@ impl Member {
     /// Called when a group has a leader in `term`. If that leader is of a later incarnation than this member's replica,
     /// the replica is perhaps no longer needed.
     pub(super) fn later_incarnation_led(&mut self, group: GroupId, term: u64) {
-        if term >= FIRST_LATER_TERM && self.cluster.is_of_earlier_incarnation(group) {
+        if term >= FIRST_LATER_TERM && self.cluster.replicas.is_of_earlier_incarnation(group) {
             self.tend_replica(group);
         }
     }

@@ -1,20 +1,22 @@
 //! What the parts do when the cluster stops serving clients, or serves them again ([`crate::cluster::service`]).
 
+use crate::cluster::service;
 use crate::member::Member;
 
 impl Member {
     pub(super) fn tick_service(&mut self) {
-        self.cluster.tick_service(&mut self.cx);
-        if self.cluster.metadata().is_none() || self.cluster.is_replaying() {
+        self.cluster.service.tick(self.cluster.replicas.metadata(), &self.cluster.freshness, &mut self.cx);
+        if self.cluster.metadata().is_none() || self.cluster.freshness.is_replaying() {
             return;
         }
-        let closing = self.cluster.closing();
+        let closing = service::closing(self.cluster.metadata());
         if closing.is_none() && self.clients.connections.is_dismissing() {
             // Nobody could use the queues, so the time after which unused ones are deleted begins again.
             self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
         }
         self.clients.commands.tick_dismissal(&mut self.clients.connections, &mut self.cluster, &self.cx);
-        let is_drained = || self.shovels.is_idle() && self.clients.is_drained() && !self.cluster.has_questions();
+        let is_drained =
+            || self.shovels.is_idle() && self.clients.is_drained() && !self.cluster.questions.are_pending();
         if let Some(closing) = closing.filter(|_| is_drained()) {
             self.cluster.service.drained = closing;
         }

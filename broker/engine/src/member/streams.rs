@@ -25,7 +25,7 @@ impl Member {
 
     pub(super) fn stream_payloads_read(&mut self, mut read: PayloadsRead) {
         if let Some((group, index, location, error)) = read.lost.take() {
-            self.cluster.payload_lost(group, index, location, &error, &mut self.cx);
+            self.cluster.replicas.payload_lost(group, index, location, &error, &mut self.cx);
         }
         self.clients.streams.payloads_read(read, &mut self.cluster, &mut self.cx);
     }

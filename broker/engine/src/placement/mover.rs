@@ -16,8 +16,8 @@ use holdfast_replica::{CAUGHT_UP_LAG, GroupStatus, MembershipChange, ProposeErro
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::MoveNote;
-use crate::cluster::peers::Peer;
+use crate::cluster::network::peer_message::MoveNote;
+use crate::cluster::network::peers::Peer;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::waiting::Waiter;
@@ -277,7 +277,7 @@ impl Placer {
         for group in groups {
             self.advance(group, cluster, cx);
         }
-        if cluster.led.contains_key(&GroupId::META) {
+        if cluster.leaders.leads(GroupId::META) {
             // Group 0 needs no permit: it is one group, and everything else depends on it.
             self.advance(GroupId::META, cluster, cx);
         }
@@ -286,7 +286,7 @@ impl Placer {
     /// Takes the next step of a group's move, if this member leads the group and its metadata are fresh.
     fn advance(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) -> MoveNote {
         let held = |text: &str| MoveNote { held: true, text: text.to_owned() };
-        let Some(status) = cluster.host.as_ref().and_then(|host| host.status(group)) else {
+        let Some(status) = cluster.replicas.hosts().and_then(|host| host.status(group)) else {
             return held("the member that was asked has no replica of the group");
         };
         if !status.me_leading {
@@ -302,13 +302,14 @@ impl Placer {
         let writes = |peer: &Peer| Duration::from_millis(peer.write_age_ms) < DISK_HANGS;
         let is_well = |peer: &Peer| !peer.suspected && writes(peer);
         let live = |member: MemberId| {
-            member == me || cluster.peers.is_linked(member) && cluster.peers.get(member).is_some_and(is_well)
+            member == me
+                || cluster.network.peers.is_linked(member) && cluster.network.peers.get(member).is_some_and(is_well)
         };
         let gives_way = self.mover.gives_way(group, &info.target, &status, cx.now);
         // Group 0 may use nearly full disks too. Every member needs the metadata, and they are small.
         let has_room = |member: MemberId| {
             let is_full = |(other, alarms): (MemberId, Alarms)| other == member && alarms.disk;
-            group == GroupId::META || !cluster.alarms_of_members().any(is_full)
+            group == GroupId::META || !cluster.alarms.of_members(cluster.me(), &cluster.network.peers).any(is_full)
         };
         let step = next_step(me, &info, &status, gives_way, &live, &has_room);
         if step == Step::Settled {
@@ -341,14 +342,14 @@ impl Placer {
                 note(false, "recording what the group has come to have".into())
             }
             Step::Transfer(to) => {
-                let Some(host) = cluster.host.as_mut() else { return note(true, String::new()) };
+                let Some(host) = cluster.replicas.hosts_mut() else { return note(true, String::new()) };
                 match host.transfer_leader(group, to) {
                     Ok(()) => note(false, format!("handing leadership to member {to}")),
                     Err(error) => note(true, format!("leadership cannot go to member {to}: {error}")),
                 }
             }
             Step::Change(change) => {
-                let Some(host) = cluster.host.as_mut() else { return note(true, String::new()) };
+                let Some(host) = cluster.replicas.hosts_mut() else { return note(true, String::new()) };
                 match host.change_membership(group, &change) {
                     Ok(_) => note(false, describe(&change)),
                     Err(ProposeError::ChangePending | ProposeError::Busy) => {
@@ -378,14 +379,14 @@ impl Placer {
     /// Makes group 0 record a changed membership. A new leader also calls this, because its predecessor may not have
     /// recorded the last change.
     pub(crate) fn membership_changed(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) {
-        if cluster.led.contains_key(&group) {
+        if cluster.leaders.leads(group) {
             self.record_if_news(group, cluster, cx);
         }
     }
 
     /// Makes group 0 record the membership of a group led here, unless it already has.
     pub(crate) fn record_if_news(&mut self, group: GroupId, cluster: &mut Cluster, cx: &Cx) {
-        let Some(status) = cluster.host.as_ref().and_then(|host| host.status(group)) else { return };
+        let Some(status) = cluster.replicas.hosts().and_then(|host| host.status(group)) else { return };
         let recorded = cluster.metadata().and_then(|meta| meta.group(group)).map(|info| info.changed_at);
         if recorded.is_some_and(|recorded| status.changed_at > recorded) {
             self.record_replicas(group, &status, cluster, cx);

@@ -13,15 +13,17 @@ mod relocations;
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::ids::{GroupId, MemberId, ReplicaId};
-use holdfast_queue::meta::{GroupInfo, MetaCommand, Standing};
+use holdfast_queue::meta::{GroupInfo, MetaCommand, MetaMachine, Standing};
 use holdfast_queue::time::{Duration, Instant};
 use refusals::Refusals;
 use relocations::Relocations;
 
 use crate::api::{MoveReport, MoveState, RebalanceReport};
 use crate::cluster::Cluster;
-use crate::cluster::leases::RUN_OUT_AFTER;
-use crate::cluster::peer_message::{MoveNote, PeerMessage};
+use crate::cluster::membership::roster::Roster;
+use crate::cluster::metadata::leases::RUN_OUT_AFTER;
+use crate::cluster::network::peer_message::{MoveNote, PeerMessage};
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::placement::replicas::is_given_up;
@@ -89,58 +91,42 @@ pub(crate) struct Rebalance {
     leaders: String,
 }
 
-impl Cluster {
-    fn unsettled(&self) -> Vec<GroupId> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        meta.unsettled().filter(|group| *group != GroupId::META).collect()
-    }
+fn unsettled(metadata: Option<&MetaMachine>) -> Vec<GroupId> {
+    let Some(meta) = metadata else { return Vec::new() };
+    meta.unsettled().filter(|group| *group != GroupId::META).collect()
+}
 
-    /// Tells whether to try a blocked move again: after a while, or as soon as the group has another leader. The move
-    /// may have been blocked only because the old leader had lost its leadership.
-    fn is_due_again(&self, group: GroupId, known: &Move, cx: &Cx) -> bool {
-        let leader = self.announced.get(&group);
-        cx.now.since(known.asked) >= HELD_RETRY || leader.is_some() && leader != known.leader.as_ref()
-    }
+/// Tells whether to try a blocked move again: after a while, or as soon as the group has another leader. The move
+/// may have been blocked only because the old leader had lost its leadership.
+fn is_due_again(group: GroupId, known: &Move, leaders: &KnownLeaders, cx: &Cx) -> bool {
+    let leader = leaders.announced(group);
+    cx.now.since(known.asked) >= HELD_RETRY || leader.is_some() && leader != known.leader
+}
 
-    /// Tells whether the group has fewer voters than it should. Damaged and lost voters do not count.
-    fn lacks_voters(&self, group: GroupId) -> bool {
-        let Some(meta) = self.metadata() else { return false };
-        let Some(info) = meta.group(group) else { return false };
-        let is_replaced = |member: MemberId| {
-            meta.member(member).is_none_or(|member| matches!(member.standing, Standing::Replaced { .. }))
-        };
-        let counts = |voter: &&ReplicaId| !is_given_up(info, voter) && !is_replaced(voter.member);
-        info.voters.iter().filter(counts).count() < info.target.voters.len()
-    }
+/// Tells whether the group has fewer voters than it should. Damaged and lost voters do not count.
+fn lacks_voters(group: GroupId, metadata: Option<&MetaMachine>) -> bool {
+    let Some(meta) = metadata else { return false };
+    let Some(info) = meta.group(group) else { return false };
+    let is_replaced = |member: MemberId| {
+        meta.member(member).is_none_or(|member| matches!(member.standing, Standing::Replaced { .. }))
+    };
+    let counts = |voter: &&ReplicaId| !is_given_up(info, voter) && !is_replaced(voter.member);
+    info.voters.iter().filter(counts).count() < info.target.voters.len()
+}
 
-    /// Called when group 0's leader asks this member to hand the leadership of a group to another member.
-    pub(crate) fn take_lead(&mut self, group: GroupId, to: MemberId) {
-        if let Some(host) = self.host.as_mut() {
-            // The transfer is refused if the member is far behind or does not answer. The coordinator notices this.
-            let _ = host.transfer_leader(group, to);
-        }
-    }
-
-    fn names_of(&self, members: Vec<MemberId>) -> Vec<String> {
-        members.into_iter().map(|member| self.name_of(member).unwrap_or_else(|| member.to_string())).collect()
-    }
-
-    fn move_report(&self, group: GroupId, known: &Move) -> MoveReport {
-        let meta = self.metadata();
-        let info = meta.and_then(|meta| meta.group(group));
-        let state = if known.note.held { MoveState::Held } else { MoveState::Running };
-        MoveReport {
-            group: group.0,
-            queues: self.queue_names(group),
-            from: self
-                .names_of(info.map(|it| it.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
-            to: self.names_of(
-                info.map(|it| it.target.replicas().map(|replica| replica.member).collect()).unwrap_or_default(),
-            ),
-            state,
-            why: known.note.text.clone(),
-            since_ms: known.since_ms,
-        }
+fn move_report(group: GroupId, known: &Move, roster: Roster<'_>) -> MoveReport {
+    let meta = roster.metadata;
+    let info = meta.and_then(|meta| meta.group(group));
+    let state = if known.note.held { MoveState::Held } else { MoveState::Running };
+    MoveReport {
+        group: group.0,
+        queues: roster.queue_names(group),
+        from: roster.names_of(info.map(|it| it.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
+        to: roster
+            .names_of(info.map(|it| it.target.replicas().map(|replica| replica.member).collect()).unwrap_or_default()),
+        state,
+        why: known.note.text.clone(),
+        since_ms: known.since_ms,
     }
 }
 
@@ -165,8 +151,8 @@ impl Placer {
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)) else { return };
         // Do not refuse a group that is changing its replicas. The change may have required another leader.
         let would_return = info.target.preferred_leader == before && info.is_settled();
-        let is_well = match cluster.peers.get(before) {
-            _ if before == cluster.me() => !cluster.host.as_ref().is_some_and(|host| host.is_draining()),
+        let is_well = match cluster.network.peers.get(before) {
+            _ if before == cluster.me() => !cluster.replicas.hosts().is_some_and(|host| host.is_draining()),
             Some(peer) => !peer.suspected && !peer.draining,
             None => false,
         };
@@ -202,7 +188,7 @@ impl Placer {
     }
 
     fn finish_moves(&mut self, cluster: &Cluster) {
-        let unsettled: std::collections::BTreeSet<GroupId> = cluster.unsettled().into_iter().collect();
+        let unsettled: std::collections::BTreeSet<GroupId> = unsettled(cluster.metadata()).into_iter().collect();
         let finished: Vec<GroupId> =
             self.rebalance.moves.keys().filter(|group| !unsettled.contains(group)).copied().collect();
         for group in finished {
@@ -210,7 +196,7 @@ impl Placer {
             if cluster.metadata().is_none_or(|meta| meta.group(group).is_none()) {
                 continue;
             }
-            let mut report = cluster.move_report(group, &done);
+            let mut report = move_report(group, &done, cluster.roster());
             (report.state, report.why) = (MoveState::Done, String::new());
             self.rebalance.done.push_back(report);
             if self.rebalance.done.len() > REPORTED_DONE {
@@ -228,7 +214,7 @@ impl Placer {
             }
         }
         let (growing, moving): (Vec<GroupId>, Vec<GroupId>) =
-            cluster.unsettled().into_iter().partition(|group| cluster.lacks_voters(*group));
+            unsettled(cluster.metadata()).into_iter().partition(|group| lacks_voters(*group, cluster.metadata()));
         let mut permitted = self.next_permits(&growing, GROWING_AT_ONCE, cluster, cx);
         permitted.extend(self.next_permits(&moving, MOVES_AT_ONCE, cluster, cx));
         for group in permitted {
@@ -244,7 +230,7 @@ impl Placer {
             match self.rebalance.moves.get(group) {
                 None => fresh.push(*group),
                 Some(group_move) if !group_move.note.held => permitted.push(*group),
-                Some(group_move) if cluster.is_due_again(*group, group_move, cx) => {
+                Some(group_move) if is_due_again(*group, group_move, &cluster.leaders, cx) => {
                     again.push((group_move.asked, *group))
                 }
                 Some(_) => {}
@@ -258,13 +244,13 @@ impl Placer {
 
     fn permit(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, since_ms) = (cx.now, cx.wall_ms);
-        let leader = cluster.announced.get(&group).copied();
+        let leader = cluster.leaders.announced(group);
         let note = || MoveNote { held: false, text: "begun".into() };
         let begun = || Move { since_ms, asked: now, leader, heard: now, note: note() };
         let known = self.rebalance.moves.entry(group).or_insert_with(begun);
         (known.asked, known.leader) = (now, leader);
         match leader {
-            Some((leader, _)) => cluster.send_or_take(leader, PeerMessage::Permit { group }, cx),
+            Some((leader, _)) => cluster.network.send_or_take(leader, PeerMessage::Permit { group }, cx),
             None => self.move_noted(group, MoveNote { held: true, text: "the group has no known leader".into() }, cx),
         }
     }
@@ -272,7 +258,7 @@ impl Placer {
     /// Answers the coordinator's permit for a group led here with the state of the move.
     pub(crate) fn take_permit(&mut self, from: MemberId, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let note = self.permitted(group, cluster, cx);
-        cluster.send_or_take(from, PeerMessage::MoveNote { group, note }, cx);
+        cluster.network.send_or_take(from, PeerMessage::MoveNote { group, note }, cx);
     }
 
     pub(crate) fn move_noted(&mut self, group: GroupId, note: MoveNote, cx: &Cx) {
@@ -318,7 +304,7 @@ impl Placer {
     fn move_a_leader(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
         if let Some((group, to, since)) = self.rebalance.leading {
-            let arrived = cluster.announced.get(&group).is_some_and(|(leader, _)| *leader == to);
+            let arrived = cluster.leaders.leader_of(group) == Some(to);
             if !arrived && now.since(since) < LEAD_WITHIN {
                 return;
             }
@@ -350,8 +336,8 @@ impl Placer {
             self.rebalance.leaders = goes;
         }
         self.rebalance.leading = Some((group, to, now));
-        if let Some((leader, _)) = cluster.announced.get(&group).copied() {
-            cluster.send_or_take(leader, PeerMessage::Lead { group, to }, cx);
+        if let Some((leader, _)) = cluster.leaders.announced(group) {
+            cluster.network.send_or_take(leader, PeerMessage::Lead { group, to }, cx);
         }
     }
 
@@ -362,7 +348,7 @@ impl Placer {
         let Some(meta) = cluster.metadata() else { return Some("there is no metadata yet".into()) };
         for (id, info) in meta.members().filter(|(id, info)| *id != cluster.me() && info.standing == Standing::Present)
         {
-            let peer = cluster.peers.get(id);
+            let peer = cluster.network.peers.get(id);
             if peer.is_none_or(|peer| peer.suspected || !peer.ready) {
                 return Some(format!("member '{}' is not up and ready", info.name));
             }
@@ -373,7 +359,7 @@ impl Placer {
                 return Some(format!("member '{}' hands its leaderships over", info.name));
             }
         }
-        if !cluster.was_ready || cluster.host.as_ref().is_some_and(|host| host.is_draining()) {
+        if !cluster.readiness.was_ready() || cluster.replicas.hosts().is_some_and(|host| host.is_draining()) {
             return Some("this member is not ready or hands its leaderships over".into());
         }
         let quiet = cx.now.since(self.rebalance.quiet_since);
@@ -384,7 +370,7 @@ impl Placer {
     fn next_misplaced_leader(&mut self, cluster: &mut Cluster, cx: &Cx) -> Option<(GroupId, MemberId)> {
         let misplaced = |(id, info): (GroupId, &GroupInfo)| {
             let to = info.target.preferred_leader;
-            let leader = cluster.announced.get(&id).map(|(leader, _)| *leader)?;
+            let leader = cluster.leaders.leader_of(id)?;
             let votes = info.voters.iter().any(|voter| voter.member == to);
             let may_move = leader != to && votes && !self.rebalance.moves.contains_key(&id);
             (may_move && self.can_take(id, to, cluster, cx)).then_some((id, to))
@@ -400,12 +386,12 @@ impl Placer {
 
     /// Returns the coordinator's state for the admin API, or `None` on other members.
     pub(crate) fn rebalance_report(&self, cluster: &Cluster, cx: &Cx) -> Option<RebalanceReport> {
-        if !cluster.led.contains_key(&GroupId::META) {
+        if !cluster.leaders.leads(GroupId::META) {
             return None;
         }
         let meta = cluster.metadata()?;
-        let unsettled = cluster.unsettled();
-        let moves = self.rebalance.moves.iter().map(|(group, known)| cluster.move_report(*group, known));
+        let unsettled = unsettled(cluster.metadata());
+        let moves = self.rebalance.moves.iter().map(|(group, known)| move_report(*group, known, cluster.roster()));
         let mut moves: Vec<MoveReport> = moves.take(REPORTED).collect();
         let (next, replicas) = self.relocation_report(cluster, cx);
         moves.extend(next);

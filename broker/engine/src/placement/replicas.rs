@@ -17,8 +17,8 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{GroupBirth, group_key};
 
 use crate::cluster::Cluster;
-use crate::cluster::join::AfterIdentity;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::membership::local::AfterIdentity;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::Severity;
@@ -73,7 +73,7 @@ impl Placer {
     pub(crate) fn tend_replica(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
         let me = cluster.me();
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)) else { return };
-        let Some(host) = cluster.host.as_ref() else { return };
+        let Some(host) = cluster.replicas.hosts() else { return };
         let here = host.generation(group);
         let known = here.flatten().map(|generation| ReplicaId { member: me, generation });
         if group == GroupId::META
@@ -114,10 +114,10 @@ impl Placer {
     /// Finds all replicas that a disk with unknown losses may have lost. Such a replica may have voted and acknowledged
     /// entries, so it is not created again under the same generation. [`Placer::renew_replica`] requests a successor.
     pub(crate) fn recall(&mut self, cluster: &Cluster) {
-        if !cluster.identity.forgetful || self.repairs.recalled {
+        if !cluster.local.identity().forgetful || self.repairs.recalled {
             return;
         }
-        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.host.as_ref()) else { return };
+        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.replicas.hosts()) else { return };
         let me = cluster.me();
         let missing = |(group, info): &(GroupId, &GroupInfo)| {
             *group != GroupId::META && info.concerns(me) && host.key(*group).is_none()
@@ -131,7 +131,7 @@ impl Placer {
     /// Records at the start whether the disk may have had replicas. Only a member that has had the metadata can have
     /// had any.
     pub(crate) fn note_earlier_runs(&mut self, cluster: &Cluster) {
-        self.repairs.had_earlier_runs = cluster.identity.membership.as_ref().is_some_and(|own| !own.joining);
+        self.repairs.had_earlier_runs = cluster.local.identity().membership.as_ref().is_some_and(|own| !own.joining);
     }
 
     /// Finds the replicas that earlier boots may have destroyed. Missing replicas count as destroyed up to the last
@@ -140,7 +140,7 @@ impl Placer {
         if !self.repairs.had_earlier_runs {
             return;
         }
-        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.host.as_ref()) else { return };
+        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.replicas.hosts()) else { return };
         let absent = |(group, info): (GroupId, &GroupInfo)| {
             (group != GroupId::META && host.key(group).is_none()).then_some((group, info.last_generation))
         };
@@ -189,7 +189,7 @@ impl Placer {
             self.repairs.floors.insert(group, replica.generation);
             return;
         }
-        let Some(host) = cluster.host.as_mut() else { return };
+        let Some(host) = cluster.replicas.hosts_mut() else { return };
         let key = group_key(group, info.incarnation);
         let machine =
             AnyMachine::Queue(QueueMachine::new().of_version(version).in_incarnation(info.incarnation.counter));
@@ -210,7 +210,7 @@ impl Placer {
 
     /// Returns the groups whose replicas may have waited for fresh metadata, once the metadata are fresh.
     pub(crate) fn take_deferred(&mut self, cluster: &Cluster, cx: &Cx) -> Vec<GroupId> {
-        if !self.births_deferred || cluster.is_replaying() || !cluster.lease_fresh(cx) {
+        if !self.births_deferred || cluster.freshness.is_replaying() || !cluster.lease_fresh(cx) {
             return Vec::new();
         }
         self.births_deferred = false;
@@ -218,11 +218,11 @@ impl Placer {
     }
 
     pub(crate) fn destroy_replica(&mut self, group: GroupId, incarnation: Incarnation, cluster: &mut Cluster) {
-        if let Some(host) = cluster.host.as_mut() {
+        if let Some(host) = cluster.replicas.hosts_mut() {
             host.destroy_group(group_key(group, incarnation));
         }
         cluster.stop_leading(group);
-        cluster.wait_no_more_for(group);
+        cluster.readiness.wait_no_more_for(group);
         self.repairs.asked.remove(&group);
         self.repairs.floors.remove(&group);
         self.repairs.let_go.remove(&group);
@@ -230,28 +230,28 @@ impl Placer {
 
     /// Groups whose replica on this member was lost and has no successor yet.
     pub(crate) fn lost_replicas(&self, cluster: &Cluster) -> impl Iterator<Item = GroupId> {
-        let is_here = |group: &GroupId| cluster.host.as_ref().is_some_and(|host| host.key(*group).is_some());
+        let is_here = |group: &GroupId| cluster.replicas.hosts().is_some_and(|host| host.key(*group).is_some());
         self.repairs.floors.keys().copied().filter(move |group| !is_here(group))
     }
 
     /// Returns the groups whose replicas here are damaged or lost, if it is time to look for them.
     pub(crate) fn look_for_damaged(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> Vec<GroupId> {
-        if cx.now < self.repairs.next || cluster.host.is_none() {
+        if cx.now < self.repairs.next || cluster.replicas.hosts().is_none() {
             return Vec::new();
         }
         self.repairs.next = cx.now + REPAIR_EVERY;
         if cluster.lease_fresh(cx) {
             self.suspect_earlier_runs(cluster);
-            if cluster.identity.forgetful {
+            if cluster.local.identity().forgetful {
                 self.recall(cluster);
                 self.forget_nothing_more(cluster, cx);
             }
         }
         cluster.remind_of_metadata(cx);
-        let Some(host) = cluster.host.as_ref() else { return Vec::new() };
+        let Some(host) = cluster.replicas.hosts() else { return Vec::new() };
         // Replicas in a format that is too new for this build stay unchanged until a newer build runs.
         let mut damaged: Vec<GroupId> = host.quarantined_groups().filter(|group| !host.is_outdated(*group)).collect();
-        damaged.retain(|group| !cluster.is_diverged(*group));
+        damaged.retain(|group| !cluster.replicas.is_diverged(*group));
         damaged.extend(self.repairs.floors.keys().filter(|group| host.key(**group).is_none()));
         if cluster.is_metadata_lost() && host.key(GroupId::META).is_none() {
             damaged.push(GroupId::META);
@@ -262,11 +262,11 @@ impl Placer {
     /// Ends the special treatment of a disk with unknown losses, once no group needs a replica that it may have lost.
     fn forget_nothing_more(&self, cluster: &mut Cluster, cx: &mut Cx) {
         let me = cluster.me();
-        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.host.as_ref()) else { return };
+        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.replicas.hosts()) else { return };
         let open =
             |group: &GroupId| host.key(*group).is_none() && meta.group(*group).is_some_and(|info| info.concerns(me));
         if self.repairs.recalled && !self.repairs.floors.keys().any(open) {
-            cluster.identity.forgetful = false;
+            cluster.local.identity_mut().forgetful = false;
             cluster.write_identity(AfterIdentity::Nothing, cx);
         }
     }
@@ -279,7 +279,7 @@ impl Placer {
             return false;
         }
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(group)).cloned() else { return false };
-        let known = cluster.host.as_ref().and_then(|host| host.generation(group)).flatten();
+        let known = cluster.replicas.hosts().and_then(|host| host.generation(group)).flatten();
         let damaged = match known {
             Some(generation) => ReplicaId { member: me, generation },
             None => {
@@ -306,7 +306,7 @@ impl Placer {
 
     /// Called on the leader of group 0 when a member's replica of group 0 is damaged.
     pub(crate) fn metadata_damaged(&mut self, from: MemberId, generation: u32, cluster: &mut Cluster, cx: &mut Cx) {
-        if !cluster.led.contains_key(&GroupId::META) || !cluster.lease_fresh(cx) {
+        if !cluster.leaders.leads(GroupId::META) || !cluster.lease_fresh(cx) {
             return;
         }
         let Some(info) = cluster.metadata().and_then(|meta| meta.group(GroupId::META)) else { return };
@@ -321,27 +321,27 @@ impl Placer {
                 cluster.ask_metadata(renew, Waiter::Nobody);
             }
         } else if !listed {
-            cluster.send(from, PeerMessage::RejoinMetadata { generation: wanted.generation }, cx);
+            cluster.network.send(from, PeerMessage::RejoinMetadata { generation: wanted.generation }, cx);
         }
     }
 
     /// Replaces this member's damaged replica of group 0 by an empty one, after the leader has removed the old one.
     pub(crate) fn rejoin_metadata(&mut self, generation: u32, cluster: &mut Cluster, cx: &mut Cx) {
-        let own = cluster.identity.membership.as_ref().map_or(0, |own| own.meta_generation);
+        let own = cluster.local.identity().membership.as_ref().map_or(0, |own| own.meta_generation);
         // If this member has recently heard a majority, its replica is not the removed one.
         if own >= generation
-            || cluster.is_diverged(GroupId::META)
+            || cluster.replicas.is_diverged(GroupId::META)
             || (cluster.lease_fresh(cx) && !cluster.is_metadata_lost())
         {
             return;
         }
         cx.event(Severity::Warning, format!("this member's metadata was damaged: it is fetched anew ({generation})"));
-        self.destroy_replica(GroupId::META, cluster.metadata_incarnation(), cluster);
-        if let Some(membership) = cluster.identity.membership.as_mut() {
+        self.destroy_replica(GroupId::META, cluster.local.metadata_incarnation(), cluster);
+        if let Some(membership) = cluster.local.identity_mut().membership.as_mut() {
             membership.meta_generation = generation;
         }
         cluster.write_identity(AfterIdentity::Nothing, cx);
-        cluster.join_metadata(cluster.metadata_incarnation(), cx);
+        cluster.join_metadata(cluster.local.metadata_incarnation(), cx);
     }
 
     /// Starts the replicas that were found on disk.
@@ -349,7 +349,7 @@ impl Placer {
         for finding in recovered.findings {
             cx.event(Severity::Warning, finding.to_string());
         }
-        if cluster.identity.membership.is_none() {
+        if cluster.local.identity().membership.is_none() {
             return;
         }
         cluster.start_host(cx);
@@ -357,15 +357,15 @@ impl Placer {
         let now = cx.now;
         for group in recovered.groups {
             let key = group.key;
-            let Some(host) = cluster.host.as_mut() else { return };
+            let Some(host) = cluster.replicas.hosts_mut() else { return };
             if let Err(error) = host.restore_group(group, now) {
                 cx.event(Severity::Error, format!("{key} was not restored: {error}"));
             }
         }
-        cluster.recall_diverged();
-        cluster.note_metadata_generation(cx);
-        cluster.wait_for_replicas();
-        cluster.replays_metadata();
+        cluster.diverged.recall(&cluster.local, &mut cluster.replicas);
+        cluster.local.note_metadata_generation(&mut cluster.replicas, cx);
+        cluster.readiness.wait_for_replicas(&cluster.replicas);
+        cluster.freshness.replays_metadata(&cluster.replicas);
         cluster.dial_members(cx);
     }
 

@@ -10,6 +10,8 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::{AdminError, AdminErrorKind, QueueAction};
 use crate::cluster::Cluster;
+use crate::cluster::admin_requests::need_metadata;
+use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::AdminRequestId;
@@ -26,19 +28,17 @@ pub(crate) struct Synchronising {
     asked: BTreeMap<(GroupId, MemberId), Instant>,
 }
 
-impl Cluster {
-    /// This member's waiting replicas that now have all messages, with the commands that report them to the metadata.
-    fn synchronised_here(&self, meta: &MetaMachine) -> Vec<((GroupId, MemberId), MetaCommand)> {
-        let (me, Some(host)) = (self.me(), self.host.as_ref()) else { return Vec::new() };
-        let lacks_nothing = |group: GroupId| {
-            let target = &meta.group(group)?.target;
-            let replica = target.replica_on(me).filter(|_| target.waits(me))?;
-            let is_it = host.generation(group) == Some(Some(replica.generation));
-            let is_whole = is_it && host.missing_up_to(group) == Some(0);
-            is_whole.then_some(((group, me), MetaCommand::Synchronised { group, replica }))
-        };
-        meta.unsynchronised().filter_map(lacks_nothing).collect()
-    }
+/// This member's waiting replicas that now have all messages, with the commands that report them to the metadata.
+fn synchronised_here(meta: &MetaMachine, me: MemberId, replicas: &Replicas) -> Vec<((GroupId, MemberId), MetaCommand)> {
+    let Some(host) = replicas.hosts() else { return Vec::new() };
+    let lacks_nothing = |group: GroupId| {
+        let target = &meta.group(group)?.target;
+        let replica = target.replica_on(me).filter(|_| target.waits(me))?;
+        let is_it = host.generation(group) == Some(Some(replica.generation));
+        let is_whole = is_it && host.missing_up_to(group) == Some(0);
+        is_whole.then_some(((group, me), MetaCommand::Synchronised { group, replica }))
+    };
+    meta.unsynchronised().filter_map(lacks_nothing).collect()
 }
 
 impl Placer {
@@ -50,7 +50,7 @@ impl Placer {
         self.synchronising.next = now + LOOK_EVERY;
         self.synchronising.asked.retain(|_, at| now.since(*at) < ASK_AGAIN);
         let Some(meta) = cluster.metadata() else { return };
-        for (waiting, command) in cluster.synchronised_here(meta) {
+        for (waiting, command) in synchronised_here(meta, cluster.me(), &cluster.replicas) {
             if let Entry::Vacant(free) = self.synchronising.asked.entry(waiting) {
                 free.insert(now);
                 cluster.ask_metadata(command, Waiter::Nobody);
@@ -67,7 +67,7 @@ impl Placer {
         cluster: &mut Cluster,
         cx: &Cx,
     ) -> Result<(), AdminError> {
-        cluster.need_metadata()?;
+        need_metadata(cluster.metadata())?;
         let refused = |kind, error: String, hint: &str| Err(AdminError { kind, error, hint: hint.to_owned() });
         let placement = cluster.metadata().and_then(|meta| {
             let queue = meta.vhost(vhost)?.queues.get(name)?;

@@ -34,7 +34,7 @@ impl Placer {
         let mut common = cx.config.supports;
         let fenced = |standing: Standing| matches!(standing, Standing::Replaced { .. });
         for (id, _) in meta.members().filter(|(id, info)| *id != cluster.me() && !fenced(info.standing)) {
-            if let Some(peer) = cluster.peers.get(id).filter(|peer| !peer.suspected) {
+            if let Some(peer) = cluster.network.peers.get(id).filter(|peer| !peer.suspected) {
                 common = common.min(peer.supports);
             }
         }

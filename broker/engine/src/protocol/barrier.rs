@@ -16,11 +16,11 @@ pub(crate) struct Led {
 /// `barrier` is a random number that identifies one attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BarrierMessage {
-    /// Asks which groups the receiver leads, and the commit index of each. With `gate`, the receiver now holds back all
-    /// effects of these groups.
-    Ask { barrier: u64, round: u32, gate: bool },
-    /// Answers `Ask`. While the gate is closed, the leader of group 0 lists in `groups` the other groups that the
-    /// metadata contain at the place where the barrier cuts group 0.
+    /// Asks which groups the receiver leads, and the commit index of each. With `closes`, the receiver now holds back
+    /// all effects of these groups.
+    Ask { barrier: u64, round: u32, closes: bool },
+    /// Answers `Ask`. While the effect barrier is closed, the leader of group 0 lists in `groups` the other groups that
+    /// the metadata contain at the place where the barrier cuts group 0.
     Answer { barrier: u64, round: u32, busy: bool, led: Vec<Led>, groups: Vec<GroupId> },
     /// Ends the attempt, and lets the held effects go out. If the cut has places, the receiver holds its files under
     /// this name for `hold_ms`.
@@ -50,11 +50,11 @@ impl Codec for Led {
 impl Codec for BarrierMessage {
     fn encode(&self, out: &mut Writer) {
         match self {
-            Self::Ask { barrier, round, gate } => {
+            Self::Ask { barrier, round, closes } => {
                 out.u8(1);
                 out.fixed64(*barrier);
                 round.encode(out);
-                gate.encode(out);
+                closes.encode(out);
             }
             Self::Answer { barrier, round, busy, led, groups } => {
                 out.u8(2);
@@ -99,7 +99,7 @@ impl Codec for BarrierMessage {
         let tag = input.u8()?;
         let barrier = input.fixed64()?;
         Ok(match tag {
-            1 => Self::Ask { barrier, round: Codec::decode(input)?, gate: Codec::decode(input)? },
+            1 => Self::Ask { barrier, round: Codec::decode(input)?, closes: Codec::decode(input)? },
             2 => Self::Answer {
                 barrier,
                 round: Codec::decode(input)?,
@@ -142,7 +142,7 @@ pub(crate) fn samples() -> Vec<BarrierMessage> {
     let incarnation = holdfast_queue::ids::Incarnation { counter: 2, nonce: 77 };
     let place = GroupCut { group: GroupId(300), incarnation, term: 4, index: 1 << 40 };
     vec![
-        BarrierMessage::Ask { barrier: u64::MAX, round: 3, gate: true },
+        BarrierMessage::Ask { barrier: u64::MAX, round: 3, closes: true },
         BarrierMessage::Answer {
             barrier: 1,
             round: 3,

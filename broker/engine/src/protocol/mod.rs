@@ -1,5 +1,5 @@
-//! What members tell each other: the contents of the messages in `cluster/peer_message.rs` that a part writes and
-//! reads, and the ids and numbers that all members must understand alike.
+//! What members tell each other: the contents of the messages in `cluster/network/peer_message.rs` that a part writes
+//! and reads, and the ids and numbers that all members must understand alike.
 //!
 //! | file | holds |
 //! |---|---|

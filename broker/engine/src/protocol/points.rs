@@ -7,18 +7,18 @@ use holdfast_replica::Note;
 /// `attempt` identifies one attempt at a point. A coordinator's numbers begin at a random place.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum PointMessage {
-    /// The receiver closes its gate for at most `limit_ms`, and notes what its replicas have reached. `known` is the
-    /// last attempt whose notes the sender has from it.
+    /// The receiver closes its effect barrier for at most `limit_ms`, and notes what its replicas have reached. `known`
+    /// is the last attempt whose notes the sender has from it.
     Close { attempt: u64, limit_ms: u64, asked: Vec<MemberId>, known: Option<u64> },
     /// Answers `Close`.
     Closed { attempt: u64 },
-    /// All members have answered, so the receiver opens its gate.
+    /// All members have answered, so the receiver opens its effect barrier.
     Open { attempt: u64 },
-    /// Answers `Open`. `was_closed` is false if the gate had opened by itself before.
+    /// Answers `Open`. `was_closed` is false if the effect barrier had opened by itself before.
     Notes { attempt: u64, was_closed: bool, notes: Notes },
 }
 
-/// What the replicas of a member had reached when it closed its gate.
+/// What the replicas of a member had reached when it closed its effect barrier.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Notes {
     /// Whether all replicas are listed, and not only those that may have changed since the `known` attempt.

@@ -76,7 +76,7 @@ impl Removed {
 
 /// The beginning of a [`Stretch`].
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place {
+pub(crate) struct StretchStart {
     pub stream: StreamId,
     pub filter: Option<Filter>,
     /// The least [`Removed::cleaned`] of the replica that is read.
@@ -87,7 +87,7 @@ pub(crate) struct Place {
 /// A request for the next [`Stretch`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Wanted {
-    pub place: Place,
+    pub place: StretchStart,
     /// The end of the stream that its leader has told. Nothing from this offset on is read.
     pub end: u64,
     /// The first message may be larger.
@@ -111,7 +111,7 @@ impl Record {
 /// All messages from `place.from` to below `to` that the stream still has and that match the filter. There may be none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Stretch {
-    pub place: Place,
+    pub place: StretchStart,
     pub to: u64,
     pub records: Vec<Record>,
 }
@@ -131,7 +131,7 @@ pub(crate) enum ReaderMessage {
     /// Answers `Read`.
     Messages(Stretch),
     /// Answers `Read`: the sender has no replica, or that one is behind, damaged or busy.
-    Unreadable(Place),
+    Unreadable(StretchStart),
 }
 
 impl Codec for StreamId {
@@ -145,7 +145,7 @@ impl Codec for StreamId {
 }
 
 /// Without `cleaned`, which precedes the whole message.
-impl Codec for Place {
+impl Codec for StretchStart {
     fn encode(&self, out: &mut Writer) {
         self.stream.encode(out);
         self.filter.as_ref().map(|filter| (filter.values.to_vec(), filter.unfiltered)).encode(out);
@@ -236,7 +236,7 @@ impl ReaderMessage {
             Self::WITH_REMOVED => (next(input)?, input.u8()?),
             _ => (Removed::default(), tag),
         };
-        let place = |input: &mut Reader| next(input).map(|place| Place { cleaned: removed.cleaned, ..place });
+        let place = |input: &mut Reader| next(input).map(|place| StretchStart { cleaned: removed.cleaned, ..place });
         Ok(match tag {
             140 => Self::Watch { stream: next(input)?, end: next(input)?, removed },
             141 => Self::End { stream: next(input)?, end: next(input)?, removed },

@@ -16,7 +16,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::link_command;
+use crate::cluster::admin_requests::{link_command, need_metadata};
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -25,37 +25,35 @@ use crate::waiting::{RestoreThen, Waiter};
 
 type Stepped = Result<Option<AdminReply>, AdminError>;
 
-impl Cluster {
-    pub(crate) fn restore_id(&self, vhost: &str, name: &str) -> Stepped {
-        self.need_metadata()?;
-        match self.metadata().and_then(|meta| meta.restoring(vhost, name)) {
-            Some(mark) => Ok(Some(AdminReply::RestoreId(mark.id.clone()))),
-            None => Err(refused(AdminErrorKind::NotFound, "this member knows of no restore of that name", "")),
-        }
+pub(crate) fn restore_id(vhost: &str, name: &str, metadata: Option<&MetaMachine>) -> Stepped {
+    need_metadata(metadata)?;
+    match metadata.and_then(|meta| meta.restoring(vhost, name)) {
+        Some(mark) => Ok(Some(AdminReply::RestoreId(mark.id.clone()))),
+        None => Err(refused(AdminErrorKind::NotFound, "this member knows of no restore of that name", "")),
     }
+}
 
-    /// Returns the group and the queue of a restore's target, or `None` if the restore is complete.
-    fn target_of(&self, target: &RestoreTarget) -> Result<Option<(GroupId, QueueId)>, AdminError> {
-        let RestoreTarget { vhost, name, id } = target;
-        let meta = self.metadata();
-        let mark = meta.and_then(|meta| meta.restoring(vhost, name));
-        let what = format!("queue '{name}' in vhost '{vhost}'");
-        let absent = || {
-            let hint = "begin with it, or wait until this member has heard of it";
-            refused(AdminErrorKind::NotFound, format!("no restore of {what} has begun"), hint)
-        };
-        let (Some(meta), Some(mark)) = (meta, mark) else { return Err(absent()) };
-        if mark.id != *id {
-            let error = format!("{what} exists already, and not by this restore");
-            return Err(refused(AdminErrorKind::Conflict, error, "choose another name"));
-        }
-        if mark.complete {
-            return Ok(None);
-        }
-        let queue = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name)).copied();
-        let place = queue.and_then(|queue| Some((group_of(meta, queue)?, queue)));
-        place.map(Some).ok_or_else(absent)
+/// Returns the group and the queue of a restore's target, or `None` if the restore is complete.
+fn target_of(target: &RestoreTarget, metadata: Option<&MetaMachine>) -> Result<Option<(GroupId, QueueId)>, AdminError> {
+    let RestoreTarget { vhost, name, id } = target;
+    let meta = metadata;
+    let mark = meta.and_then(|meta| meta.restoring(vhost, name));
+    let what = format!("queue '{name}' in vhost '{vhost}'");
+    let absent = || {
+        let hint = "begin with it, or wait until this member has heard of it";
+        refused(AdminErrorKind::NotFound, format!("no restore of {what} has begun"), hint)
+    };
+    let (Some(meta), Some(mark)) = (meta, mark) else { return Err(absent()) };
+    if mark.id != *id {
+        let error = format!("{what} exists already, and not by this restore");
+        return Err(refused(AdminErrorKind::Conflict, error, "choose another name"));
     }
+    if mark.complete {
+        return Ok(None);
+    }
+    let queue = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name)).copied();
+    let place = queue.and_then(|queue| Some((group_of(meta, queue)?, queue)));
+    place.map(Some).ok_or_else(absent)
 }
 
 /// The metadata, unless the restore of this virtual host is complete. A repeated step must not undo later changes.
@@ -84,7 +82,7 @@ pub(crate) struct InPlace<'a> {
 
 impl InPlace<'_> {
     pub(crate) fn restore_answered(&mut self, request: AdminRequestId, then: RestoreThen, reply: QueueReply) {
-        if !self.cluster.is_expected(request) {
+        if !self.cluster.admin_requests.is_expected(request) {
             return; // The request was already answered with a time-out error.
         }
         let gone = || refused(AdminErrorKind::NotFound, "the queue is not there any more", "begin again");
@@ -112,12 +110,12 @@ impl InPlace<'_> {
             (RestoreThen::LostProgress, _) => Ok(AdminReply::LostProgress(Box::default())),
             _ => Err(gone()),
         };
-        self.cluster.admin_reply(request, reply, self.cx);
+        self.cluster.admin_requests.reply(request, reply, self.cx);
     }
 
     /// Returns the answer to a step, or `None` if the answer is sent later.
     pub(crate) fn restore_step(&mut self, request: AdminRequestId, step: RestoreStep) -> Stepped {
-        self.cluster.need_metadata()?;
+        need_metadata(self.cluster.metadata())?;
         let command = match step {
             RestoreStep::BeginVhost { target: RestoreTarget { vhost, id, .. }, content } => {
                 MetaCommand::BeginVhostRestore { vhost, id, content }
@@ -153,9 +151,11 @@ impl InPlace<'_> {
             RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
             RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),
             RestoreStep::CompleteQueue { target, messages } => {
-                let Some((group, queue)) = self.cluster.target_of(&target)? else { return Ok(Some(COMPLETE)) };
+                let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
+                    return Ok(Some(COMPLETE));
+                };
                 let then = RestoreThen::Complete { target, messages };
-                self.cluster.expect_answer(request, self.cx);
+                self.cluster.admin_requests.expect_answer(request, self.cx);
                 self.gateway.ask(
                     group,
                     QueueCommand::EndRestore { queue, messages },
@@ -171,7 +171,7 @@ impl InPlace<'_> {
 
     /// A restore stops during an alarm, as every publisher does.
     fn need_no_alarm(&self) -> Result<(), AdminError> {
-        if self.cluster.alarmed_members().is_empty() {
+        if self.cluster.alarms.alarmed_members(self.cluster.me(), &self.cluster.network.peers).is_empty() {
             return Ok(());
         }
         let hint = "GET /v1/health names it; go on when it is over";
@@ -207,7 +207,7 @@ impl InPlace<'_> {
             let command = QueueCommand::AppendLost { queue, source, record: Box::new(record), message };
             self.gateway.tell_sized(group, command, size, self.cluster);
         }
-        self.cluster.expect_answer(request, self.cx);
+        self.cluster.admin_requests.expect_answer(request, self.cx);
         let waiter = Waiter::InPlace { request, then: RestoreThen::LostProgress };
         self.gateway.ask(group, QueueCommand::LostProgress { queue, source }, waiter, self.cluster);
         Ok(None)
@@ -221,7 +221,7 @@ impl InPlace<'_> {
         first: u64,
         messages: Vec<RestoredMessage>,
     ) -> Stepped {
-        let Some((group, queue)) = self.cluster.target_of(target)? else { return Ok(Some(COMPLETE)) };
+        let Some((group, queue)) = target_of(target, self.cluster.metadata())? else { return Ok(Some(COMPLETE)) };
         if !messages.is_empty() {
             self.need_no_alarm()?;
         }
@@ -234,7 +234,7 @@ impl InPlace<'_> {
                 self.cluster,
             );
         }
-        self.cluster.expect_answer(request, self.cx);
+        self.cluster.admin_requests.expect_answer(request, self.cx);
         // The group answers this request only after it has applied the messages above.
         self.gateway.ask(
             group,

@@ -19,13 +19,15 @@
 
 use std::collections::BTreeMap;
 
-use holdfast_queue::ids::{GroupId, Incarnation, ReplicaId};
+use holdfast_queue::ids::{GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::meta::{FROM_A_COPY, GroupInfo, first_term_of};
 use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::{AnyMachine, Machine};
 use holdfast_replica::{NextIncarnation, SuccessionError, group_key};
 
 use crate::cluster::Cluster;
+use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::seam::Severity;
@@ -36,42 +38,39 @@ pub(crate) struct NextIncarnations {
     useless_copies: BTreeMap<GroupId, Incarnation>,
 }
 
-impl Cluster {
-    fn is_next_incarnation_led(&self, group: GroupId, info: &GroupInfo) -> bool {
-        let announced = self.announced.get(&group);
-        announced.is_some_and(|(_, term)| *term >= first_term_of(info.incarnation.counter))
-    }
+fn is_next_incarnation_led(group: GroupId, info: &GroupInfo, leaders: &KnownLeaders) -> bool {
+    let announced = leaders.announced(group);
+    announced.is_some_and(|(_, term)| term >= first_term_of(info.incarnation.counter))
+}
 
-    /// Tells whether this member must keep its copy of the old incarnation. Until the new one is on a majority of its
-    /// target disks, some messages are perhaps only in this copy. The old copy is given up earlier if the new leader
-    /// has added a replica on this member. That replica is needed for the majority.
-    fn is_old_copy_needed(&self, info: &GroupInfo) -> bool {
-        let me = self.me();
-        info.voters.len() <= info.target.voters.len() / 2 && info.replicas().all(|replica| replica.member != me)
-    }
+/// Tells whether this member must keep its copy of the old incarnation. Until the new one is on a majority of its
+/// target disks, some messages are perhaps only in this copy. The old copy is given up earlier if the new leader
+/// has added a replica on this member. That replica is needed for the majority.
+fn is_old_copy_needed(info: &GroupInfo, me: MemberId) -> bool {
+    info.voters.len() <= info.target.voters.len() / 2 && info.replicas().all(|replica| replica.member != me)
+}
 
-    fn next_incarnation(&self, group: GroupId, info: &GroupInfo) -> NextIncarnation {
-        let own = info.voters.first().copied().unwrap_or(ReplicaId::founder(self.me()));
-        NextIncarnation {
-            key: group_key(group, info.incarnation),
-            generation: own.generation,
-            changed_at: info.changed_at,
-            first_term: first_term_of(info.incarnation.counter),
-        }
+fn next_incarnation(group: GroupId, info: &GroupInfo, me: MemberId) -> NextIncarnation {
+    let own = info.voters.first().copied().unwrap_or(ReplicaId::founder(me));
+    NextIncarnation {
+        key: group_key(group, info.incarnation),
+        generation: own.generation,
+        changed_at: info.changed_at,
+        first_term: first_term_of(info.incarnation.counter),
     }
+}
 
-    fn begin_with_nothing(&mut self, group: GroupId, info: &GroupInfo, cx: &mut Cx) {
-        let (incarnation, now) = (self.next_incarnation(group, info), cx.now);
-        let Some(version) = self.metadata().map(|meta| meta.version()) else { return };
-        let machine = QueueMachine::new().of_version(version).in_incarnation(info.incarnation.counter);
-        let machine = AnyMachine::Queue(machine);
-        let Some(host) = self.host.as_mut() else { return };
-        let (severity, text) = match host.begin_with_nothing(incarnation, machine, now) {
-            Ok(()) => (Severity::Warning, "the group begins again, empty: no replica of it was left".to_owned()),
-            Err(error) => (Severity::Error, format!("the group cannot begin again: {error}")),
-        };
-        cx.event_about(group, severity, text);
-    }
+fn begin_with_nothing(group: GroupId, info: &GroupInfo, me: MemberId, replicas: &mut Replicas, cx: &mut Cx) {
+    let (incarnation, now) = (next_incarnation(group, info, me), cx.now);
+    let Some(version) = replicas.metadata().map(|meta| meta.version()) else { return };
+    let machine = QueueMachine::new().of_version(version).in_incarnation(info.incarnation.counter);
+    let machine = AnyMachine::Queue(machine);
+    let Some(host) = replicas.hosts_mut() else { return };
+    let (severity, text) = match host.begin_with_nothing(incarnation, machine, now) {
+        Ok(()) => (Severity::Warning, "the group begins again, empty: no replica of it was left".to_owned()),
+        Err(error) => (Severity::Error, format!("the group cannot begin again: {error}")),
+    };
+    cx.event_about(group, severity, text);
 }
 
 impl NextIncarnations {
@@ -79,8 +78,8 @@ impl NextIncarnations {
     /// replica.
     pub(crate) fn tend(&mut self, group: GroupId, placement: &mut Placer, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         let me = cluster.me();
-        let old = cluster.earlier_incarnation(group);
-        let is_here = cluster.host.as_ref().is_some_and(|host| host.key(group).is_some());
+        let old = cluster.replicas.earlier_incarnation(group);
+        let is_here = cluster.replicas.hosts().is_some_and(|host| host.key(group).is_some());
         let Some(meta) = cluster.metadata() else { return false };
         let (Some(info), begun_as) = (meta.group(group), meta.begun_as(group)) else { return false };
         let begins_here =
@@ -102,11 +101,14 @@ impl NextIncarnations {
             }
             Some(old) if begins_here => {
                 placement.destroy_replica(group, old, cluster);
-                cluster.begin_with_nothing(group, &info, cx);
+                begin_with_nothing(group, &info, cluster.local.me(), &mut cluster.replicas, cx);
             }
             None if Self::has_begun_before(group, &info, placement, cluster) => return false,
-            None => cluster.begin_with_nothing(group, &info, cx),
-            Some(old) if cluster.is_next_incarnation_led(group, &info) && !cluster.is_old_copy_needed(&info) => {
+            None => begin_with_nothing(group, &info, cluster.local.me(), &mut cluster.replicas, cx),
+            Some(old)
+                if is_next_incarnation_led(group, &info, &cluster.leaders)
+                    && !is_old_copy_needed(&info, cluster.me()) =>
+            {
                 cx.event_about(
                     group,
                     Severity::Info,
@@ -135,8 +137,9 @@ impl NextIncarnations {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let (incarnation, counter, now) = (cluster.next_incarnation(group, info), info.incarnation.counter, cx.now);
-        let Some(host) = cluster.host.as_mut() else { return };
+        let (incarnation, counter, now) =
+            (next_incarnation(group, info, cluster.me()), info.incarnation.counter, cx.now);
+        let Some(host) = cluster.replicas.hosts_mut() else { return };
         let mut lost = 0;
         let renew = |machine: AnyMachine, missing_up_to: u64| match machine {
             AnyMachine::Queue(machine) => {

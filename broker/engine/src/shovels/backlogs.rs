@@ -110,8 +110,7 @@ impl Shovels {
         for (id, queue) in meta.backlog_queues().filter(|(id, _)| !meta.awaits_routes(*id) && !meta.is_undeclared(*id))
         {
             let Some((name, definition)) = owners.get(&queue.name) else {
-                commands
-                    .extend(cluster.led.contains_key(&GroupId::META).then_some(MetaCommand::DeleteQueue { queue: id }));
+                commands.extend(cluster.leaders.leads(GroupId::META).then_some(MetaCommand::DeleteQueue { queue: id }));
                 continue;
             };
             if Seat::of(name, definition.plan.as_ref().ok(), meta, cluster).is_none() {

@@ -7,7 +7,7 @@ use holdfast_shovel::plan::{LinkName, Plan};
 use holdfast_shovel::status::{State, Status, Trouble};
 
 use crate::api::Vhosts;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::figures::{LinkReport, OwnLink, Rate};
@@ -51,8 +51,8 @@ impl Shovels {
         mut reported: Vec<(MemberId, OwnLink)>,
         cluster: &Cluster,
     ) -> Vec<LinkReport> {
-        if let Some(meta) = cluster.metadata().filter(|_| !cluster.is_replaying()) {
-            self.definitions.read(meta, cluster.meta_applied);
+        if let Some(meta) = cluster.metadata().filter(|_| !cluster.freshness.is_replaying()) {
+            self.definitions.read(meta, cluster.freshness.applied());
         }
         // While a link moves, two members may report it. The later one stays in the map.
         reported.sort_by_key(|(_, link)| link.since_ms);
@@ -63,7 +63,7 @@ impl Shovels {
 }
 
 fn why_nobody_runs(cluster: &Cluster) -> Trouble {
-    let (cause, advice) = match cluster.closing() {
+    let (cause, advice) = match service::closing(cluster.metadata()) {
         Some(_) => ("this cluster is handed over or superseded, and runs no links", "look at its successor"),
         None => (
             "no member runs the link: its local queue, or else the metadata, have no leader that answers",
@@ -74,7 +74,7 @@ fn why_nobody_runs(cluster: &Cluster) -> Trouble {
 }
 
 fn report_of(name: &LinkName, link: &Definition, own: Option<(MemberId, OwnLink)>, cluster: &Cluster) -> LinkReport {
-    let member = own.as_ref().and_then(|(member, _)| cluster.name_of(*member));
+    let member = own.as_ref().and_then(|(member, _)| cluster.roster().name_of(*member));
     let (mut status, forwarded, since_ms) =
         own.map(|(_, it)| (it.status, it.forwarded, it.since_ms)).unwrap_or_default();
     if link.paused.is_some() {

@@ -212,9 +212,9 @@ impl Shovels {
     }
 
     fn look_at_local_ends(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &Cx) {
-        let machine_of = |group| match group == cluster.transient_group() {
+        let machine_of = |group| match group == cluster.local.transient_group() {
             true => Some(transient),
-            false => cluster.host.as_ref()?.machine(group).and_then(AnyMachine::queue),
+            false => cluster.replicas.hosts()?.machine(group).and_then(AnyMachine::queue),
         };
         for id in std::mem::take(&mut self.stirred) {
             let (Some(run), Some(meta)) = (self.runs.get_mut(&id), cluster.metadata()) else { continue };

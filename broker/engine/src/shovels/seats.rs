@@ -57,6 +57,6 @@ impl Seat {
             LocalQueue::Is(queue) => group_of(meta, queue)?,
             LocalQueue::None | LocalQueue::Missing => GroupId::META,
         };
-        (group == cluster.transient_group() || cluster.led.contains_key(&group)).then_some(Seat { group, queue })
+        (group == cluster.local.transient_group() || cluster.leaders.leads(group)).then_some(Seat { group, queue })
     }
 }

@@ -82,7 +82,7 @@ impl Shovels {
     }
 
     fn leave(&mut self, is_stopping: bool, cluster: &Cluster, cx: &Cx) -> Leave {
-        if is_stopping || cluster.is_at_rest(cx) || cluster.is_replaying() || !cluster.registered() {
+        if is_stopping || cluster.is_at_rest(cx) || cluster.freshness.is_replaying() || !cluster.registered() {
             Leave::None
         } else if cluster.lease_fresh(cx) {
             self.tending.leased = cx.now;
@@ -96,8 +96,8 @@ impl Shovels {
 
     /// `is_stopping` tells whether the member is.
     pub(crate) fn tend(&mut self, is_stopping: bool, cluster: &mut Cluster, cx: &mut Cx) {
-        let (leave, index) = (self.leave(is_stopping, cluster, cx), cluster.meta_applied);
-        let (now, tending) = (Some((leave, cluster.led.len())), &mut self.tending);
+        let (leave, index) = (self.leave(is_stopping, cluster, cx), cluster.freshness.applied());
+        let (now, tending) = (Some((leave, cluster.leaders.led_here().len())), &mut self.tending);
         let has_no_news = tending.index == index && !tending.waits_for_backlog;
         if tending.compared_with == now && (has_no_news || cx.now < tending.pause_until) {
             return;
@@ -106,7 +106,7 @@ impl Shovels {
         (tending.compared_with, tending.index, tending.waits_for_backlog) = (now, index, false);
         self.definitions.most_federated = most_federated(cx.config.budgets.link_state_bytes);
         // Metadata that are replayed, or not here, may lack links that exist.
-        if let Some(meta) = cluster.metadata().filter(|_| !cluster.is_replaying()) {
+        if let Some(meta) = cluster.metadata().filter(|_| !cluster.freshness.is_replaying()) {
             self.definitions.read(meta, index);
         }
         self.compare(leave, cluster, cx);

@@ -21,6 +21,7 @@ use crate::clients::connections::in_flight::InFlight;
 use crate::clients::connections::sessions::Client;
 use crate::clients::consumers::place_of;
 use crate::cluster::Cluster;
+use crate::cluster::metadata::freshness::Freshness;
 use crate::cx::Cx;
 use crate::seam::ConnId;
 
@@ -118,12 +119,14 @@ pub(crate) struct Forwarder {
     last_source: Option<(u128, u128)>,
 }
 
-impl Cluster {
-    /// The machine version, unless it may be out of date: a link unbinds from some exchanges of an older upstream.
-    pub(in crate::clients) fn version_for_links(&self, cx: &Cx) -> Option<MachineVersion> {
-        let version = self.metadata()?.version();
-        (version == MachineVersion::NEWEST || (self.lease_fresh(cx) && !self.is_replaying())).then_some(version)
-    }
+/// The machine version, unless it may be out of date: a link unbinds from some exchanges of an older upstream.
+pub(in crate::clients) fn version_for_links(
+    metadata: Option<&MetaMachine>,
+    freshness: &Freshness,
+    cx: &Cx,
+) -> Option<MachineVersion> {
+    let version = metadata?.version();
+    (version == MachineVersion::NEWEST || (freshness.lease_fresh(cx) && !freshness.is_replaying())).then_some(version)
 }
 
 impl Client {

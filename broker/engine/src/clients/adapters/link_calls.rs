@@ -62,8 +62,8 @@ pub(in crate::clients) fn reply_to(call: LinkCall, gate: ClientGate<'_>, cluster
 fn facts_of(queue: QueueId, cluster: &Cluster) -> Option<Box<QueueFacts>> {
     let meta = cluster.metadata()?;
     let (info, group) = (meta.queue(queue)?, group_of(meta, queue)?);
-    let (owner, replicated) = (cluster.transient_owner(group), meta.group(group));
-    let announced = cluster.announced.get(&group).map(|(leader, _)| *leader);
+    let (owner, replicated) = (cluster.replicas.transient_owner(group), meta.group(group));
+    let announced = cluster.leaders.leader_of(group);
     let voters = replicated.into_iter().flat_map(|it| &it.voters).map(|voter| voter.member);
     Some(Box::new(QueueFacts {
         durable: info.durable,
@@ -71,7 +71,10 @@ fn facts_of(queue: QueueId, cluster: &Cluster) -> Option<Box<QueueFacts>> {
         auto_delete: info.auto_delete,
         kind: QueueType::of(&info.arguments).name(),
         arguments: table_of(&info.arguments),
-        leader: owner.or(announced).or(replicated.map(|it| it.first_leader)).and_then(|it| cluster.name_of(it)),
-        replicas: voters.chain(owner).filter_map(|member| cluster.name_of(member)).collect(),
+        leader: owner
+            .or(announced)
+            .or(replicated.map(|it| it.first_leader))
+            .and_then(|it| cluster.roster().name_of(it)),
+        replicas: voters.chain(owner).filter_map(|member| cluster.roster().name_of(member)).collect(),
     }))
 }

@@ -1,12 +1,13 @@
 //! `min-in-sync-replicas` on gateways: refuses publishes that too few disks would store.
 
 use holdfast_queue::ids::{GroupId, QueueId, ReplicaId};
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::Duration;
 
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
-use crate::cluster::leases::LEASE;
-use crate::cluster::peers::Peer;
+use crate::cluster::metadata::leases::LEASE;
+use crate::cluster::network::peers::Peer;
 use crate::cx::Cx;
 use crate::waiting::Tracked;
 
@@ -27,16 +28,14 @@ pub(crate) struct Target {
     pub(crate) may_refuse: bool,
 }
 
-impl Cluster {
-    /// Called when a group's leader confirms commands that are on `named` disks. Publishes among them are confirmed to
-    /// their clients if they require at most the returned number of copies.
-    ///
-    /// A publish requires as many copies as its queue did when the publish arrived. If the group's queues now require
-    /// at most `named`, the older number no longer matters. The result is then `u8::MAX`, which confirms all of them.
-    pub(crate) fn copies_that_count(&self, group: GroupId, named: u8) -> u8 {
-        let enough = self.metadata().is_some_and(|meta| u32::from(named) >= meta.group_copies_to_confirm(group));
-        if enough { u8::MAX } else { named }
-    }
+/// Called when a group's leader confirms commands that are on `named` disks. Publishes among them are confirmed to
+/// their clients if they require at most the returned number of copies.
+///
+/// A publish requires as many copies as its queue did when the publish arrived. If the group's queues now require
+/// at most `named`, the older number no longer matters. The result is then `u8::MAX`, which confirms all of them.
+pub(crate) fn copies_that_count(group: GroupId, named: u8, metadata: Option<&MetaMachine>) -> u8 {
+    let enough = metadata.is_some_and(|meta| u32::from(named) >= meta.group_copies_to_confirm(group));
+    if enough { u8::MAX } else { named }
 }
 
 impl Commands {
@@ -58,11 +57,11 @@ impl Commands {
         let counts = !cluster.lease_fresh(cx) || self.waits_for_leader(group, cluster);
         // Count a voter as silent only after [`LEASE`], because a broken link is usually back soon.
         let is_gone = |peer: &Peer| peer.suspected && cx.now.since(peer.last_heard()) >= LEASE;
-        let is_silent = |voter: &&ReplicaId| cluster.peers.get(voter.member).is_some_and(is_gone);
+        let is_silent = |voter: &&ReplicaId| cluster.network.peers.get(voter.member).is_some_and(is_gone);
         let silent = if counts { voters.iter().filter(is_silent).count() } else { 0 };
         let majority = if counts { voters.len() as u32 / 2 + 1 } else { 0 };
         let voters = (voters.len() - silent) as u32;
-        let announced = cluster.announced.get(&group).map_or(0, |(_, term)| *term);
+        let announced = cluster.leaders.announced(group).map_or(0, |(_, term)| term);
         let told = self.in_sync.get(&group);
         let told = told.filter(|(term, _, at)| *term >= announced && cx.now.since(*at) < BELIEVE_FOR);
         let in_sync = told.map_or(voters, |(_, replicas, _)| voters.min(*replicas));

@@ -11,7 +11,8 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::clients::connections::sessions::Client;
 use crate::clients::{Commands, Connections};
-use crate::cluster::Cluster;
+use crate::cluster::service::archive_record;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::seam::ConnId;
 use crate::waiting::Tracked;
@@ -50,7 +51,7 @@ impl Connections {
 impl Commands {
     /// Begins or ends the dismissal as the metadata say, and closes the clients whose time has come.
     pub(crate) fn tick_dismissal(&mut self, connections: &mut Connections, cluster: &mut Cluster, cx: &Cx) {
-        let Some(why) = cluster.why_closed() else {
+        let Some(why) = service::why_closed(cluster.metadata()) else {
             let Some(Dismissal { why, untold, .. }) = connections.dismissal.take() else { return };
             // Consumers that are left have missed deliveries.
             close_those(Client::reads_queues, &why, cx, connections);
@@ -62,7 +63,7 @@ impl Commands {
         connections.sessionless.close_open(&why);
         let new = || Dismissal { until: cx.now + SETTLE_WITHIN, why: why.clone(), untold: Vec::new() };
         let is_late = cx.now >= connections.dismissal.get_or_insert_with(new).until;
-        let is_superseded = cluster.archive_record().is_some_and(|record| record.superseded.is_some());
+        let is_superseded = archive_record(cluster.metadata()).is_some_and(|record| record.superseded.is_some());
         let is_over = is_superseded || !connections.connected.values().any(Client::has_unsettled);
         // A client that has sent its own close gets the answer, if the groups take its last commands in time.
         let is_done = |it: &Client| it.session.is_open() && (is_over || (it.reads_queues() && !it.has_unsettled()));

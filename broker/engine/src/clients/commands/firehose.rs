@@ -14,6 +14,7 @@ use holdfast_session::ChannelId;
 
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{Copies, OVERHEAD_BYTES, detached};
+use crate::clients::connections::flow::is_full_transient;
 use crate::clients::publishers::COPIED_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -133,7 +134,7 @@ impl Commands {
         let (may_refuse, Some(group)) = (meta.refuses_publishes(queue), group_of(meta, queue)) else { return };
         let size = message.body.len() + message.properties.len() + OVERHEAD_BYTES;
         let most = UNDER_WAY_BYTES.min(cx.config.budgets.unconfirmed_bytes / 4);
-        if self.traces_bytes + size > most || cluster.is_full_transient(group) {
+        if self.traces_bytes + size > most || is_full_transient(group, cluster) {
             return;
         }
         self.traces_bytes += size;

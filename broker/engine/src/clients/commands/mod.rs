@@ -25,9 +25,9 @@ use holdfast_queue::time::Instant;
 use crate::clients::commands::pacing::Pacing;
 use crate::clients::commands::sequences::Sequences;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::sequence::{Attachment, GatewaySequence};
-use crate::cluster::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::protocol::groups::FIRST_LATER_TERM;
 use crate::waiting::{Tracked, Waiter};
@@ -87,10 +87,10 @@ impl Commands {
 
     pub(super) fn sequence(&mut self, group: GroupId, cluster: &mut Cluster) -> &mut QueueSequence {
         self.dirty_sequences.insert(group);
-        let announced = cluster.announced.get(&group).copied();
+        let announced = cluster.leaders.announced(group);
         let leader = match self.sequences.contains(group) {
             true => None,
-            false => cluster.transient_owner(group).map(|owner| (owner, 0)).or(announced),
+            false => cluster.replicas.transient_owner(group).map(|owner| (owner, 0)).or(announced),
         };
         self.sequences.entry(group, || {
             let mut sequence = QueueSequence::default();
@@ -104,7 +104,7 @@ impl Commands {
     /// Tells whether commands cannot be sent to the group now, because its leader is unknown or does not answer.
     pub(crate) fn waits_for_leader(&self, group: GroupId, cluster: &Cluster) -> bool {
         let Some(sequence) = self.sequences.get(group) else { return false };
-        let is_reachable = |leader| leader == cluster.me() || cluster.peers.is_reachable(leader);
+        let is_reachable = |leader| leader == cluster.me() || cluster.network.peers.is_reachable(leader);
         sequence.attachment() != Attachment::Attached
             || !sequence.leader().is_some_and(|(leader, _)| is_reachable(leader))
     }
@@ -144,10 +144,10 @@ impl Commands {
     ) {
         let was_asked = |known: Option<(MemberId, u64)>| known.is_some_and(|(leader, _)| leader == from);
         if group == GroupId::META {
-            if !was_asked(cluster.asked_metadata_of()) {
+            if !was_asked(cluster.questions.leader()) {
                 return;
             }
-            cluster.detach_from_metadata();
+            cluster.questions.detach();
         } else {
             let Some(sequence) = self.sequences.get_mut(group).filter(|sequence| was_asked(sequence.leader())) else {
                 return;
@@ -155,8 +155,8 @@ impl Commands {
             sequence.detach();
         }
         if let Some(leader) = leader.filter(|leader| *leader != from && *leader != cluster.me()) {
-            let boot = cluster.boot;
-            cluster.send(leader, PeerMessage::Attach { group, boot }, cx);
+            let boot = cluster.local.boot();
+            cluster.network.send(leader, PeerMessage::Attach { group, boot }, cx);
         }
     }
 
@@ -172,12 +172,12 @@ impl Commands {
             }
             concerned
         });
-        cluster.ask_anew_from(member);
+        cluster.questions.ask_anew_from(member, &mut cluster.freshness);
     }
 
     /// Attaches again to groups whose answers are overdue.
     pub(crate) fn tick_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let (now, lease, applied) = (cx.now, &cluster.lease, cluster.meta_applied);
+        let (now, lease, applied) = (cx.now, cluster.freshness.lease(), cluster.freshness.applied());
         let (metrics, dirty) = (&mut cx.metrics, &mut self.dirty_sequences);
         self.sequences.visit_busy(|group, sequence| {
             if sequence.check_overdue(now) || (lease.fresh_for(group, now, applied) && sequence.ask_for_missed()) {
@@ -188,7 +188,7 @@ impl Commands {
             }
         });
         self.tick_pacing();
-        cluster.tick_questions(now);
+        cluster.questions.tick(now);
     }
 
     /// The bytes of commands that groups have not accepted yet.
@@ -203,7 +203,7 @@ impl Commands {
     /// The gateway must not wait until a session has something to send. Until then, a consumer that the new incarnation
     /// does not know would get nothing.
     pub(crate) fn greet_next_incarnation(&mut self, group: GroupId, cluster: &mut Cluster) {
-        let nobody = SessionId { boot: cluster.boot, conn: u64::MAX };
+        let nobody = SessionId { boot: cluster.local.boot(), conn: u64::MAX };
         let channel = ChannelRef { session: nobody, channel: 0, generation: 0 };
         self.tell(group, QueueCommand::ChannelClosed { channel }, cluster);
     }
@@ -214,7 +214,7 @@ impl Commands {
     pub(crate) fn is_of_an_incarnation_that_is_over(&self, group: GroupId, from: MemberId, cluster: &Cluster) -> bool {
         let leader = self.sequences.get(group).and_then(|sequence| sequence.leader());
         // Read the metadata only if needed, because this check is done for every message.
-        let begun = cluster.has_new_incarnation(group);
+        let begun = cluster.replicas.has_new_incarnation(group);
         let info = cluster.metadata().filter(|_| begun).and_then(|meta| meta.group(group));
         let least = info.map_or(0, |info| first_term_of(info.incarnation.counter));
         leader.is_some_and(|(leader, term)| term < least || (term >= FIRST_LATER_TERM && leader != from))
@@ -261,16 +261,16 @@ impl Commands {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let (boot, now, me) = (cluster.boot, cx.now, cluster.me());
+        let (boot, now, me) = (cluster.local.boot(), cx.now, cluster.me());
         let Some(sequence) = self.sequences.get_mut(group) else { return };
         let Some((leader, _)) = sequence.leader() else { return };
-        if leader != me && !cluster.peers.is_reachable(leader) {
+        if leader != me && !cluster.network.peers.is_reachable(leader) {
             return;
         }
         if sequence.begin_attach(has_consumers(group), now) {
-            return cluster.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
+            return cluster.network.send_or_take(leader, PeerMessage::Attach { group, boot }, cx);
         }
-        if !has_turn && group == cluster.transient_group() && self.pacing.puts_off(sequence) {
+        if !has_turn && group == cluster.local.transient_group() && self.pacing.puts_off(sequence) {
             return;
         }
         while std::mem::take(&mut has_turn) || self.pacing.admits(group, sequence, &cx.config.budgets) {
@@ -278,10 +278,10 @@ impl Commands {
             self.pacing.count(group, sequence);
             cx.metrics.commands += batch.commands.len() as u64;
             if leader == me {
-                cluster.to_self.push_back(ToSelf::Commands(group, batch));
+                cluster.network.tell_self(ToSelf::Commands(group, batch));
             } else {
                 let batch = batch.to_bytes_within(batch.about_bytes());
-                cluster.send(leader, PeerMessage::Commands { group, batch }, cx);
+                cluster.network.send(leader, PeerMessage::Commands { group, batch }, cx);
             }
         }
     }

@@ -86,7 +86,7 @@ impl Commands {
         let pacing = &mut self.pacing;
         (pacing.round_bytes, pacing.was_put_off) = (0, std::mem::take(&mut pacing.is_put_off));
         if pacing.was_put_off {
-            self.dirty_sequences.insert(cluster.transient_group());
+            self.dirty_sequences.insert(cluster.local.transient_group());
         }
     }
 

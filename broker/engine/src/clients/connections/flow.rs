@@ -105,14 +105,12 @@ impl Answers {
     }
 }
 
-impl Cluster {
-    /// Tells whether the group stands for the transient queues of a member, and these queues exceed their budget.
-    pub(crate) fn is_full_transient(&self, group: GroupId) -> bool {
-        match self.transient_owner(group) {
-            Some(host) if host == self.me() => self.alarms.transient_full,
-            Some(host) => self.peers.get(host).is_some_and(|peer| peer.alarms.transient && !peer.suspected),
-            None => false,
-        }
+/// Tells whether the group stands for the transient queues of a member, and these queues exceed their budget.
+pub(crate) fn is_full_transient(group: GroupId, cluster: &Cluster) -> bool {
+    match cluster.replicas.transient_owner(group) {
+        Some(host) if host == cluster.me() => cluster.alarms.transient_full,
+        Some(host) => cluster.network.peers.get(host).is_some_and(|peer| peer.alarms.transient && !peer.suspected),
+        None => false,
     }
 }
 
@@ -163,7 +161,7 @@ impl Connections {
 
     /// Makes a connection wait if it has published to transient queues that are over their budget.
     pub(crate) fn published_to_transient(&mut self, conn: ConnId, group: GroupId, cluster: &Cluster) {
-        if cluster.is_full_transient(group)
+        if is_full_transient(group, cluster)
             && let Some(client) = self.connected.get_mut(&conn)
         {
             client.waits_for = Some(group);
@@ -297,7 +295,7 @@ impl Connections {
     /// closed unless such queues take up at least a quarter of the budget for transient queues. The connection with the
     /// fullest queues is closed.
     fn close_who_waits_for_itself(&mut self, transient: &QueueMachine, cluster: &Cluster, cx: &mut Cx) {
-        let own = cluster.transient_group();
+        let own = cluster.local.transient_group();
         let waits = |(_, client): &(&ConnId, &Client)| client.waits_for == Some(own) && client.has_exclusive_queues;
         let waiting: BTreeMap<SessionId, ConnId> = self
             .connected
@@ -366,7 +364,7 @@ impl Connections {
             self.flow.over = false;
         }
         let waited_for: BTreeSet<GroupId> = awake.values().filter_map(|client| client.waits_for).collect();
-        let full: Vec<GroupId> = waited_for.into_iter().filter(|group| cluster.is_full_transient(*group)).collect();
+        let full: Vec<GroupId> = waited_for.into_iter().filter(|group| is_full_transient(*group, cluster)).collect();
         for (conn, client) in self.connected.awake_mut() {
             client.waits_for.take_if(|group| !full.contains(group));
             if client.paused || client.starved || !client.gets_waiting.is_empty() {

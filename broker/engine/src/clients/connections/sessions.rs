@@ -10,7 +10,7 @@ use holdfast_session::{Call, ChannelId, Config, Connection, Mechanism, Refusal, 
 
 use crate::clients::Connections;
 use crate::clients::adapters::dialects::Requirement;
-use crate::clients::adapters::forwarding::Forwarder;
+use crate::clients::adapters::forwarding::{Forwarder, version_for_links};
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::flow::Answers;
 use crate::clients::connections::in_flight::InFlight;
@@ -334,7 +334,8 @@ impl Connections {
             message_max_bytes: cx.config.max_message_bytes,
             mechanisms,
             cluster_name: cluster.cluster_name(),
-            machine_version: cluster.version_for_links(cx).map_or(0, |version| version.0),
+            machine_version: version_for_links(cluster.metadata(), &cluster.freshness, cx)
+                .map_or(0, |version| version.0),
             external_user,
             anonymous_user,
             anonymous_password: cx.config.anonymous_password.clone(),
@@ -344,7 +345,7 @@ impl Connections {
         };
         let client = Client {
             session: Connection::new(config, cx.now.0),
-            id: SessionId { boot: cluster.boot, conn: conn.0 },
+            id: SessionId { boot: cluster.local.boot(), conn: conn.0 },
             endpoint,
             channels: BTreeMap::new(),
             failed: BTreeMap::new(),

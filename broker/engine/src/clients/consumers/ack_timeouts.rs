@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{ConsumerId, QueueId};
+use holdfast_queue::meta::MetaMachine;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::Delivery;
@@ -116,11 +117,9 @@ impl AckTimeout {
     }
 }
 
-impl Cluster {
-    /// The time limit for messages of a queue: the consumer's own argument, or else that of the queue. 0 = no limit.
-    fn timeout_ms(&self, queue: QueueId, own_timeout_ms: Option<u64>) -> u64 {
-        own_timeout_ms.or_else(|| self.metadata()?.consumer_timeout_ms(queue)).unwrap_or_default()
-    }
+/// The time limit for messages of a queue: the consumer's own argument, or else that of the queue. 0 = no limit.
+fn timeout_ms(queue: QueueId, own_timeout_ms: Option<u64>, metadata: Option<&MetaMachine>) -> u64 {
+    own_timeout_ms.or_else(|| metadata?.consumer_timeout_ms(queue)).unwrap_or_default()
 }
 
 impl Client {
@@ -141,7 +140,8 @@ impl Consumers {
         let is_of_link = connections.endpoint(place_of(id).0).is_some_and(|it| it.caller.is_link());
         let Some(consumer) = connections.consumer_mut(id, cluster).filter(|consumer| !consumer.no_ack) else { return };
         // A link keeps its messages while its destination refuses them. Returning them would use up their delivery limit.
-        let limit_ms = if is_of_link { 0 } else { cluster.timeout_ms(consumer.queue, consumer.own_timeout_ms) };
+        let limit_ms =
+            if is_of_link { 0 } else { timeout_ms(consumer.queue, consumer.own_timeout_ms, cluster.metadata()) };
         consumer.timeout.get_or_insert_default().limit_ms = limit_ms;
         match limit_ms {
             0 => self.timed.remove(id),
@@ -161,7 +161,7 @@ impl Consumers {
         all.iter().for_each(|id| self.set_timeout(id, connections, cluster));
         let (timed, others) = (std::mem::take(&mut self.holders.timed), std::mem::take(&mut self.holders.others));
         for mut holder in timed.into_iter().chain(others) {
-            holder.timeout.limit_ms = cluster.timeout_ms(holder.queue, holder.own_timeout_ms);
+            holder.timeout.limit_ms = timeout_ms(holder.queue, holder.own_timeout_ms, cluster.metadata());
             self.add_holder(holder);
         }
     }
@@ -169,7 +169,7 @@ impl Consumers {
     /// Records the time of a message from `basic.get`.
     pub(in crate::clients) fn time_got(&mut self, delivery: &Delivery, cluster: &Cluster, cx: &Cx) {
         let sent = VecDeque::from([Sent { last: delivery.number, first_at: cx.now, last_at: cx.now }]);
-        let timeout = AckTimeout { limit_ms: cluster.timeout_ms(delivery.queue, None), sent };
+        let timeout = AckTimeout { limit_ms: timeout_ms(delivery.queue, None, cluster.metadata()), sent };
         self.add_holder(Holder { id: delivery.consumer, queue: delivery.queue, own_timeout_ms: None, timeout });
     }
 
@@ -214,7 +214,7 @@ impl Consumers {
             let (conn, channel) = place_of(id);
             // The messages of a deleted queue cannot go back.
             let oldest = || {
-                cluster.metadata()?.queue(*queue).filter(|_| id.boot() == cluster.boot)?;
+                cluster.metadata()?.queue(*queue).filter(|_| id.boot() == cluster.local.boot())?;
                 connections.connected.get(&conn)?.session.oldest_unacked(channel, id.number)
             };
             let is_over = timeout.is_over(cx.now, oldest);
@@ -224,7 +224,8 @@ impl Consumers {
         late.iter().for_each(|(id, limit_ms)| acknowledged_too_late(id, *limit_ms, connections, cx));
         for id in self.timed.take_due(cx.now) {
             let (conn, channel) = place_of(&id);
-            let Some(client) = connections.connected.get_mut(&conn).filter(|_| id.boot() == cluster.boot) else {
+            let Some(client) = connections.connected.get_mut(&conn).filter(|_| id.boot() == cluster.local.boot())
+            else {
                 continue;
             };
             let consumer = client.channels.get_mut(&channel).and_then(|open| open.consumers.get_mut(&id.number));

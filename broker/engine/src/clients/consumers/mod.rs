@@ -35,7 +35,7 @@ use crate::clients::consumers::ack_timeouts::{AckTimeout, Holders};
 use crate::clients::consumers::grants::{Grant, go_on_draining};
 use crate::clients::{Commands, Connections, Streams};
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::{GatewayEffect, PeerMessage};
+use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
 use crate::cluster::sequence::Attachment;
 use crate::cx::Cx;
 use crate::seam::ConnId;
@@ -245,7 +245,7 @@ impl Consumers {
         if delivery.number != consumer.last + 1 || !consumer.is_subscribed {
             return self.ask_missed((group, delivery.queue, delivery.consumer), connections, commands, cluster, cx);
         }
-        if !cluster.lease_fresh_for(group, cx) {
+        if !cluster.freshness.lease_fresh_for(group, cx) {
             // Leave the delivery for later. Without a fresh lease, this boot may have been declared ended, for example
             // while the process was paused. Another consumer may then have got the message.
             self.behind.insert(delivery.consumer);
@@ -421,7 +421,7 @@ impl Consumers {
     ) {
         let now = cx.now;
         let (conn, _) = place_of(&id);
-        if !cluster.lease_fresh_for(group, cx)
+        if !cluster.freshness.lease_fresh_for(group, cx)
             || connections.consumer_mut(&id, cluster).is_some_and(|consumer| !consumer.is_subscribed)
         {
             self.behind.insert(id);
@@ -439,7 +439,11 @@ impl Consumers {
         self.behind.insert(id);
         let leader = commands.sequences.get(group).and_then(|sequence| sequence.leader());
         if let Some((leader, _)) = leader {
-            cluster.send_or_take(leader, PeerMessage::DeliveriesAfter { group, queue, consumer: id, after }, cx);
+            cluster.network.send_or_take(
+                leader,
+                PeerMessage::DeliveriesAfter { group, queue, consumer: id, after },
+                cx,
+            );
         }
     }
 
@@ -478,7 +482,7 @@ impl Consumers {
         if connections.is_closing(&id) {
             return;
         }
-        if !cluster.lease_fresh_for(group, cx) {
+        if !cluster.freshness.lease_fresh_for(group, cx) {
             if let Some(consumer) = connections.consumer_mut(&id, cluster) {
                 consumer.asked = None;
             }
@@ -537,7 +541,7 @@ impl Connections {
     }
 
     pub(super) fn consumer_mut(&mut self, id: &ConsumerId, cluster: &Cluster) -> Option<&mut Consumer> {
-        if id.boot() != cluster.boot {
+        if id.boot() != cluster.local.boot() {
             return None;
         }
         let (conn, channel) = place_of(id);

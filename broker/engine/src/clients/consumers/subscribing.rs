@@ -3,7 +3,7 @@
 use holdfast_access::Operation;
 use holdfast_amqp_codec::{FieldTable, FieldValue, ReplyCode};
 use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::QueueType;
+use holdfast_queue::meta::{MetaMachine, QueueType};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
@@ -12,6 +12,7 @@ use crate::amqp::reply_address::REPLY_QUEUE;
 use crate::clients::adapters::forwarding::Marking;
 use crate::clients::consumers::{Consumer, Consuming, initial_credit};
 use crate::clients::gate::PermittedQueue;
+use crate::clients::publishers::direct_replies::has_direct_replies;
 use crate::clients::streams::{Subscription, refuse_for_stream};
 use crate::clients::topology::short_lived::Object;
 use crate::cluster::Cluster;
@@ -34,13 +35,13 @@ impl Consuming<'_> {
         let Call::Consume { queue: name, consumer, tag, no_ack, exclusive, prefetch, arguments, .. } = call else {
             return Err(Refusal::new(ReplyCode::InternalError, "not a consume"));
         };
-        if name.as_str() == REPLY_QUEUE && cluster.has_direct_replies() {
+        if name.as_str() == REPLY_QUEUE && has_direct_replies(cluster.metadata()) {
             return self.connections.consume_replies((conn, channel), consumer, no_ack, cx);
         }
         let gate = self.connections.gate(conn, cluster, cx)?;
         let PermittedQueue { queue, group, .. } = gate.queue(Operation::Consume, name.as_str())?;
         let vhost = gate.vhost().to_owned();
-        if exclusive && cluster.has_single_active_consumer(queue) {
+        if exclusive && has_single_active_consumer(queue, cluster.metadata()) {
             let text = format!("queue '{}' in vhost '{}' in exclusive use", name.as_str(), vhost);
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
@@ -124,8 +125,10 @@ impl Consuming<'_> {
     ) -> Result<(), Refusal> {
         let PermittedQueue { name, queue, group, .. } = permitted;
         refuse_for_stream("basic.get", queue, cluster)?;
-        let kind = cluster.type_of(queue);
-        if !kind.capabilities().gets_with_single_active_consumer && cluster.has_single_active_consumer(queue) {
+        let kind = type_of(queue, cluster.metadata());
+        if !kind.capabilities().gets_with_single_active_consumer
+            && has_single_active_consumer(queue, cluster.metadata())
+        {
             let text = format!(
                 "cannot obtain access to locked queue '{name}' in vhost '{}': basic.get is not offered by {} queues with a \
                  single active consumer",
@@ -173,14 +176,12 @@ fn timeout_of(arguments: &FieldTable, queue: &str, vhost: &str) -> Result<Option
     }
 }
 
-impl Cluster {
-    fn type_of(&self, queue: QueueId) -> QueueType {
-        let info = self.metadata().and_then(|meta| meta.queue(queue));
-        info.map(|info| QueueType::of(&info.arguments)).unwrap_or_default()
-    }
+fn type_of(queue: QueueId, metadata: Option<&MetaMachine>) -> QueueType {
+    let info = metadata.and_then(|meta| meta.queue(queue));
+    info.map(|info| QueueType::of(&info.arguments)).unwrap_or_default()
+}
 
-    fn has_single_active_consumer(&self, queue: QueueId) -> bool {
-        let rules = self.metadata().and_then(|meta| meta.settings_of(queue));
-        rules.is_some_and(|(_, limits)| limits.single_active)
-    }
+fn has_single_active_consumer(queue: QueueId, metadata: Option<&MetaMachine>) -> bool {
+    let rules = metadata.and_then(|meta| meta.settings_of(queue));
+    rules.is_some_and(|(_, limits)| limits.single_active)
 }

@@ -258,7 +258,7 @@ impl Clients {
                     None if exclusive => {
                         // The connection was closed during the declare. End its session again, so that the new
                         // exclusive queue is deleted.
-                        let session = SessionId { boot: cluster.boot, conn: conn.0 };
+                        let session = SessionId { boot: cluster.local.boot(), conn: conn.0 };
                         return cluster.ask_metadata(MetaCommand::SessionEnded { session }, Waiter::Nobody);
                     }
                     None => return,

@@ -8,10 +8,11 @@ use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::clients::Clients;
+use crate::clients::commands::copies::copies_that_count;
 use crate::cluster::Cluster;
 use crate::cluster::gateway::Gateway;
-use crate::cluster::peer_message::GatewayEffect;
-use crate::cluster::to_self::ToSelf;
+use crate::cluster::network::peer_message::GatewayEffect;
+use crate::cluster::network::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::protocol::groups::incarnation_of_term;
 use crate::waiting::{Tracked, Waiter};
@@ -31,7 +32,7 @@ impl Clients {
 
     pub(crate) fn gateway_effect(&mut self, group: GroupId, effect: GatewayEffect, cluster: &mut Cluster, cx: &mut Cx) {
         let now = cx.now;
-        if effect.effect.gateway() != Some(cluster.boot) {
+        if effect.effect.gateway() != Some(cluster.local.boot()) {
             return; // The effect is for an earlier boot of this member.
         }
         match effect.effect {
@@ -46,13 +47,13 @@ impl Clients {
                     | QueueReply::Full
                     | QueueReply::Produced { .. },
                 ..
-            } if !cluster.lease_fresh_for(group, cx) => {
+            } if !cluster.freshness.lease_fresh_for(group, cx) => {
                 if let Some(sequence) = self.commands.sequences.get_mut(group) {
                     sequence.missed();
                 }
             }
             QueueEffect::Confirm { seq, .. } => {
-                let copies = cluster.copies_that_count(group, effect.copies);
+                let copies = copies_that_count(group, effect.copies, cluster.metadata());
                 let Some(sequence) = self.commands.sequences.get_mut(group) else { return };
                 let ended = sequence.confirmed(seq, copies, now);
                 self.commands.pacing.count(group, sequence);
@@ -68,7 +69,7 @@ impl Clients {
                 }
                 self.commands.dirty_sequences.insert(group);
             }
-            QueueEffect::Ended { boot } => cluster.to_self.push_back(ToSelf::BootIsOver(boot)),
+            QueueEffect::Ended { boot } => cluster.network.tell_self(ToSelf::BootIsOver(boot)),
             QueueEffect::Reply { seq, reply, .. } => {
                 let waiter = self.commands.sequences.get_mut(group).and_then(|sequence| sequence.replied(seq, now));
                 if let Some(waiter) = waiter {
@@ -115,7 +116,7 @@ impl Clients {
                 self.connections.publish_ended(conn, channel, seq, size, cx)
             }
             Tracked::DeadLetter { .. } | Tracked::HandedOver { .. } | Tracked::Kafka(_) => {
-                cluster.to_self.push_back(ToSelf::Stored(tracked));
+                cluster.network.tell_self(ToSelf::Stored(tracked));
             }
             Tracked::Trace { size } => self.commands.traces_bytes = self.commands.traces_bytes.saturating_sub(size),
             Tracked::End { .. } => {}
@@ -135,14 +136,14 @@ impl Clients {
     /// Called when a group is gone with all its queues. Publishes to it end as if they were stored. Requests get the
     /// answer that the queue does not exist.
     pub(crate) fn end_sequence(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        cluster.announced.remove(&group);
+        cluster.leaders.forget(group);
         let Some(sequence) = self.commands.sequences.remove(group) else { return };
         let (tracked, waiters) = sequence.into_unfinished();
         for tracked in tracked {
             match tracked {
                 // No queue has stored the dead letter, so it is routed again.
                 Tracked::DeadLetter { group, number, attempt } => {
-                    cluster.to_self.push_back(ToSelf::NotStored { group, number, attempt });
+                    cluster.network.tell_self(ToSelf::NotStored { group, number, attempt });
                 }
                 _ => self.tracked_ended(tracked, cluster, cx),
             }
@@ -174,7 +175,7 @@ impl Clients {
                 }
                 self.connections.offer_answered(conn, channel, seq, is_refused, cx)
             }
-            _ => cluster.to_self.push_back(ToSelf::Reply(waiter, reply)),
+            _ => cluster.network.tell_self(ToSelf::Reply(waiter, reply)),
         }
     }
 

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Reply};
 
 use crate::clients::Clients;
 use crate::cluster::Cluster;
-use crate::cluster::join::ENDED_AFTER;
-use crate::cluster::leases::LEASE;
-use crate::cluster::to_self::ToSelf;
+use crate::cluster::membership::admissions::ENDED_AFTER;
+use crate::cluster::metadata::freshness::Freshness;
+use crate::cluster::metadata::leases::LEASE;
+use crate::cluster::network::to_self::ToSelf;
 use crate::cx::Cx;
 use crate::seam::{ConnId, Output, Severity};
 use crate::waiting::{Tracked, Waiter};
@@ -19,25 +21,23 @@ use crate::waiting::{Tracked, Waiter};
 /// the metadata cannot delete them, and many clients wait without a time limit.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// A safety margin for [`Cluster::speaks_until`].
+/// A safety margin for [`speaks_until`].
 const SPEAKS_LESS: Duration = Duration::from_millis(500);
 
-impl Cluster {
-    /// Returns the time until which no other member can declare this boot ended. Until then, messages that queues send
-    /// in this round belong to the consumers here.
-    ///
-    /// Group 0's leader ends only boots that it has not heard for [`ENDED_AFTER`]. The leader heard this boot when it
-    /// granted the last lease, so the time is counted from the request for that lease. In a cluster of one member, no
-    /// boot is ever declared ended.
-    fn speaks_until(&self, cx: &Cx) -> Instant {
-        if self.metadata().is_some_and(|meta| meta.members().count() == 1) {
-            return Instant(u64::MAX);
-        }
-        // Clients here get messages only under a fresh lease. Group 0's leader has therefore heard this boot within the
-        // last [`LEASE`].
-        let heard = self.lease.last_granted().max(cx.now.before(LEASE));
-        heard + ENDED_AFTER.saturating_sub(SPEAKS_LESS)
+/// Returns the time until which no other member can declare this boot ended. Until then, messages that queues send
+/// in this round belong to the consumers here.
+///
+/// Group 0's leader ends only boots that it has not heard for [`ENDED_AFTER`]. The leader heard this boot when it
+/// granted the last lease, so the time is counted from the request for that lease. In a cluster of one member, no
+/// boot is ever declared ended.
+fn speaks_until(metadata: Option<&MetaMachine>, freshness: &Freshness, cx: &Cx) -> Instant {
+    if metadata.is_some_and(|meta| meta.members().count() == 1) {
+        return Instant(u64::MAX);
     }
+    // Clients here get messages only under a fresh lease. Group 0's leader has therefore heard this boot within the
+    // last [`LEASE`].
+    let heard = freshness.lease().last_granted().max(cx.now.before(LEASE));
+    heard + ENDED_AFTER.saturating_sub(SPEAKS_LESS)
 }
 
 impl Clients {
@@ -93,7 +93,7 @@ impl Clients {
         }
         if exclusive {
             let waiter = if is_closing { Waiter::Closing(conn) } else { Waiter::Nobody };
-            cluster.to_self.push_back(ToSelf::SessionClosed(session, waiter));
+            cluster.network.tell_self(ToSelf::SessionClosed(session, waiter));
         }
         exclusive
     }
@@ -122,7 +122,7 @@ impl Clients {
 
     /// See [`crate::Member::outputs_leave`].
     pub(crate) fn outputs_leave(&mut self, now: Instant, cluster: &mut Cluster, cx: &mut Cx) {
-        if now < cluster.speaks_until(cx) {
+        if now < speaks_until(cluster.metadata(), &cluster.freshness, cx) {
             return;
         }
         let mut conns = BTreeSet::new();

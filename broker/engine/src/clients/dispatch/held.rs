@@ -23,7 +23,8 @@ fn needs_metadata(request: &Request) -> bool {
 impl Clients {
     /// Handles a request of a session, or holds it back while the view of the metadata may be stale.
     pub(crate) fn request(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
-        let fresh = cluster.lease_fresh(cx) && cluster.registered() && !cluster.is_asking_store(cx);
+        let fresh =
+            cluster.lease_fresh(cx) && cluster.registered() && !cluster.service.is_asking_store(cluster.metadata(), cx);
         #[cfg(feature = "mutants")]
         let fresh = fresh || is_planted(Mutant::RoutedWithoutLease) && cluster.registered();
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
@@ -48,7 +49,8 @@ impl Clients {
 
     /// Serves the requests that waited for the lease.
     pub(crate) fn release_held(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        if !cluster.lease_fresh(cx) || !cluster.registered() || cluster.is_asking_store(cx) {
+        if !cluster.lease_fresh(cx) || !cluster.registered() || cluster.service.is_asking_store(cluster.metadata(), cx)
+        {
             return;
         }
         for conn in with_held(&self.connections) {

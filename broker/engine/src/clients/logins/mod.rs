@@ -26,7 +26,7 @@ use crate::clients::Connections;
 use crate::clients::connections::sessionless::Notice;
 use crate::clients::connections::sessions::Client;
 use crate::clients::logins::refused_log_ins::RefusedLogIns;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
 use crate::seam::{ConnId, Output, PasswordToken, Severity};
@@ -145,7 +145,7 @@ impl Logins {
         cluster: &Cluster,
         cx: &mut Cx,
     ) {
-        if let Some(why) = cluster.why_closed() {
+        if let Some(why) = service::why_closed(cluster.metadata()) {
             return connections.vhost_opened(conn, Err(Refusal::new(ReplyCode::ConnectionForced, why)), cx);
         }
         if let Some(required) = connections.connected.get(&conn).and_then(|client| client.requirement)

@@ -48,7 +48,7 @@ impl Logins {
             return;
         }
         self.next_expiry_check = cx.now + CHECK_EVERY;
-        let (now_ms, mut expired) = (cluster.best_time_ms(cx), Vec::new());
+        let (now_ms, mut expired) = (cluster.time.best_time_ms(cx), Vec::new());
         for (conn, endpoint) in connections.open_endpoints() {
             let (Identity { name, expires_ms, .. }, peer) = (&*endpoint.identity, &endpoint.peer);
             if expires_ms.is_some_and(|end| end <= now_ms) && !endpoint.caller.is_inside() {

@@ -42,7 +42,7 @@ impl Publishers {
     ) {
         let now = cx.now;
         self.closures.0.retain(|vhost, (_, until)| now < *until && *vhost != order.vhost);
-        let is_past = cluster.is_replaying() && cx.wall_ms.saturating_sub(at_ms) >= CLOSED_FOR_MS;
+        let is_past = cluster.freshness.is_replaying() && cx.wall_ms.saturating_sub(at_ms) >= CLOSED_FOR_MS;
         if is_past || !order.all && order.names.is_empty() {
             return;
         }

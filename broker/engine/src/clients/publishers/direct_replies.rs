@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use holdfast_amqp_codec::{BasicProperties, Properties, ReplyCode, ShortStr};
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{BootId, MemberId};
+use holdfast_queue::meta::MetaMachine;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::{Duration, Instant};
@@ -18,7 +19,7 @@ use crate::amqp::messages::Copies;
 use crate::amqp::reply_address::{MOST_REPLY_NAMES, REPLY_QUEUE, ReplyAddress, reply_key};
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::seam::{ConnId, Severity};
 
@@ -144,7 +145,9 @@ impl Connections {
         publish: &Publish,
         cluster: &Cluster,
     ) -> Result<Option<Properties>, Refusal> {
-        if publish.properties.reply_to().is_none_or(|name| name != REPLY_QUEUE) || !cluster.has_direct_replies() {
+        if publish.properties.reply_to().is_none_or(|name| name != REPLY_QUEUE)
+            || !has_direct_replies(cluster.metadata())
+        {
             return Ok(None);
         }
         let open = self.connected.get(&conn).and_then(|client| client.channels.get(&publish.channel));
@@ -152,7 +155,7 @@ impl Connections {
             return Err(precondition("fast reply consumer does not exist"));
         };
         let ChannelId { number: channel, generation } = publish.channel;
-        let address = ReplyAddress { boot: cluster.boot, conn: conn.0, channel, generation, key: replies.key };
+        let address = ReplyAddress { boot: cluster.local.boot(), conn: conn.0, channel, generation, key: replies.key };
         let view = publish.properties.view().map_err(|error| precondition(&format!("invalid properties: {error}")))?;
         let reply_to = Some(ShortStr::truncated(&address.to_string()));
         Ok(Some(BasicProperties { reply_to, ..view }.encode()))
@@ -167,11 +170,11 @@ impl Connections {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
-        let Some(member) = cluster.gateway_of(address.boot) else { return false };
+        let Some(member) = gateway_of(address.boot, cluster) else { return false };
         if member == cluster.me() {
             return self.take_reply(address, message, cluster, cx) != Replied::Gone;
         }
-        cluster.send(member, PeerMessage::DirectReply { address, message }, cx);
+        cluster.network.send(member, PeerMessage::DirectReply { address, message }, cx);
         true
     }
 
@@ -236,7 +239,7 @@ impl Connections {
     pub(crate) fn awaits_reply(&self, address: &ReplyAddress, cluster: &Cluster) -> bool {
         let (conn, channel) = place_of(address);
         let open = self.connected.get(&conn).and_then(|client| client.channels.get(&channel));
-        let replies = open.filter(|_| address.boot == cluster.boot).and_then(|open| open.replies.as_ref());
+        let replies = open.filter(|_| address.boot == cluster.local.boot()).and_then(|open| open.replies.as_ref());
         replies.is_some_and(|replies| replies.key == address.key)
     }
 }
@@ -274,9 +277,9 @@ impl Publishers {
             };
             let answers = |member: &MemberId| match *member == cluster.me() {
                 true => connections.awaits_reply(&address, cluster),
-                false => cluster.confirms_replies(),
+                false => confirms_replies(cluster.metadata()),
             };
-            let Some(member) = cluster.gateway_of(address.boot).filter(answers) else {
+            let Some(member) = gateway_of(address.boot, cluster).filter(answers) else {
                 answered.is_answer |= connections.send_reply(address, message, cluster, cx);
                 continue;
             };
@@ -287,10 +290,10 @@ impl Publishers {
             (answered.is_answer, answered.offers) = (true, answered.offers + 1);
             #[cfg(feature = "mutants")]
             if is_planted(Mutant::ReplyLost) && member != cluster.me() {
-                cluster.send_or_take(cluster.me(), PeerMessage::ReplyTaken { number, is_refused: false }, cx);
+                cluster.network.send_or_take(cluster.me(), PeerMessage::ReplyTaken { number, is_refused: false }, cx);
                 continue;
             }
-            cluster.send_or_take(member, PeerMessage::OfferReply { number, address, message }, cx);
+            cluster.network.send_or_take(member, PeerMessage::OfferReply { number, address, message }, cx);
         }
         answered
     }
@@ -319,7 +322,7 @@ impl Publishers {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> bool {
-        if !name.starts_with(REPLY_QUEUE) || !cluster.has_direct_replies() {
+        if !name.starts_with(REPLY_QUEUE) || !has_direct_replies(cluster.metadata()) {
             return false;
         }
         if name == REPLY_QUEUE {
@@ -333,7 +336,7 @@ impl Publishers {
         match cluster.member_of_boot(address.boot).filter(|member| *member != cluster.me()) {
             Some(member) => {
                 self.asked_replies.push(AskedReply { member, conn, channel, address });
-                cluster.send(member, PeerMessage::AskReplyConsumer { address }, cx);
+                cluster.network.send(member, PeerMessage::AskReplyConsumer { address }, cx);
             }
             None => {
                 let answer = if connections.awaits_reply(&address, cluster) { declared(name) } else { absent(name) };
@@ -362,15 +365,15 @@ impl Publishers {
     /// answers whose gateway is silent, because its clients may still wait.
     pub(crate) fn tick_replies(&mut self, connections: &mut Connections, cluster: &Cluster, cx: &mut Cx) {
         let verdict = |(number, offered): (&u64, &OfferedReply)| {
-            let Some(member) = cluster.gateway_of(offered.to) else { return Some((*number, false)) };
-            let is_silent = member != cluster.me() && !cluster.peers.is_reachable(member);
+            let Some(member) = gateway_of(offered.to, cluster) else { return Some((*number, false)) };
+            let is_silent = member != cluster.me() && !cluster.network.peers.is_reachable(member);
             (is_silent || cx.now.since(offered.since) >= TAKEN_WITHIN).then_some((*number, true))
         };
         for (number, is_refused) in self.offered_replies.open.iter().filter_map(verdict).collect::<Vec<_>>() {
             self.reply_taken(number, is_refused, connections, cx);
         }
         let is_gone = |asked: &AskedReply| {
-            cluster.member_of_boot(asked.address.boot).is_none() || !cluster.peers.is_reachable(asked.member)
+            cluster.member_of_boot(asked.address.boot).is_none() || !cluster.network.peers.is_reachable(asked.member)
         };
         let gone: Vec<ReplyAddress> =
             self.asked_replies.iter().filter(|asked| is_gone(asked)).map(|it| it.address).collect();
@@ -378,19 +381,17 @@ impl Publishers {
     }
 }
 
-impl Cluster {
-    pub(in crate::clients) fn has_direct_replies(&self) -> bool {
-        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::DIRECT_REPLIES)
-    }
+pub(in crate::clients) fn has_direct_replies(metadata: Option<&MetaMachine>) -> bool {
+    metadata.is_some_and(|meta| meta.version() >= MachineVersion::DIRECT_REPLIES)
+}
 
-    /// The member that has the clients of a boot; `None` if they are gone with it.
-    fn gateway_of(&self, boot: BootId) -> Option<MemberId> {
-        self.member_of_boot(boot).filter(|_| !self.boot_has_ended(boot))
-    }
+/// The member that has the clients of a boot; `None` if they are gone with it.
+fn gateway_of(boot: BootId, cluster: &Cluster) -> Option<MemberId> {
+    cluster.member_of_boot(boot).filter(|_| !cluster.replicas.boot_has_ended(boot))
+}
 
-    fn confirms_replies(&self) -> bool {
-        self.metadata().is_some_and(|meta| meta.version() >= MachineVersion::CONFIRMED_REPLIES)
-    }
+fn confirms_replies(metadata: Option<&MetaMachine>) -> bool {
+    metadata.is_some_and(|meta| meta.version() >= MachineVersion::CONFIRMED_REPLIES)
 }
 
 fn declared(name: &str) -> Reply {

@@ -439,7 +439,7 @@ impl Connections {
 
 /// A queue that may refuse the message is always waited for.
 fn is_remote_and_transient(target: &Target, cluster: &Cluster) -> bool {
-    !target.may_refuse && cluster.transient_owner(target.group).is_some_and(|owner| owner != cluster.me())
+    !target.may_refuse && cluster.replicas.transient_owner(target.group).is_some_and(|owner| owner != cluster.me())
 }
 
 /// Confirms a message that no queue gets. Returns it to the client or drops it, unless it was sent as a direct

@@ -9,7 +9,7 @@ use holdfast_queue::codec::Message;
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cx::Cx;
-use crate::protocol::streams::{Filter, Place, Record, StreamId, Stretch};
+use crate::protocol::streams::{Filter, Record, StreamId, Stretch, StretchStart};
 
 /// The cache may take this part (1/8) of the budget for deliveries, in addition to it.
 const BUDGET_SHARE: u64 = 8;
@@ -67,7 +67,7 @@ pub(super) struct Kept {
 
 #[derive(Default)]
 pub(super) struct Cache {
-    kept: BTreeMap<Place, Kept>,
+    kept: BTreeMap<StretchStart, Kept>,
     bytes: u64,
 }
 
@@ -85,7 +85,7 @@ impl Cache {
         let size = |record: &Record| {
             bytes_of(&record.message) + (record.message.properties.len() + size_of::<Cached>() + 64) as u64
         };
-        let bytes = size_of::<(Place, Kept)>() as u64 + records.iter().map(size).sum::<u64>();
+        let bytes = size_of::<(StretchStart, Kept)>() as u64 + records.iter().map(size).sum::<u64>();
         let messages = records.into_iter().map(Cached::new).collect();
         let replaced = self.kept.insert(place, Kept { to, messages, bytes, used: cx.now, is_seen: false });
         self.bytes = self.bytes + bytes - replaced.map_or(0, |kept| kept.bytes);
@@ -93,11 +93,11 @@ impl Cache {
     }
 
     /// The stretch with this offset that has all messages, or else all that match the filter.
-    pub(super) fn find(&mut self, at: &Place, now: Instant) -> Option<&mut Kept> {
+    pub(super) fn find(&mut self, at: &StretchStart, now: Instant) -> Option<&mut Kept> {
         let holding = |filter: Option<Filter>| {
-            let wanted = Place { filter, ..*at };
+            let wanted = StretchStart { filter, ..*at };
             let (place, kept) = self.kept.range(..=&wanted).next_back()?;
-            Some(Place { from: place.from, ..wanted }).filter(|start| start == place && at.from < kept.to)
+            Some(StretchStart { from: place.from, ..wanted }).filter(|start| start == place && at.from < kept.to)
         };
         let place = holding(None).or_else(|| holding(Some(at.filter.clone()?)))?;
         let kept = self.kept.get_mut(&place)?;

@@ -15,7 +15,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use super::Who;
 use super::supply::{Cursor, Supply, TooEarly};
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::streams::{Filter, ReaderMessage, Removed, StreamId};
 
@@ -61,10 +61,10 @@ struct Asked {
 impl Asked {
     /// Sends the question if the group has another leader, or after the time `again`.
     fn repeat(&mut self, group: GroupId, question: ReaderMessage, again: Duration, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some((leader, term)) = cluster.announced.get(&group).copied() else { return };
+        let Some((leader, term)) = cluster.leaders.announced(group) else { return };
         if self.of != Some((leader, term)) || cx.now.since(self.at) >= again {
             *self = Asked { of: Some((leader, term)), at: cx.now };
-            cluster.send_or_take(leader, PeerMessage::Stream(question), cx);
+            cluster.network.send_or_take(leader, PeerMessage::Stream(question), cx);
         }
     }
 }

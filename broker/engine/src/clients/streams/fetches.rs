@@ -11,9 +11,9 @@ use super::cache::read_bytes;
 use super::replica::{can_serve, own_stream};
 use super::supply::Supply;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::streams::{Place, ReaderMessage, StreamId, Stretch, Wanted};
+use crate::protocol::streams::{ReaderMessage, StreamId, Stretch, StretchStart, Wanted};
 
 /// The most fetches that wait for one member's disk or link. Each may bring more than a MiB.
 const FETCHES_AT_ONCE: usize = 8;
@@ -35,18 +35,18 @@ fn peers_with(stream: StreamId, cluster: &Cluster) -> Vec<MemberId> {
     let Some((meta, info)) = cluster.metadata().and_then(|meta| Some((meta, meta.group(stream.group)?))) else {
         return Vec::new();
     };
-    let leader = cluster.announced.get(&stream.group).map(|(leader, _)| *leader);
+    let leader = cluster.leaders.leader_of(stream.group);
     let zone_of = |member| meta.member(member).map(|info| &info.zone).filter(|zone| !zone.is_empty());
     let is_near = |member| zone_of(member).is_some() && zone_of(member) == zone_of(cluster.me());
     let mut members: Vec<MemberId> = info.voters.iter().map(|replica| replica.member).chain(leader).collect();
-    members.retain(|member| *member != cluster.me() && cluster.peers.is_reachable(*member));
+    members.retain(|member| *member != cluster.me() && cluster.network.peers.is_reachable(*member));
     members.sort_by_key(|member| (!is_near(*member), Some(*member) != leader));
     members
 }
 
 impl Supply {
     /// Gets the messages from `place` on into the cache, and wakes `who` then, or when it should try again.
-    pub(super) fn fetch(&mut self, who: Who, place: Place, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn fetch(&mut self, who: Who, place: StretchStart, cluster: &mut Cluster, cx: &mut Cx) {
         if let Some(fetch) = self.fetches.get_mut(&place) {
             fetch.waiting.insert(who);
             return;
@@ -76,7 +76,7 @@ impl Supply {
             return self.next_to_fetch.push(who);
         }
         self.fetches.insert(place, Fetch { of, since: now, waiting: BTreeSet::from([who]) });
-        cluster.send_or_take(of, PeerMessage::Stream(ReaderMessage::Read(wanted)), cx);
+        cluster.network.send_or_take(of, PeerMessage::Stream(ReaderMessage::Read(wanted)), cx);
     }
 
     pub(super) fn fetched(&mut self, stretch: Stretch, cx: &Cx) {
@@ -86,20 +86,20 @@ impl Supply {
         }
     }
 
-    pub(super) fn not_fetched(&mut self, place: &Place, of: MemberId, now: Instant) {
+    pub(super) fn not_fetched(&mut self, place: &StretchStart, of: MemberId, now: Instant) {
         if self.fetches.get(place).is_some_and(|fetch| fetch.of == of) {
             self.give_up(place, of, now + AVOIDED_FOR);
         }
     }
 
-    fn give_up(&mut self, place: &Place, of: MemberId, avoided_until: Instant) {
+    fn give_up(&mut self, place: &StretchStart, of: MemberId, avoided_until: Instant) {
         if let Some(feed) = self.feeds.get_mut(&place.stream) {
             feed.avoided.insert(of, avoided_until);
         }
         self.end_fetch(place);
     }
 
-    fn end_fetch(&mut self, place: &Place) {
+    fn end_fetch(&mut self, place: &StretchStart) {
         if let Some(fetch) = self.fetches.remove(place) {
             self.wakes.wake_all(std::mem::take(&mut self.next_to_fetch));
             self.wakes.wake_all(fetch.waiting);
@@ -107,7 +107,7 @@ impl Supply {
     }
 
     pub(super) fn tick_fetches(&mut self, cluster: &Cluster, now: Instant) {
-        let is_away = |member| member != cluster.me() && !cluster.peers.is_reachable(member);
+        let is_away = |member| member != cluster.me() && !cluster.network.peers.is_reachable(member);
         let failed = self.fetches.iter().filter(|(_, it)| is_away(it.of) || now.since(it.since) >= ANSWER_WITHIN);
         for (place, of) in failed.map(|(place, fetch)| (place.clone(), fetch.of)).collect::<Vec<_>>() {
             self.give_up(&place, of, now + ANSWER_WITHIN);

@@ -39,7 +39,7 @@ impl ReaderMemory {
             return true;
         }
         if cx.now >= self.count_at {
-            let hosts = cluster.host.iter();
+            let hosts = cluster.replicas.hosts().into_iter();
             let machines = hosts.flat_map(|host| host.groups().filter_map(|group| host.machine(group)?.queue()));
             let streams = machines.flat_map(|machine| machine.queues().filter_map(|(queue, _)| machine.stream(queue)));
             (self.offsets, self.count_at) = (streams.map(|stream| stream.stored_offsets()).sum(), cx.now + COUNT_EVERY);

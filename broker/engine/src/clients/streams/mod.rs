@@ -164,7 +164,7 @@ impl Streams {
         let Streams { readers, pages, supply, whole, .. } = self;
         whole.tick(supply, cx.now);
         supply.unpacking.tick(cx.now);
-        for (request, page) in pages.extract_if(.., |request, _| !cluster.is_expected(*request)) {
+        for (request, page) in pages.extract_if(.., |request, _| !cluster.admin_requests.is_expected(*request)) {
             supply.leave(Who::Page(request), page.stream);
         }
         supply.tick_feeds(cluster, cx);

@@ -39,7 +39,7 @@ impl Streams {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        cluster.expect_answer(request, cx);
+        cluster.admin_requests.expect_answer(request, cx);
         self.pages
             .insert(request, Page { stream, cursor: None, count: count.min(MOST_MESSAGES), messages: Vec::new() });
         self.supply.enter((Who::Page(request), stream), start, None, cluster, cx);
@@ -53,7 +53,9 @@ impl Streams {
 
     pub(super) fn serve_page(&mut self, request: AdminRequestId, cluster: &mut Cluster, cx: &mut Cx) {
         let who = Who::Page(request);
-        let Some(page) = self.pages.get_mut(&request).filter(|_| cluster.is_expected(request)) else { return };
+        let Some(page) = self.pages.get_mut(&request).filter(|_| cluster.admin_requests.is_expected(request)) else {
+            return;
+        };
         let (Some(cursor), Some(feed)) = (&mut page.cursor, self.supply.feeds.get(&page.stream)) else { return };
         let room = Room { messages: page.count - page.messages.len() as u64, bytes: u64::MAX };
         if room.messages > 0 && cursor.next < feed.end {
@@ -66,6 +68,10 @@ impl Streams {
         let shown = StreamPage { messages: std::mem::take(&mut page.messages), next: cursor.next, end: feed.end };
         self.supply.leave(who, page.stream);
         self.pages.remove(&request);
-        cluster.admin_reply(request, Ok(AdminReply::Management(Box::new(ManagementReply::StreamPage(shown)))), cx);
+        cluster.admin_requests.reply(
+            request,
+            Ok(AdminReply::Management(Box::new(ManagementReply::StreamPage(shown)))),
+            cx,
+        );
     }
 }

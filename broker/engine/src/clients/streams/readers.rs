@@ -78,7 +78,7 @@ impl Streams {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), Refusal> {
-        let Wishes { start, filter, name } = subscription.check(cluster.best_time_ms(cx))?;
+        let Wishes { start, filter, name } = subscription.check(cluster.time.best_time_ms(cx))?;
         let ((conn, channel), stream) = (place_of(&id), StreamId { group: consumer.group, queue: consumer.queue });
         if connections.connected.get(&conn).is_none_or(|client| !client.channels.contains_key(&channel)) {
             return Ok(());
@@ -152,7 +152,7 @@ impl Streams {
                 let has_memory = (reader.has_requeued() && reader.unsettled == 0)
                     || !self.memory.over_budget.contains(&place_of(&id).0);
                 match room_of(&id, free, connections, cx)
-                    .filter(|_| has_memory && cluster.lease_fresh_for(stream.group, cx))
+                    .filter(|_| has_memory && cluster.freshness.lease_fresh_for(stream.group, cx))
                 {
                     Some(room) => self.deliver_next((id, room), connections, commands, consumers, cluster, cx),
                     None => self.supply.wakes.stall(Who::Consumer(id)),

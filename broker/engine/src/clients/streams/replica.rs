@@ -10,9 +10,9 @@ use super::cache::{MOST_READ_BYTES, bytes_of};
 use super::supply::Supply;
 use crate::amqp::messages::detached;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::streams::{Place, ReaderMessage, Record, Removed, StreamId, Stretch, Wanted};
+use crate::protocol::streams::{ReaderMessage, Record, Removed, StreamId, Stretch, StretchStart, Wanted};
 use crate::seam::kafka::Content;
 use crate::seam::reading::{PayloadsRead, Reading, STREAM_LANE};
 use crate::seam::{Output, Severity};
@@ -44,12 +44,12 @@ pub(super) struct Readings {
 
 /// The stream as the replica here has it. It may be behind.
 pub(super) fn own_stream(stream: StreamId, cluster: &Cluster) -> Option<&Stream> {
-    let machine = cluster.host.as_ref()?.machine(stream.group)?.queue()?;
-    machine.stream(stream.queue).filter(|_| !cluster.is_of_earlier_incarnation(stream.group))
+    let machine = cluster.replicas.hosts()?.machine(stream.group)?.queue()?;
+    machine.stream(stream.queue).filter(|_| !cluster.replicas.is_of_earlier_incarnation(stream.group))
 }
 
 /// A replica that has missed a pass of compaction may have values whose tombstones are gone from the others.
-pub(super) fn can_serve(replica: &Stream, place: &Place) -> bool {
+pub(super) fn can_serve(replica: &Stream, place: &StretchStart) -> bool {
     place.from < replica.next_offset() && place.cleaned <= Removed::of(replica).cleaned
 }
 
@@ -61,7 +61,7 @@ pub(super) fn own_end(stream: StreamId, cluster: &Cluster) -> Option<u64> {
 impl Plan {
     /// Returns `None` if the replica here does not have the first message that is wanted.
     fn of(Wanted { place, end, most_bytes }: &Wanted, most_payloads: usize, cluster: &Cluster) -> Option<Plan> {
-        let (stream, host, group) = (own_stream(place.stream, cluster)?, cluster.host.as_ref()?, place.stream.group);
+        let (stream, host, group) = (own_stream(place.stream, cluster)?, cluster.replicas.hosts()?, place.stream.group);
         let end = Some(stream.next_offset().min(*end)).filter(|end| place.from < *end && can_serve(stream, place))?;
         let from = place.from.max(stream.first_offset());
         let from = place.filter.as_ref().map_or(from, |it| stream.next_match(from, it.values(), it.unfiltered));
@@ -90,7 +90,7 @@ impl Plan {
         let mut plan = Plan::of(wanted, FEW_PAYLOADS, cluster)?;
         for (payload, content) in &mut plan.payloads {
             if let Content::OnDisk(_) = content {
-                let host = cluster.host.as_ref().filter(|_| plan.is_last)?;
+                let host = cluster.replicas.hosts().filter(|_| plan.is_last)?;
                 *content = Content::Here(host.payload_now(wanted.place.stream.group, payload.index).ok()?);
             }
         }
@@ -140,7 +140,7 @@ impl Supply {
     fn answer(&mut self, to: MemberId, wanted: Wanted, plan: Option<Plan>, cluster: &mut Cluster, cx: &mut Cx) {
         let stretch = plan.and_then(|plan| self.decode(&wanted, plan, cx));
         let answer = stretch.map_or(ReaderMessage::Unreadable(wanted.place), ReaderMessage::Messages);
-        cluster.send_or_take(to, PeerMessage::Stream(answer), cx);
+        cluster.network.send_or_take(to, PeerMessage::Stream(answer), cx);
     }
 
     /// The stretch ends before the first payload that could not be read. Returns `None` if nothing is left of it.

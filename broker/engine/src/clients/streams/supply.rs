@@ -15,7 +15,7 @@ use super::replica::Readings;
 use super::unpacking::Unpacking;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::streams::{Filter, Place, Removed, StreamId};
+use crate::protocol::streams::{Filter, Removed, StreamId, StretchStart};
 
 /// A reader looks at this many messages before the next reader has its turn.
 const STEP_MESSAGES: usize = 128;
@@ -103,7 +103,7 @@ pub(super) struct Supply {
     pub busy_readers: usize,
     /// The readers that wait to be told where they begin, by the number of the question.
     pub locating: BTreeMap<u64, Locating>,
-    pub fetches: BTreeMap<Place, Fetch>,
+    pub fetches: BTreeMap<StretchStart, Fetch>,
     /// The readers that wait because too many fetches are under way, in order.
     pub next_to_fetch: Vec<Who>,
     pub readings: Readings,
@@ -139,10 +139,10 @@ impl Supply {
             cursor.next = floor;
             return Some(Vec::new());
         }
-        let place = Place { stream: cursor.stream, filter: cursor.filter.clone(), cleaned, from: cursor.next };
+        let place = StretchStart { stream: cursor.stream, filter: cursor.filter.clone(), cleaned, from: cursor.next };
         let Some(kept) = self.cache.find(&place, cx.now) else {
             let filter = cursor.filter.clone().filter(|_| feed.end - cursor.next > NEAR_THE_END);
-            self.fetch(who, Place { filter, ..place }, cluster, cx);
+            self.fetch(who, StretchStart { filter, ..place }, cluster, cx);
             return None;
         };
         let first = kept.messages.partition_point(|cached| cached.record.end() <= cursor.next);

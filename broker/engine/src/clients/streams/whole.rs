@@ -12,7 +12,7 @@ use super::supply::{Cursor, Supply};
 use super::{ROUND_WORK, Streams, Who};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::streams::{Place, Removed, StreamId};
+use crate::protocol::streams::{Removed, StreamId, StretchStart};
 use crate::seam::ConnId;
 
 pub(crate) const CURSOR_KEPT_FOR: Duration = Duration::from_secs(30);
@@ -116,7 +116,7 @@ impl Streams {
             feed.waiting.insert(who);
             return Peeked::AtEnd;
         }
-        if !cluster.lease_fresh_for(stream.group, cx) {
+        if !cluster.freshness.lease_fresh_for(stream.group, cx) {
             supply.wakes.stall(who);
             return Peeked::Coming;
         }
@@ -126,7 +126,7 @@ impl Streams {
             return Peeked::Coming;
         }
         let Some(Removed { cleaned, .. }) = supply.removed_for(who, stream) else { return Peeked::Coming };
-        let place = Place { stream, filter: None, cleaned, from };
+        let place = StretchStart { stream, filter: None, cleaned, from };
         if supply.cache.find(&place, cx.now).is_none() {
             supply.fetch(who, place.clone(), cluster, cx);
         }

@@ -42,7 +42,7 @@ impl PendingDelete {
         cluster: &Cluster,
         cx: &Cx,
     ) -> Self {
-        let (name, metadata, until) = (name.to_owned(), cluster.meta_applied, cx.now + LAND_WITHIN);
+        let (name, metadata, until) = (name.to_owned(), cluster.freshness.applied(), cx.now + LAND_WITHIN);
         Self { name, queue, group, if_unused: false, if_empty: false, metadata, until }
     }
 }
@@ -161,7 +161,7 @@ impl Deleter<'_> {
             return; // The client is gone.
         }
         // `told` counts the letters of the whole group, which all transient queues of a member share.
-        let is_alone = cluster.transient_owner(pending.group).is_none();
+        let is_alone = cluster.replicas.transient_owner(pending.group).is_none();
         let (stats, own) = match reply {
             QueueReply::Counted { stats, dead_letters } => (stats, Some(dead_letters)),
             QueueReply::Stats { stats } => (stats, is_alone.then(|| count_of(told.as_ref(), u64::MAX))),

@@ -8,6 +8,7 @@ use holdfast_session::{Call, ChannelId, Refusal};
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::Connections;
 use crate::clients::gate::ClientGate;
+use crate::clients::topology::queue_limits::check_room_for_exchange;
 use crate::clients::topology::short_lived::Object;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -97,7 +98,7 @@ impl PermittedChange {
         match &self.0 {
             MetaCommand::DeclareExchange { vhost, name, durable, auto_delete, arguments, .. } => {
                 let is_lasting = *durable && !auto_delete;
-                cluster.check_room_for_exchange(vhost, name, is_lasting, cx)?;
+                check_room_for_exchange(vhost, name, is_lasting, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
                 if !is_lasting {
                     let object = Object::Exchange { name: name.clone() };
                     connections.count_short_lived((conn, channel), object, arguments, cluster, cx)?;

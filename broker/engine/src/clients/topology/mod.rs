@@ -9,6 +9,6 @@
 
 pub(super) mod deletions;
 pub(super) mod exchanges;
-pub(super) mod queue_limits;
+pub(crate) mod queue_limits;
 pub(super) mod queues;
 pub(super) mod short_lived;

@@ -13,7 +13,7 @@ use holdfast_queue::meta::{Binding, Destination, MetaMachine};
 use holdfast_queue::time::Duration;
 use holdfast_session::Refusal;
 
-use crate::cluster::Cluster;
+use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
 use crate::cx::budgets::QUEUE_BYTES;
 use crate::seam::Severity;
@@ -21,63 +21,62 @@ use crate::seam::Severity;
 /// The interval between log lines about refusals. A program that declares names without end is refused again and again.
 const SAID_EVERY: Duration = Duration::from_secs(60);
 
-impl Cluster {
-    /// Refuses a new queue if there is no room for it. `lasting` queues are durable and do not end with their clients.
-    pub(crate) fn check_room_for_queue(
-        &mut self,
-        vhost: &str,
-        name: &str,
-        lasting: bool,
-        cx: &mut Cx,
-    ) -> Result<(), Refusal> {
-        let Some(meta) = self.metadata() else { return Ok(()) };
-        if meta.vhost(vhost).is_none_or(|vhost| vhost.queues.contains_key(name)) {
-            return Ok(());
-        }
-        if lasting {
-            let reached = cx.config.budgets.queues.reached(meta);
-            self.refuse_new(reached.or_else(|| self.memory_runs_out()), &format!("queue '{name}'"), cx)?;
-        }
-        // Count the queue's memory now, because thousands of queues may be declared before the process's memory is
-        // measured again.
-        self.alarms.memory.used_bytes += QUEUE_BYTES;
-        Ok(())
+/// Refuses a new queue if there is no room for it. `lasting` queues are durable and do not end with their clients.
+pub(crate) fn check_room_for_queue(
+    vhost: &str,
+    name: &str,
+    lasting: bool,
+    metadata: Option<&MetaMachine>,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<(), Refusal> {
+    let Some(meta) = metadata else { return Ok(()) };
+    if meta.vhost(vhost).is_none_or(|vhost| vhost.queues.contains_key(name)) {
+        return Ok(());
     }
+    if lasting {
+        let reached = cx.config.budgets.queues.reached(meta);
+        refuse_new(reached.or_else(|| alarms.memory_runs_out()), &format!("queue '{name}'"), alarms, cx)?;
+    }
+    // Count the queue's memory now, because thousands of queues may be declared before the process's memory is
+    // measured again.
+    alarms.memory.used_bytes += QUEUE_BYTES;
+    Ok(())
+}
 
-    pub(crate) fn check_room_for_exchange(
-        &mut self,
-        vhost: &str,
-        name: &str,
-        lasting: bool,
-        cx: &mut Cx,
-    ) -> Result<(), Refusal> {
-        let Some(why) = self.memory_runs_out().filter(|_| lasting) else { return Ok(()) };
-        let is_new = self.metadata().is_some_and(|meta| meta.exchange(vhost, name).is_err());
-        self.refuse_new(Some(why).filter(|_| is_new), &format!("exchange '{name}'"), cx)
-    }
+pub(crate) fn check_room_for_exchange(
+    vhost: &str,
+    name: &str,
+    lasting: bool,
+    metadata: Option<&MetaMachine>,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<(), Refusal> {
+    let Some(why) = alarms.memory_runs_out().filter(|_| lasting) else { return Ok(()) };
+    let is_new = metadata.is_some_and(|meta| meta.exchange(vhost, name).is_err());
+    refuse_new(Some(why).filter(|_| is_new), &format!("exchange '{name}'"), alarms, cx)
+}
 
-    pub(crate) fn check_room_for_binding(
-        &mut self,
-        vhost: &str,
-        binding: &Binding,
-        cx: &mut Cx,
-    ) -> Result<(), Refusal> {
-        let Some(why) = self.memory_runs_out() else { return Ok(()) };
-        let is_new = self
-            .metadata()
-            .is_some_and(|meta| leads_to_lasting(meta, vhost, binding) && !meta.is_bound(vhost, binding));
-        self.refuse_new(Some(why).filter(|_| is_new), &format!("binding to '{}'", binding.source), cx)
-    }
+pub(crate) fn check_room_for_binding(
+    vhost: &str,
+    binding: &Binding,
+    metadata: Option<&MetaMachine>,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<(), Refusal> {
+    let Some(why) = alarms.memory_runs_out() else { return Ok(()) };
+    let is_new = metadata.is_some_and(|meta| leads_to_lasting(meta, vhost, binding) && !meta.is_bound(vhost, binding));
+    refuse_new(Some(why).filter(|_| is_new), &format!("binding to '{}'", binding.source), alarms, cx)
+}
 
-    pub(super) fn refuse_new(&mut self, why: Option<String>, what: &str, cx: &mut Cx) -> Result<(), Refusal> {
-        let Some(why) = why else { return Ok(()) };
-        if self.alarms.refused_at.is_none_or(|at| cx.now.since(at) >= SAID_EVERY) {
-            self.alarms.refused_at = Some(cx.now);
-            cx.event(Severity::Warning, format!("a client's {what} is refused: {why}"));
-        }
-        // Put the name last. It may be long, and the text of a reply is cut at 255 octets.
-        Err(Refusal::new(ReplyCode::PreconditionFailed, format!("{why}; {what} is refused")))
+pub(super) fn refuse_new(why: Option<String>, what: &str, alarms: &mut AlarmState, cx: &mut Cx) -> Result<(), Refusal> {
+    let Some(why) = why else { return Ok(()) };
+    if alarms.refused_at.is_none_or(|at| cx.now.since(at) >= SAID_EVERY) {
+        alarms.refused_at = Some(cx.now);
+        cx.event(Severity::Warning, format!("a client's {what} is refused: {why}"));
     }
+    // Put the name last. It may be long, and the text of a reply is cut at 255 octets.
+    Err(Refusal::new(ReplyCode::PreconditionFailed, format!("{why}; {what} is refused")))
 }
 
 /// Tells whether a binding leads to a queue or exchange that ends neither with its clients nor with the members.

@@ -3,14 +3,15 @@
 use holdfast_access::{Operation, Resource};
 use holdfast_amqp_codec::{FieldValue, ReplyCode, ShortStr};
 use holdfast_queue::arguments::Arguments;
-use holdfast_queue::ids::{MemberId, QueueId};
-use holdfast_queue::meta::{MetaCommand, QueueType};
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::{MetaCommand, MetaMachine, QueueType};
 use holdfast_queue::queue::QueueCommand;
 use holdfast_session::{Call, ChannelId, Refusal, Reply};
 
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::gate::PermittedQueue;
 use crate::clients::streams::refuse_for_stream;
+use crate::clients::topology::queue_limits::check_room_for_queue;
 use crate::clients::topology::short_lived::Object;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -52,7 +53,14 @@ pub(in crate::clients) fn declare(
         gate.admit(Operation::RouteFrom, Resource::Queue(&name))?;
         gate.admit(Operation::Publish, Resource::Exchange(exchange))?;
     }
-    cluster.check_room_for_queue(&vhost, &name, durable && !exclusive && !auto_delete, cx)?;
+    check_room_for_queue(
+        &vhost,
+        &name,
+        durable && !exclusive && !auto_delete,
+        cluster.replicas.metadata(),
+        &mut cluster.alarms,
+        cx,
+    )?;
     let mut arguments = arguments_of(&arguments);
     QueueType::drop_undefined(&mut arguments);
     cluster.metadata().map_or(Ok(()), |meta| meta.check_streams_exist(&arguments)).map_err(refusal_of)?;
@@ -61,9 +69,9 @@ pub(in crate::clients) fn declare(
         connections.count_short_lived((conn, channel), object, &arguments, cluster, cx)?;
     }
     if durable && !exclusive {
-        cluster.add_default_type(&vhost, &name, auto_delete, &mut arguments);
+        add_default_type(&vhost, &name, auto_delete, &mut arguments, cluster.metadata());
     }
-    let silent = if durable && !exclusive { cluster.silent_members() } else { Vec::new() };
+    let silent = if durable && !exclusive { cluster.roster().silent_members() } else { Vec::new() };
     let declared = name.clone();
     let command = if silent.is_empty() {
         MetaCommand::DeclareQueue { vhost, name, durable, exclusive, auto_delete, arguments, session }
@@ -127,19 +135,16 @@ pub(in crate::clients) fn purge(
     Ok(())
 }
 
-impl Cluster {
-    /// Adds the virtual host's default queue type to a declare without a type.
-    pub(crate) fn add_default_type(&self, vhost: &str, name: &str, auto_delete: bool, arguments: &mut Arguments) {
-        let default = self.metadata().and_then(|meta| meta.vhost_details(vhost).default_queue_type);
-        if let Some(kind) = default.filter(|kind| kind.fits(name, auto_delete)) {
-            kind.add_as_default(arguments);
-        }
-    }
-
-    /// Members that do not answer, although they are running according to the metadata. They get no new queues.
-    pub(crate) fn silent_members(&self) -> Vec<MemberId> {
-        let Some(meta) = self.metadata() else { return Vec::new() };
-        let is_silent = |member: &MemberId| self.peers.get(*member).is_some_and(|peer| peer.suspected);
-        meta.members().filter(|(_, info)| info.boot.is_some()).map(|(member, _)| member).filter(is_silent).collect()
+/// Adds the virtual host's default queue type to a declare without a type.
+pub(crate) fn add_default_type(
+    vhost: &str,
+    name: &str,
+    auto_delete: bool,
+    arguments: &mut Arguments,
+    metadata: Option<&MetaMachine>,
+) {
+    let default = metadata.and_then(|meta| meta.vhost_details(vhost).default_queue_type);
+    if let Some(kind) = default.filter(|kind| kind.fits(name, auto_delete)) {
+        kind.add_as_default(arguments);
     }
 }

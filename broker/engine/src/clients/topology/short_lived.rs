@@ -14,7 +14,8 @@ use holdfast_session::{ChannelId, Refusal};
 
 use crate::clients::Connections;
 use crate::clients::connections::sessions::Channel;
-use crate::clients::topology::queue_limits::leads_to_lasting;
+use crate::clients::topology::queue_limits;
+use crate::clients::topology::queue_limits::{leads_to_lasting, refuse_new};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::cx::budgets::QUEUE_BYTES;
@@ -152,12 +153,12 @@ impl Connections {
             return Ok(());
         }
         let (own, bytes) = (&mut client.short_lived, object.bytes(arguments, meta, &client.endpoint.vhost));
-        let (usual, is_scarce) = (cx.config.budgets.short_lived_bytes, cluster.memory_runs_out().is_some());
+        let (usual, is_scarce) = (cx.config.budgets.short_lived_bytes, cluster.alarms.memory_runs_out().is_some());
         let most = if is_scarce { usual.min(SCARCE_BYTES) } else { usual };
         // A search that finds room is followed by the next one only after a sixteenth of the allowance, so that a
         // client that stays near its limit does not cause a search with each request.
         if own.bytes + bytes > own.search_at.min(most + most / 16) {
-            let now = (cx.now, cluster.meta_applied);
+            let now = (cx.now, cluster.freshness.applied());
             if std::mem::replace(&mut own.searched, now) != now {
                 own.forget_ended(exists);
             }
@@ -169,7 +170,7 @@ impl Connections {
                     most >> 20,
                     if is_scarce { " while memory is low" } else { "" }
                 );
-                return cluster.refuse_new(Some(why), &object.describe(), cx);
+                return refuse_new(Some(why), &object.describe(), &mut cluster.alarms, cx);
             }
             let was_near = own.search_at >= most;
             let latest = if was_near { most.max(needed + most / 16) } else { most };
@@ -189,7 +190,13 @@ impl Connections {
         cx: &mut Cx,
     ) -> Result<(), Refusal> {
         if cluster.metadata().is_some_and(|meta| leads_to_lasting(meta, vhost, binding)) {
-            return cluster.check_room_for_binding(vhost, binding, cx);
+            return queue_limits::check_room_for_binding(
+                vhost,
+                binding,
+                cluster.replicas.metadata(),
+                &mut cluster.alarms,
+                cx,
+            );
         }
         // This copy does not keep the client's receive buffer in memory.
         let copy = Binding::from_bytes(&binding.to_bytes()).unwrap_or_else(|_| binding.clone());

@@ -14,8 +14,9 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::numbers::Numbers;
 use super::{DeadLetters, OWN_BYTES, Publisher, SAY_AGAIN};
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::leaders::contents::Unread;
+use crate::leaders::dead_letters::room::{known_leader_of, reaches_leader_of};
 use crate::leaders::reads::Asked;
 use crate::protocol::dead_letters::RoomWanted;
 use crate::seam::Severity;
@@ -173,7 +174,7 @@ impl Publisher<'_> {
             if is_deleted {
                 backlog.take_room(Room::UNLIMITED);
             }
-            if backlog.is_open() && (is_deleted || self.cluster.reaches_leader_of(backlog.group)) {
+            if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, &self.cluster)) {
                 open.push(*queue);
             }
         }
@@ -236,9 +237,9 @@ impl Publisher<'_> {
                 let text = format!("dead letters wait: queue '{}' in vhost '{}' is full", info.name, info.vhost);
                 self.cx.event(Severity::Warning, text);
             }
-            if let Some(leader) = self.cluster.known_leader_of(backlog.group) {
+            if let Some(leader) = known_leader_of(backlog.group, &self.cluster.replicas, &self.cluster.leaders) {
                 let wanted = RoomWanted { group: backlog.group, queue: *queue, from, bytes };
-                self.cluster.send_or_take(leader, PeerMessage::AskRoom(wanted), self.cx);
+                self.cluster.network.send_or_take(leader, PeerMessage::AskRoom(wanted), self.cx);
                 any = true;
             }
         }

@@ -51,7 +51,7 @@ impl Publisher<'_> {
         let session = closing.session;
         let letters = self.letters_of(session);
         if letters > 0 && self.cx.now < closing.until {
-            self.leaders.dead_letters.route_again(self.cluster.transient_group(), self.cx.now);
+            self.leaders.dead_letters.route_again(self.cluster.local.transient_group(), self.cx.now);
             return self.leaders.dead_letters.closing.push(closing);
         }
         if letters > 0 {
@@ -67,7 +67,7 @@ impl Publisher<'_> {
 
     /// The dead letters of a session's exclusive queues; 0 if no letter of a transient queue waits for its turn.
     fn letters_of(&self, session: SessionId) -> u64 {
-        let of_group = self.leaders.dead_letters.groups.get(&self.cluster.transient_group());
+        let of_group = self.leaders.dead_letters.groups.get(&self.cluster.local.transient_group());
         let waits = of_group.is_some_and(|letters| !letters.backlogs.is_empty());
         let Some(meta) = self.cluster.metadata().filter(|_| waits) else { return 0 };
         let machine = self.leaders.transient_machine();

@@ -114,7 +114,7 @@ impl Leaders {
 
     /// Called when a target group has accepted a letter, or is gone.
     pub(crate) fn handed_over(&mut self, to: GroupId, size: usize, cluster: &Cluster, cx: &Cx) {
-        let own = cluster.transient_group();
+        let own = cluster.local.transient_group();
         if self.dead_letters.handed.taken(to, size, cx.now) && self.dead_letters.groups.contains_key(&own) {
             self.dead_letters.due.insert(own);
         }

@@ -117,7 +117,7 @@ impl OfGroup {
 impl Publisher<'_> {
     /// Parks letters that hold up others. Returns true if there were any.
     pub(super) fn park_dead_letters(&mut self, group: GroupId, line: &[DeadLetter]) -> bool {
-        let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
+        let (now, metadata) = (self.cx.now, self.cluster.freshness.applied());
         let has_more =
             self.leaders.queue_machine(group, self.cluster).is_some_and(|machine| machine.has_more_dead_letters());
         let letters = self.leaders.dead_letters.groups.entry(group).or_default();
@@ -135,7 +135,7 @@ impl Publisher<'_> {
         if self.leaders.reads.is_reading_letters_of(group) {
             return false;
         }
-        let (now, metadata) = (self.cx.now, self.cluster.meta_applied);
+        let (now, metadata) = (self.cx.now, self.cluster.freshness.applied());
         let round = self.leaders.dead_letters.groups.get_mut(&group).map(|letters| &mut letters.round);
         let Some(from) = round.and_then(|round| round.go_on(metadata, now)) else { return false };
         let parked: Vec<_> = match self.leaders.queue_machine(group, self.cluster) {

@@ -7,7 +7,9 @@ use holdfast_queue::ids::{GroupId, MemberId, QueueId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::leaders::dead_letters::Publisher;
 use crate::protocol::dead_letters::RoomWanted;
 
@@ -64,15 +66,14 @@ impl RoomQuestions {
     }
 }
 
-impl Cluster {
-    /// The member that leads a group or has these transient queues, as far as this member has heard.
-    pub(super) fn known_leader_of(&self, group: GroupId) -> Option<MemberId> {
-        self.transient_owner(group).or_else(|| self.announced.get(&group).map(|(leader, _)| *leader))
-    }
+/// The member that leads a group or has these transient queues, as far as this member has heard.
+pub(super) fn known_leader_of(group: GroupId, replicas: &Replicas, leaders: &KnownLeaders) -> Option<MemberId> {
+    replicas.transient_owner(group).or_else(|| leaders.leader_of(group))
+}
 
-    pub(super) fn reaches_leader_of(&self, group: GroupId) -> bool {
-        self.known_leader_of(group).is_some_and(|leader| leader == self.me() || self.peers.is_reachable(leader))
-    }
+pub(super) fn reaches_leader_of(group: GroupId, cluster: &Cluster) -> bool {
+    known_leader_of(group, &cluster.replicas, &cluster.leaders)
+        .is_some_and(|leader| leader == cluster.me() || cluster.network.peers.is_reachable(leader))
 }
 
 impl Publisher<'_> {
@@ -81,7 +82,7 @@ impl Publisher<'_> {
         let mut any = false;
         for group in std::mem::take(&mut self.leaders.dead_letters.questions.changed) {
             let Some(mut queues) = self.leaders.dead_letters.questions.groups.remove(&group) else { continue };
-            let serves = group == self.cluster.transient_group() || self.cluster.led.contains_key(&group);
+            let serves = group == self.cluster.local.transient_group() || self.cluster.leaders.leads(group);
             for (queue, OfQueue { askers, last_told }) in &mut queues {
                 let machine = self.leaders.queue_machine(group, self.cluster).filter(|_| serves);
                 let Some(room) = machine.and_then(|it| it.room(*queue)).filter(|room| room.fits(0)) else { continue };
@@ -90,7 +91,7 @@ impl Publisher<'_> {
                 let Some((from, member)) = next.map(|(from, asker)| (*from, asker.member)) else { continue };
                 askers.remove(&from);
                 *last_told = from;
-                self.cluster.send_or_take(member, PeerMessage::Room { from, queue: *queue, room }, self.cx);
+                self.cluster.network.send_or_take(member, PeerMessage::Room { from, queue: *queue, room }, self.cx);
                 any = true;
             }
             self.leaders.dead_letters.questions.groups.insert(group, queues);

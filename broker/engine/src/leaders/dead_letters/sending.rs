@@ -9,6 +9,7 @@ use super::under_way::Attempt;
 use super::{Publisher, Route, Target, Way};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::leaders::contents::Unread;
+use crate::leaders::dead_letters::room::reaches_leader_of;
 use crate::seam::Severity;
 use crate::waiting::{Tracked, Waiter};
 
@@ -49,7 +50,7 @@ impl Publisher<'_> {
         letter: &DeadLetter,
         stored: Span,
     ) -> Result<bool, Unread> {
-        let (number, metadata) = (letter.own_number(), self.cluster.meta_applied);
+        let (number, metadata) = (letter.own_number(), self.cluster.freshness.applied());
         let is_parked = letter.number != number;
         let Route { message, targets, replies, drops_refused, passes_limits } =
             match self.leaders.way_of(group, letter, self.cluster, self.cx)? {
@@ -98,7 +99,7 @@ impl Publisher<'_> {
             is_complete: true,
             has_joined_backlog: false,
         };
-        if group != self.cluster.transient_group() {
+        if group != self.cluster.local.transient_group() {
             at_once.iter().for_each(|target| self.send_at_once(&mut sending, target));
         } else if !self.hand_over_at_once(&mut sending, at_once, (!passes_limits).then_some(IfFull::GiveUp)) {
             return Ok(false);
@@ -129,7 +130,7 @@ impl Publisher<'_> {
     /// Sends a letter to a queue for which it does not wait. A parked letter is not sent to a queue without a leader,
     /// because it would hold up others.
     fn send_at_once(&mut self, sending: &mut Sending, target: &Target) {
-        if sending.is_parked && !self.cluster.reaches_leader_of(target.group) {
+        if sending.is_parked && !reaches_leader_of(target.group, &self.cluster) {
             sending.is_complete = false;
             return self.leaders.dead_letters.check_again(sending.from, sending.number);
         }
@@ -171,7 +172,7 @@ impl Publisher<'_> {
         }
         let letters = self.leaders.dead_letters.groups.entry(sending.from).or_default();
         let backlog = letters.backlogs.entry(target.queue).or_insert_with(|| Backlog::new(target.group));
-        let turn = match letters.round.has_seen(number) && self.cluster.reaches_leader_of(target.group) {
+        let turn = match letters.round.has_seen(number) && reaches_leader_of(target.group, &self.cluster) {
             true => backlog.turn_of(number, body_bytes, sending.size, self.cx.now),
             false => backlog.join(number),
         };
@@ -192,14 +193,14 @@ impl Publisher<'_> {
             attempt,
             (target.group, target.queue),
             sending.size,
-            self.cluster.meta_applied,
+            self.cluster.freshness.applied(),
         ));
     }
 
     /// Records that a letter cannot be sent at this metadata index, and logs the reason for the first such letter.
     fn tell_of_stuck(&mut self, group: GroupId, number: u64, why: &str) {
         let letters = self.leaders.dead_letters.groups.entry(group).or_default();
-        letters.stuck.insert(number, self.cluster.meta_applied);
+        letters.stuck.insert(number, self.cluster.freshness.applied());
         if !std::mem::replace(&mut letters.told_stuck, true) {
             self.cx.event(Severity::Warning, format!("dead letters wait: {why}"));
         }

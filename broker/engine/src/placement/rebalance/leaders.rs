@@ -8,7 +8,7 @@ use holdfast_queue::time::Duration;
 
 use super::relocations::CALM_FOR;
 use crate::cluster::Cluster;
-use crate::cluster::peers::STALLED;
+use crate::cluster::network::peers::STALLED;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::waiting::Waiter;
@@ -16,8 +16,8 @@ use crate::waiting::Waiter;
 impl Placer {
     /// Tells whether a member may get the leadership of a group now.
     pub(super) fn can_take(&self, group: GroupId, member: MemberId, cluster: &Cluster, cx: &Cx) -> bool {
-        let own = (member == cluster.me()).then(|| cluster.oldest_write_age_ms(cx));
-        let write_age_ms = own.or_else(|| cluster.peers.get(member).map(|peer| peer.write_age_ms));
+        let own = (member == cluster.me()).then(|| cluster.replicas.oldest_write_age_ms(cx));
+        let write_age_ms = own.or_else(|| cluster.network.peers.get(member).map(|peer| peer.write_age_ms));
         let is_well = write_age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < STALLED);
         is_well && !self.rebalance.refusals.is_refused(group, member)
     }

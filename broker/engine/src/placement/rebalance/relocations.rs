@@ -8,6 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::{MoveReport, MoveState};
 use crate::cluster::Cluster;
+use crate::cluster::membership::roster::Roster;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::waiting::Waiter;
@@ -34,21 +35,19 @@ pub(super) struct Relocations {
     even_at: Option<u64>,
 }
 
-impl Cluster {
-    fn planned(&self, relocation: &Relocation) -> MoveReport {
-        let Relocation { group, from, to, why } = relocation;
-        let voters = self.metadata().and_then(|meta| meta.group(*group)).map(|info| info.voters.clone());
-        let here: Vec<_> = voters.into_iter().flatten().map(|voter| voter.member).collect();
-        let there = here.iter().map(|member| if member == from { *to } else { *member }).collect();
-        MoveReport {
-            group: group.0,
-            queues: self.queue_names(*group),
-            from: self.names_of(here),
-            to: self.names_of(there),
-            state: MoveState::Next,
-            why: why.clone(),
-            since_ms: 0,
-        }
+fn planned_move(relocation: &Relocation, roster: Roster<'_>) -> MoveReport {
+    let Relocation { group, from, to, why } = relocation;
+    let voters = roster.metadata.and_then(|meta| meta.group(*group)).map(|info| info.voters.clone());
+    let here: Vec<_> = voters.into_iter().flatten().map(|voter| voter.member).collect();
+    let there = here.iter().map(|member| if member == from { *to } else { *member }).collect();
+    MoveReport {
+        group: group.0,
+        queues: roster.queue_names(*group),
+        from: roster.names_of(here),
+        to: roster.names_of(there),
+        state: MoveState::Next,
+        why: why.clone(),
+        since_ms: 0,
     }
 }
 
@@ -59,7 +58,7 @@ impl Placer {
         if leaders_to_move || cx.now < self.rebalance.relocations.next_look {
             return;
         }
-        let applied = Some(cluster.meta_applied);
+        let applied = Some(cluster.freshness.applied());
         if self.rebalance.relocations.even_at == applied {
             return;
         }
@@ -90,8 +89,8 @@ impl Placer {
         if let Some(why) = self.why_nothing_moves(CALM_FOR, cluster, cx) {
             return Err(why);
         }
-        if let Some((member, _)) = cluster.alarmed_members().first() {
-            let name = cluster.name_of(*member).unwrap_or_else(|| member.to_string());
+        if let Some((member, _)) = cluster.alarms.alarmed_members(cluster.me(), &cluster.network.peers).first() {
+            let name = cluster.roster().name_or_number(*member);
             return Err(format!("member '{name}' is low on memory or disk"));
         }
         let Some(meta) = cluster.metadata() else { return Ok(Vec::new()) };
@@ -104,7 +103,7 @@ impl Placer {
             Ok(next) => {
                 let how =
                     if next.is_empty() { "replicas are spread evenly" } else { "the next replicas are about to move" };
-                (next.iter().map(|one| cluster.planned(one)).collect(), how.into())
+                (next.iter().map(|one| planned_move(one, cluster.roster())).collect(), how.into())
             }
             Err(why) => (Vec::new(), format!("no replica is moved to spread them more evenly: {why}")),
         }

@@ -2,10 +2,10 @@
 //! argument.
 //!
 //! The coordinator asks the members in rounds. An answer lists the groups that the member leads, their commit indexes,
-//! and whether a majority has proven the leadership. At first, the gate is open, and rounds are repeated until the
-//! leadership of every group was proven once. This wakes idle groups without any delay for clients. The next round
-//! closes the gate on every member, so that all effects are held back. The place of each group is its leader's commit
-//! index.
+//! and whether a majority has proven the leadership. At first, the effect barrier is open, and rounds are repeated
+//! until the leadership of every group was proven once. This wakes idle groups without any delay for clients. The next
+//! round closes the effect barrier on every member, so that all effects are held back. The place of each group is its
+//! leader's commit index.
 //!
 //! The cut is valid once *two* rounds give the same proven places. The second round proves that each leader still led
 //! its group after all places were recorded. No other member can therefore have sent effects in between. This depends
@@ -20,13 +20,13 @@ use crate::protocol::barrier::{GroupCut, Led};
 
 /// Every group must have a proven leader within this time. An election takes less.
 const PREPARE_WITHIN: Duration = Duration::from_secs(5);
-/// The coordinator closes the gate once every group has a proven leader and every live member has answered. When the
-/// attempt has taken this long, it no longer waits for the answers. It prefers to wait, because a member that is asked
-/// stops checkpoints and compaction. Any other member might take a checkpoint after the cut, and then no longer have
-/// the state at the cut.
+/// The coordinator closes the effect barrier once every group has a proven leader and every live member has answered.
+/// When the attempt has taken this long, it no longer waits for the answers. It prefers to wait, because a member that
+/// is asked stops checkpoints and compaction. Any other member might take a checkpoint after the cut, and then no
+/// longer have the state at the cut.
 const PATIENCE: Duration = Duration::from_millis(300);
-/// If the cut is not complete this long after the gate was closed, the attempt is given up. This limits the pause for
-/// clients, even with 10,000 queues.
+/// If the cut is not complete this long after the effect barrier was closed, the attempt is given up. This limits the
+/// pause for clients, even with 10,000 queues.
 const HOLD_WITHIN: Duration = Duration::from_secs(3);
 const ASK_EVERY: Duration = Duration::from_millis(100);
 
@@ -35,9 +35,9 @@ const ASK_EVERY: Duration = Duration::from_millis(100);
 pub(crate) enum Step {
     /// Wait for an answer, or for time to pass.
     Wait,
-    /// Ask all members. With `gate`, they close the gate.
-    Ask { round: u32, gate: bool },
-    /// The cut succeeded. `places` is ascending, and `pause` is how long the gate was closed.
+    /// Ask all members. With `closes`, they close the effect barrier.
+    Ask { round: u32, closes: bool },
+    /// The cut succeeded. `places` is ascending, and `pause` is how long the effect barrier was closed.
     Cut { places: Vec<GroupCut>, pause: Duration },
     /// The attempt failed because of these groups. Another attempt may succeed.
     GiveUp { why: String, groups: Vec<GroupId> },
@@ -58,14 +58,14 @@ pub(crate) struct Attempt {
     began: Instant,
     asked: Option<Instant>,
     round: u32,
-    /// When the gate was closed; `None` while it is open.
-    gated: Option<Instant>,
+    /// When the effect barrier was closed; `None` while it is open.
+    closed_at: Option<Instant>,
     /// Groups without a proven leader. The cut leaves them out, as the caller has allowed.
     pub missing: BTreeSet<GroupId>,
     allow_partial: bool,
     /// Members that have answered any round.
     answered: BTreeSet<MemberId>,
-    /// Groups whose leadership was proven before the gate was closed.
+    /// Groups whose leadership was proven before the effect barrier was closed.
     seen: BTreeSet<GroupId>,
     /// For each group, the answer with the highest term in the present round.
     led: BTreeMap<GroupId, (MemberId, Led)>,
@@ -93,7 +93,7 @@ impl Attempt {
             let worse =
                 |(_, before): &(MemberId, Led)| (before.place.term, before.proven) < (one.place.term, one.proven);
             if self.led.get(&group).is_none_or(worse) {
-                if group == GroupId::META && self.gated.is_some() && one.proven {
+                if group == GroupId::META && self.closed_at.is_some() && one.proven {
                     self.listed = Some(groups.iter().copied().collect());
                 }
                 self.led.insert(group, (from, one));
@@ -102,7 +102,7 @@ impl Attempt {
     }
 
     pub fn next(&mut self, now: Instant, view: &View<'_>) -> Step {
-        match self.gated {
+        match self.closed_at {
             None => self.prepare(now, view),
             Some(at) => self.hold(at, now, view),
         }
@@ -113,7 +113,7 @@ impl Attempt {
         self.asked = Some(now);
         self.led.clear();
         self.listed = None;
-        Step::Ask { round: self.round, gate: self.gated.is_some() }
+        Step::Ask { round: self.round, closes: self.closed_at.is_some() }
     }
 
     fn is_due(&self, now: Instant) -> bool {
@@ -129,7 +129,7 @@ impl Attempt {
         let is_partial = late && self.allow_partial && !unproven.contains(&GroupId::META);
         if is_whole || is_partial {
             self.missing = unproven;
-            self.gated = Some(now);
+            self.closed_at = Some(now);
             return self.ask(now);
         }
         if late {
@@ -139,7 +139,7 @@ impl Attempt {
         if self.is_due(now) { self.ask(now) } else { Step::Wait }
     }
 
-    fn hold(&mut self, gated: Instant, now: Instant, view: &View<'_>) -> Step {
+    fn hold(&mut self, closed_at: Instant, now: Instant, view: &View<'_>) -> Step {
         let open = self.without_place(view);
         if open.is_empty() {
             let wanted = self.wanted(view);
@@ -149,11 +149,11 @@ impl Attempt {
                 .collect();
             if self.candidate.as_ref() == Some(&places) {
                 let places = places.into_values().map(|(_, place)| place).collect();
-                return Step::Cut { places, pause: now.since(gated) };
+                return Step::Cut { places, pause: now.since(closed_at) };
             }
             self.candidate = Some(places);
         }
-        if now.since(gated) >= HOLD_WITHIN {
+        if now.since(closed_at) >= HOLD_WITHIN {
             let why = "its leader changed or did not answer within the time that a pause may take".to_owned();
             return Step::GiveUp { why, groups: open.into_iter().collect() };
         }

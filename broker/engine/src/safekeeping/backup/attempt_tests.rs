@@ -46,8 +46,8 @@ fn begun(allow_partial: bool) -> Attempt {
     Attempt::new(7, allow_partial, Instant(0))
 }
 
-fn asks(round: u32, gate: bool) -> Step {
-    Step::Ask { round, gate }
+fn asks(round: u32, closes: bool) -> Step {
+    Step::Ask { round, closes }
 }
 
 fn indexes(step: &Step) -> Vec<(u64, u64)> {
@@ -56,7 +56,7 @@ fn indexes(step: &Step) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn a_barrier_is_cut_after_two_equal_rounds_behind_the_gate() {
+fn a_barrier_is_cut_after_two_equal_rounds_behind_the_effect_barrier() {
     let (cluster, mut attempt) = (Shown::new(2), begun(false));
     assert_eq!(cluster.next(&mut attempt, 0), asks(1, false));
     assert_eq!(cluster.next(&mut attempt, 1), Step::Wait);
@@ -111,7 +111,7 @@ fn an_unproven_leader_of_a_later_term_delays_a_barrier() {
         cluster.answer(&mut attempt, round);
         cluster.set(1, 3, 5, 90, false);
         cluster.answer_of(&mut attempt, MemberId(3), round);
-        assert!(matches!(cluster.next(&mut attempt, 2 + u64::from(round) * 100), Step::Ask { gate: true, .. }));
+        assert!(matches!(cluster.next(&mut attempt, 2 + u64::from(round) * 100), Step::Ask { closes: true, .. }));
     }
 }
 
@@ -124,8 +124,8 @@ fn a_barrier_fails_for_a_group_without_quorum_unless_partial() {
         for now in 0..5_000 {
             match cluster.next(&mut attempt, now) {
                 Step::Wait => {}
-                Step::Ask { round, gate } => {
-                    assert!(!gate);
+                Step::Ask { round, closes } => {
+                    assert!(!closes);
                     asked.push(now);
                     cluster.answer(&mut attempt, round);
                 }
@@ -138,7 +138,7 @@ fn a_barrier_fails_for_a_group_without_quorum_unless_partial() {
             assert!(matches!(end, Step::GiveUp { groups, .. } if groups == [GroupId(1)]));
             continue;
         }
-        let Step::Ask { round, gate: true } = end else { panic!("{end:?}") };
+        let Step::Ask { round, closes: true } = end else { panic!("{end:?}") };
         cluster.answer(&mut attempt, round);
         cluster.next(&mut attempt, 5_001);
         cluster.answer(&mut attempt, round + 1);
@@ -157,7 +157,7 @@ fn a_partial_barrier_needs_the_metadata() {
 }
 
 #[test]
-fn a_barrier_is_given_up_three_seconds_after_the_gate_closed() {
+fn a_barrier_is_given_up_three_seconds_after_the_effect_barrier_closed() {
     let (mut cluster, mut attempt) = (Shown::new(2), begun(false));
     cluster.next(&mut attempt, 0);
     cluster.answer(&mut attempt, 1);

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_manifests::manifest::{Cut, Manifest, MemberPart, MissingGroup};
 use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::attempt::{Attempt, Step, View};
@@ -13,7 +14,10 @@ use super::{Backup, BarrierReport};
 use crate::api::barrier::BarrierRequest;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::admin_requests::need_metadata;
+use crate::cluster::membership::roster::Roster;
+use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::barrier::{BarrierMessage, GroupCut, Led};
 use crate::seam::{AdminRequestId, Output, Severity};
@@ -89,44 +93,30 @@ pub fn is_hold_name(name: &str) -> bool {
         && name.bytes().next().is_some_and(|first| first.is_ascii_alphanumeric())
 }
 
-impl Cluster {
-    fn name_or_number(&self, member: MemberId) -> String {
-        self.name_of(member).unwrap_or_else(|| member.to_string())
+/// Describes the groups by their queues. At most [`NAMED`] groups are named.
+fn groups_in_words(groups: &[GroupId], roster: Roster<'_>) -> String {
+    let word = |group: &GroupId| match roster.queue_names(*group).as_slice() {
+        [] if *group == GroupId::META => "group 0 (the metadata)".to_owned(),
+        [] => format!("group {group}"),
+        names => format!("group {group} ({})", names.join(", ")),
+    };
+    let named: Vec<String> = groups.iter().take(NAMED).map(word).collect();
+    match groups.len().saturating_sub(NAMED) {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
     }
+}
 
-    /// The members that are not suspected, including this one.
-    fn live_members(&self) -> BTreeSet<MemberId> {
-        let me = self.me();
-        let answers = |member: &MemberId| *member == me || self.peers.get(*member).is_some_and(|peer| !peer.suspected);
-        let members = self.metadata().into_iter().flat_map(|meta| meta.members().map(|(member, _)| member));
-        members.filter(answers).collect()
-    }
+/// Sends a message to every member, including this one.
+fn tell_all(message: &BarrierMessage, metadata: Option<&MetaMachine>, network: &mut Network, cx: &mut Cx) {
+    let members: BTreeSet<MemberId> =
+        metadata.map(|meta| meta.members().map(|(member, _)| member).collect()).unwrap_or_default();
+    say_to(members, message, network, cx);
+}
 
-    /// Describes the groups by their queues. At most [`NAMED`] groups are named.
-    fn groups_in_words(&self, groups: &[GroupId]) -> String {
-        let word = |group: &GroupId| match self.queue_names(*group).as_slice() {
-            [] if *group == GroupId::META => "group 0 (the metadata)".to_owned(),
-            [] => format!("group {group}"),
-            names => format!("group {group} ({})", names.join(", ")),
-        };
-        let named: Vec<String> = groups.iter().take(NAMED).map(word).collect();
-        match groups.len().saturating_sub(NAMED) {
-            0 => named.join(", "),
-            more => format!("{} and {more} more", named.join(", ")),
-        }
-    }
-
-    /// Sends a message to every member, including this one.
-    fn tell_all(&mut self, message: &BarrierMessage, cx: &mut Cx) {
-        let members: BTreeSet<MemberId> =
-            self.metadata().map(|meta| meta.members().map(|(member, _)| member).collect()).unwrap_or_default();
-        self.say_to(members, message, cx);
-    }
-
-    fn say_to(&mut self, members: BTreeSet<MemberId>, message: &BarrierMessage, cx: &mut Cx) {
-        for member in members {
-            self.send_or_take(member, PeerMessage::Barrier(message.clone()), cx);
-        }
+fn say_to(members: BTreeSet<MemberId>, message: &BarrierMessage, network: &mut Network, cx: &mut Cx) {
+    for member in members {
+        network.send_or_take(member, PeerMessage::Barrier(message.clone()), cx);
     }
 }
 
@@ -149,7 +139,7 @@ impl Backup {
             let error = format!("a hold of {hold_seconds} seconds is not possible");
             return Err(refused(AdminErrorKind::BadRequest, error, "ask for 1 to 86400; it can be renewed"));
         }
-        cluster.need_metadata()?;
+        need_metadata(cluster.metadata())?;
         if !cluster.lease_fresh(cx) {
             let error = "this member's metadata are not known to be fresh";
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon, or another member"));
@@ -172,7 +162,9 @@ impl Backup {
         cx: &mut Cx,
     ) {
         match message {
-            BarrierMessage::Ask { barrier, round, gate } => self.barrier_asked(from, barrier, round, gate, cluster, cx),
+            BarrierMessage::Ask { barrier, round, closes } => {
+                self.barrier_asked(from, barrier, round, closes, cluster, cx)
+            }
             BarrierMessage::Answer { barrier, round, busy, led, groups } => {
                 self.barrier_answered(from, (barrier, round), busy, (led, groups), cluster, cx);
             }
@@ -205,7 +197,7 @@ impl Backup {
             return;
         }
         if busy {
-            let error = format!("member '{}' takes part in another barrier", cluster.name_or_number(from));
+            let error = format!("member '{}' takes part in another barrier", cluster.roster().name_or_number(from));
             let hint = "wait until it is done; what nobody coordinates any more ends within 10 seconds";
             return self.fail_barrier(refused(AdminErrorKind::Conflict, error, hint), cluster, cx);
         }
@@ -229,15 +221,20 @@ impl Backup {
         };
         let groups: BTreeSet<GroupId> =
             meta.groups().map(|(group, _)| group).filter(|group| *group != GroupId::META).collect();
-        let live = cluster.live_members();
-        let (now, applied, taken_at_ms) = (cx.now, cluster.meta_applied, cx.wall_ms);
+        let live = cluster.roster().live_members();
+        let (now, applied, taken_at_ms) = (cx.now, cluster.freshness.applied(), cx.wall_ms);
         let Some(own) = self.coordination.as_mut() else { return };
         let Phase::Cutting(attempt) = &mut own.phase else { return };
         match attempt.next(now, &View { groups: &groups, applied, live: &live }) {
             Step::Wait => {}
-            Step::Ask { round, gate } => {
+            Step::Ask { round, closes } => {
                 let barrier = attempt.barrier;
-                cluster.tell_all(&BarrierMessage::Ask { barrier, round, gate }, cx);
+                tell_all(
+                    &BarrierMessage::Ask { barrier, round, closes },
+                    cluster.replicas.metadata(),
+                    &mut cluster.network,
+                    cx,
+                );
             }
             Step::Cut { places, pause } => {
                 let (barrier, missing) = (attempt.barrier, std::mem::take(&mut attempt.missing));
@@ -254,14 +251,14 @@ impl Backup {
                     failed: BTreeMap::new(),
                 });
                 let end = own.end(places);
-                cluster.tell_all(&end, cx);
+                tell_all(&end, cluster.replicas.metadata(), &mut cluster.network, cx);
             }
             Step::GiveUp { why, groups } => self.give_attempt_up(&why, &groups, cluster, cx),
         }
     }
 
     fn give_attempt_up(&mut self, why: &str, groups: &[GroupId], cluster: &mut Cluster, cx: &mut Cx) {
-        let groups = cluster.groups_in_words(groups);
+        let groups = groups_in_words(groups, cluster.roster());
         let now = cx.now;
         let Some(own) = self.coordination.as_ref() else { return };
         let (tried, allow_partial, end) = (own.attempts, own.allow_partial, own.end(Vec::new()));
@@ -271,7 +268,7 @@ impl Backup {
             let hint = "see GET /v1/groups; with allowPartial the backup goes on without groups that have no quorum";
             return self.fail_barrier(refused(AdminErrorKind::Unavailable, text, hint), cluster, cx);
         }
-        cluster.tell_all(&end, cx);
+        tell_all(&end, cluster.replicas.metadata(), &mut cluster.network, cx);
         let barrier = cx.rng.next_u64();
         if let Some(own) = self.coordination.as_mut() {
             own.attempts += 1;
@@ -288,7 +285,7 @@ impl Backup {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let name = cluster.name_or_number(from);
+        let name = cluster.roster().name_or_number(from);
         let (seals, is_open) = match self.coordination.as_mut().map(|own| &mut own.phase) {
             Some(Phase::Sealing(seals)) => (Some(seals), true),
             Some(Phase::Storing(seals, ..)) => (Some(seals), false),
@@ -301,7 +298,7 @@ impl Backup {
                 // The member answered too late, so the backup does not include it. The message needs no name of the
                 // hold, because the member knows it.
                 let release = BarrierMessage::Release { barrier, hold: String::new() };
-                cluster.send_or_take(from, PeerMessage::Barrier(release), cx);
+                cluster.network.send_or_take(from, PeerMessage::Barrier(release), cx);
             }
             return;
         };
@@ -325,7 +322,7 @@ impl Backup {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        let name = cluster.name_or_number(from);
+        let name = cluster.roster().name_or_number(from);
         let Some(Coordination { phase: Phase::Storing(seals, ..), .. }) = self.coordination.as_mut() else {
             return;
         };
@@ -349,7 +346,7 @@ impl Backup {
     /// Continues once all live members have answered the cut, and later once all that hold files have stored the
     /// manifest. Until then, repeats the message.
     fn drive_seals(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let (now, live) = (cx.now, cluster.live_members());
+        let (now, live) = (cx.now, cluster.roster().live_members());
         let Some(own) = self.coordination.as_mut() else { return };
         let hold = own.hold;
         match &mut own.phase {
@@ -371,7 +368,7 @@ impl Backup {
                     seals.told_at = now;
                     let (waiting, places) = (seals.waiting.clone(), seals.places.clone());
                     let end = own.end(places);
-                    cluster.say_to(waiting, &end, cx);
+                    say_to(waiting, &end, &mut cluster.network, cx);
                 }
             }
             Phase::Storing(seals, report, manifest) => {
@@ -393,7 +390,7 @@ impl Backup {
                     seals.told_at = now;
                     let (barrier, waiting, manifest) = (seals.barrier, seals.waiting.clone(), manifest.clone());
                     let hold = own.id.clone();
-                    cluster.say_to(waiting, &BarrierMessage::Manifest { barrier, hold, manifest }, cx);
+                    say_to(waiting, &BarrierMessage::Manifest { barrier, hold, manifest }, &mut cluster.network, cx);
                 }
             }
         }
@@ -410,9 +407,10 @@ impl Backup {
         };
         let copies = seals.places.iter().map(copies_of).collect();
         let missing = seals.missing.iter();
-        let missing =
-            missing.map(|group| MissingGroup { group: group.0, queues: cluster.queue_names(*group) }).collect();
-        let membership = cluster.identity.membership.as_ref();
+        let missing = missing
+            .map(|group| MissingGroup { group: group.0, queues: cluster.roster().queue_names(*group) })
+            .collect();
+        let membership = cluster.local.identity().membership.as_ref();
         let cut = Cut {
             id: &own.id,
             cluster_id: membership.map_or("", |own| &own.cluster_id),
@@ -430,8 +428,11 @@ impl Backup {
             Err((group, why)) => {
                 let failed: String =
                     seals.failed.iter().map(|(name, why)| format!("; {name} holds nothing: {why}")).collect();
-                let text =
-                    format!("the backup '{}' lacks {}: {why}{failed}", own.id, cluster.groups_in_words(&[group]));
+                let text = format!(
+                    "the backup '{}' lacks {}: {why}{failed}",
+                    own.id,
+                    groups_in_words(&[group], cluster.roster())
+                );
                 own.phase = Phase::Sealing(seals);
                 self.coordination = Some(own);
                 return self.fail_barrier(
@@ -448,15 +449,20 @@ impl Backup {
         let (holders, hold) = (seals.waiting.clone(), own.id.clone());
         own.phase = Phase::Storing(seals, Box::new(report), file.clone());
         self.coordination = Some(own);
-        cluster.say_to(holders, &BarrierMessage::Manifest { barrier, hold, manifest: file }, cx);
+        say_to(holders, &BarrierMessage::Manifest { barrier, hold, manifest: file }, &mut cluster.network, cx);
     }
 
-    /// Ends the barrier with an error. The members open their gates and release their files.
+    /// Ends the barrier with an error. The members open their effect barriers and release their files.
     fn fail_barrier(&mut self, error: AdminError, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(own) = self.coordination.take() else { return };
-        cluster.tell_all(&own.end(Vec::new()), cx);
+        tell_all(&own.end(Vec::new()), cluster.replicas.metadata(), &mut cluster.network, cx);
         if !matches!(own.phase, Phase::Cutting(_)) {
-            cluster.tell_all(&BarrierMessage::Release { barrier: own.barrier(), hold: own.id.clone() }, cx);
+            tell_all(
+                &BarrierMessage::Release { barrier: own.barrier(), hold: own.id.clone() },
+                cluster.replicas.metadata(),
+                &mut cluster.network,
+                cx,
+            );
         }
         cx.outputs.push_back(Output::AdminReply { request: own.request, reply: Err(error) });
     }

@@ -6,13 +6,13 @@
 //! | `coordinator` | runs a barrier from the request to the answer: attempts, the members' files, the manifest |
 //! | `sealing` | a member's part: makes a hold of the files that the cut needs |
 //!
-//! The cut is one place in the log of each group: the leader's commit index after the gate was closed. The gate
-//! ([`crate::cluster::gate`]) is closed on all members together, and holds back confirms, deliveries and all other
-//! effects. No entry marks the place, which saves a write in every group.
+//! The cut is one place in the log of each group: the leader's commit index after the effect barrier was closed. The
+//! effect barrier ([`crate::cluster::effect_barrier`]) is closed on all members together, and holds back confirms,
+//! deliveries and all other effects. No entry marks the place, which saves a write in every group.
 //!
-//! The result is consistent for two reasons. Everything that was confirmed before the gate was closed is in the backup.
-//! No effect of a later entry is sent before all groups have their places. Clients can react only to effects, so their
-//! reactions come after the places of all groups.
+//! The result is consistent for two reasons. Everything that was confirmed before the effect barrier was closed is in
+//! the backup. No effect of a later entry is sent before all groups have their places. Clients can react only to
+//! effects, so their reactions come after the places of all groups.
 
 mod attempt;
 mod coordinator;

@@ -14,8 +14,10 @@ use holdfast_replica::group_key;
 
 use super::{Backup, HoldNews, HoldOrder};
 use crate::cluster::Cluster;
-use crate::cluster::gate::Engagement;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::effect_barrier::{Engagement, places_now};
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::peers::Peers;
+use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::protocol::barrier::{BarrierMessage, GroupCut};
 use crate::seam::{Output, Severity};
@@ -62,22 +64,20 @@ impl Sealing {
     }
 }
 
-impl Cluster {
-    /// Tells whether the coordinator has restarted, has left, or was silent for too long.
-    fn has_ended(&self, sealing: &Sealing, cx: &Cx) -> bool {
-        let is_gone = |peer: &crate::cluster::peers::Peer| {
-            Some(peer.boot) != sealing.run || cx.now.since(peer.last_heard()) >= SILENT_FOR
-        };
-        !sealing.done && sealing.coordinator != self.me() && self.peers.get(sealing.coordinator).is_none_or(is_gone)
-    }
+/// Tells whether the coordinator has restarted, has left, or was silent for too long.
+fn has_ended(sealing: &Sealing, me: MemberId, peers: &Peers, cx: &Cx) -> bool {
+    let is_gone = |peer: &crate::cluster::network::peers::Peer| {
+        Some(peer.boot) != sealing.run || cx.now.since(peer.last_heard()) >= SILENT_FOR
+    };
+    !sealing.done && sealing.coordinator != me && peers.get(sealing.coordinator).is_none_or(is_gone)
+}
 
-    fn is_behind(&self, place: &GroupCut) -> bool {
-        self.host.as_ref().is_some_and(|host| {
-            host.key(place.group) == Some(group_key(place.group, place.incarnation))
-                && host.machine(place.group).is_some()
-                && host.applied(place.group) < place.index
-        })
-    }
+fn is_behind(place: &GroupCut, replicas: &Replicas) -> bool {
+    replicas.hosts().is_some_and(|host| {
+        host.key(place.group) == Some(group_key(place.group, place.incarnation))
+            && host.machine(place.group).is_some()
+            && host.applied(place.group) < place.index
+    })
 }
 
 impl Backup {
@@ -87,35 +87,38 @@ impl Backup {
         from: MemberId,
         barrier: u64,
         round: u32,
-        gate: bool,
+        closes: bool,
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
         let now = cx.now;
-        let answer = match cluster.gate.engage(from, barrier, now) {
+        let answer = match cluster.effect_barrier.engage(from, barrier, now) {
             Engagement::Over => return,
             Engagement::Busy => {
                 BarrierMessage::Answer { barrier, round, busy: true, led: Vec::new(), groups: Vec::new() }
             }
             Engagement::Taken => {
-                if let Some(host) = cluster.host.as_mut() {
+                if let Some(host) = cluster.replicas.hosts_mut() {
                     host.keep_history(now + HISTORY_FOR, now);
                 }
-                if gate && !cluster.gate.close(now) {
+                if closes && !cluster.effect_barrier.close(now) {
                     return self.barrier_ended(barrier, cluster, cx);
                 }
-                let (led, groups) =
-                    if gate { cluster.places_behind_gate(cx) } else { (cluster.places_now(cx), Vec::new()) };
+                let (led, groups) = if closes {
+                    cluster.effect_barrier.recorded_places(&cluster.replicas, &cluster.leaders, cx)
+                } else {
+                    (places_now(&cluster.replicas, &cluster.leaders, cx), Vec::new())
+                };
                 BarrierMessage::Answer { barrier, round, busy: false, led, groups }
             }
         };
-        cluster.send_or_take(from, PeerMessage::Barrier(answer), cx);
+        cluster.network.send_or_take(from, PeerMessage::Barrier(answer), cx);
     }
 
-    /// Called when an attempt of a barrier has failed to make a cut. Opens the gate, so that this member sends the
-    /// effects that the gate held back.
+    /// Called when an attempt of a barrier has failed to make a cut. Opens the effect barrier, so that this member
+    /// sends the effects that the effect barrier held back.
     pub(super) fn barrier_ended(&self, barrier: u64, cluster: &mut Cluster, cx: &Cx) {
-        if cluster.gate.end(barrier) {
+        if cluster.effect_barrier.end(barrier) {
             self.forget_history(cluster, cx);
         }
     }
@@ -124,10 +127,10 @@ impl Backup {
     /// file might contain only a state from after the cut.
     pub(super) fn forget_history(&self, cluster: &mut Cluster, cx: &Cx) {
         let now = cx.now;
-        if cluster.gate.is_engaged(now) || self.sealings.iter().any(Sealing::needs_history) {
+        if cluster.effect_barrier.is_engaged(now) || self.sealings.iter().any(Sealing::needs_history) {
             return;
         }
-        if let Some(host) = cluster.host.as_mut() {
+        if let Some(host) = cluster.replicas.hosts_mut() {
             host.keep_history(now, now);
         }
     }
@@ -146,22 +149,23 @@ impl Backup {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        cluster.gate.end(barrier);
+        cluster.effect_barrier.end(barrier);
         if let Some(sealing) = self.sealing(barrier) {
             if let Some(part) = sealing.part.clone() {
-                cluster.send_or_take(from, PeerMessage::Barrier(BarrierMessage::Sealed { barrier, part }), cx);
+                cluster.network.send_or_take(from, PeerMessage::Barrier(BarrierMessage::Sealed { barrier, part }), cx);
             }
             return;
         }
         // A coordinator has one barrier at a time, so its earlier barrier is over. Another coordinator may also have
         // failed during a backup of the same name, which was then requested again from this coordinator. If the other
         // coordinator is suspected, give up its hold now.
-        let silent: Vec<MemberId> = cluster.peers.iter().filter(|(_, peer)| peer.suspected).map(|(id, _)| id).collect();
+        let silent: Vec<MemberId> =
+            cluster.network.peers.iter().filter(|(_, peer)| peer.suspected).map(|(id, _)| id).collect();
         self.let_go(|it| it.coordinator == from || (it.hold == hold.0 && silent.contains(&it.coordinator)), cx);
         self.sealings.push(Sealing {
             barrier,
             coordinator: from,
-            run: cluster.peers.get(from).map(|peer| peer.boot),
+            run: cluster.network.peers.get(from).map(|peer| peer.boot),
             hold: hold.0,
             hold_for: Duration::from_millis(hold.1),
             places,
@@ -192,14 +196,18 @@ impl Backup {
         if self.sealings.is_empty() {
             return;
         }
-        let ended: Vec<u64> =
-            self.sealings.iter().filter(|it| cluster.has_ended(it, cx)).map(|it| it.barrier).collect();
+        let ended: Vec<u64> = self
+            .sealings
+            .iter()
+            .filter(|it| has_ended(it, cluster.me(), &cluster.network.peers, cx))
+            .map(|it| it.barrier)
+            .collect();
         if !ended.is_empty() {
             self.let_go(|sealing| ended.contains(&sealing.barrier), cx);
         }
         let mut sealings = std::mem::take(&mut self.sealings);
         for sealing in sealings.iter_mut().filter(|sealing| !sealing.ordered) {
-            if cx.now < sealing.until && sealing.places.iter().any(|place| cluster.is_behind(place)) {
+            if cx.now < sealing.until && sealing.places.iter().any(|place| is_behind(place, &cluster.replicas)) {
                 continue;
             }
             sealing.ordered = true;
@@ -218,7 +226,7 @@ impl Backup {
         }
         self.sealings = sealings;
         for (coordinator, message) in unheard {
-            cluster.send_or_take(coordinator, PeerMessage::Barrier(message), cx);
+            cluster.network.send_or_take(coordinator, PeerMessage::Barrier(message), cx);
         }
     }
 
@@ -250,7 +258,7 @@ impl Backup {
             return cx.outputs.push_back(Output::Hold(HoldOrder::Store { barrier, hold, manifest }));
         }
         let outcome = Err("it holds nothing for this backup any more".to_owned());
-        cluster.send_or_take(from, PeerMessage::Barrier(BarrierMessage::Stored { barrier, outcome }), cx);
+        cluster.network.send_or_take(from, PeerMessage::Barrier(BarrierMessage::Stored { barrier, outcome }), cx);
     }
 
     pub(crate) fn hold_news(&mut self, news: HoldNews, cluster: &mut Cluster, cx: &mut Cx) {
@@ -271,7 +279,7 @@ impl Backup {
                     self.forget_history(cluster, cx);
                     cx.event(Severity::Warning, format!("the backup '{hold}' has no files of this member: {why}"));
                 }
-                cluster.send_or_take(to, PeerMessage::Barrier(BarrierMessage::Sealed { barrier, part }), cx);
+                cluster.network.send_or_take(to, PeerMessage::Barrier(BarrierMessage::Sealed { barrier, part }), cx);
             }
             HoldNews::Stored { barrier, outcome } => {
                 let Some(sealing) = self.sealing(barrier) else { return };
@@ -280,7 +288,7 @@ impl Backup {
                     (sealing.part, sealing.done) = (None, true);
                 }
                 let to = sealing.coordinator;
-                cluster.send_or_take(to, PeerMessage::Barrier(BarrierMessage::Stored { barrier, outcome }), cx);
+                cluster.network.send_or_take(to, PeerMessage::Barrier(BarrierMessage::Stored { barrier, outcome }), cx);
             }
         }
     }

@@ -6,12 +6,14 @@
 
 use holdfast_queue::codec::Batch;
 use holdfast_queue::ids::{GroupId, MemberId};
-use holdfast_queue::meta::NextIncarnation;
+use holdfast_queue::meta::{MetaMachine, NextIncarnation};
 
 use super::QueueRecovery;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::seam::AdminRequestId;
 
@@ -24,44 +26,42 @@ pub(super) struct Awaited {
     told: Option<(MemberId, u64)>,
 }
 
-impl Cluster {
-    /// Asks the leader of the metadata to decide about these incarnations.
-    pub(super) fn begin_incarnations(&mut self, incarnations: Vec<NextIncarnation>, cx: &mut Cx) {
-        let Some((leader, _)) = self.metadata_leader() else { return };
-        let batch = Batch { origin: None, commands: vec![NextIncarnation::command(incarnations)] };
-        self.send_or_take(leader, PeerMessage::Commands { group: GroupId::META, batch: batch.to_bytes() }, cx);
-    }
+/// Asks the leader of the metadata to decide about these incarnations.
+pub(super) fn begin_incarnations(
+    incarnations: Vec<NextIncarnation>,
+    leaders: &KnownLeaders,
+    network: &mut Network,
+    cx: &mut Cx,
+) {
+    let Some((leader, _)) = leaders.metadata_leader() else { return };
+    let batch = Batch { origin: None, commands: vec![NextIncarnation::command(incarnations)] };
+    network.send_or_take(leader, PeerMessage::Commands { group: GroupId::META, batch: batch.to_bytes() }, cx);
+}
 
-    fn metadata_leader(&self) -> Option<(MemberId, u64)> {
-        self.announced.get(&GroupId::META).copied()
+/// Also sends the plan to a new leader of the metadata, but not to an older build. An older build would begin the
+/// incarnations without checking whether the queues have their majority again.
+fn tell_next_leader(awaited: &mut Awaited, leaders: &KnownLeaders, network: &mut Network, cx: &mut Cx) {
+    let leader = leaders.metadata_leader();
+    let looks_again =
+        |(leader, _): (MemberId, u64)| network.peers.get(leader).is_none_or(|peer| peer.knows_fences == Some(true));
+    if leader != awaited.told && leader.is_some_and(looks_again) {
+        awaited.told = leader;
+        begin_incarnations(awaited.incarnations.clone(), leaders, network, cx);
     }
+}
 
-    /// Also sends the plan to a new leader of the metadata, but not to an older build. An older build would begin the
-    /// incarnations without checking whether the queues have their majority again.
-    fn tell_next_leader(&mut self, awaited: &mut Awaited, cx: &mut Cx) {
-        let leader = self.metadata_leader();
-        let looks_again =
-            |(leader, _): (MemberId, u64)| self.peers.get(leader).is_none_or(|peer| peer.knows_fences == Some(true));
-        if leader != awaited.told && leader.is_some_and(looks_again) {
-            awaited.told = leader;
-            self.begin_incarnations(awaited.incarnations.clone(), cx);
+fn have_begun(incarnations: &[NextIncarnation], metadata: Option<&MetaMachine>) -> Result<bool, AdminError> {
+    let Some(meta) = metadata else { return Ok(false) };
+    let mut all = true;
+    for incarnation in incarnations {
+        let present = meta.group(incarnation.group).map(|info| info.incarnation);
+        if present != Some(incarnation.ended) && present != Some(incarnation.incarnation()) {
+            let error = format!("group {} was deleted or has begun another incarnation meanwhile", incarnation.group);
+            return Err(refused(AdminErrorKind::Conflict, error, "make a new plan"));
         }
+        all &= present == Some(incarnation.incarnation());
     }
-
-    fn have_begun(&self, incarnations: &[NextIncarnation]) -> Result<bool, AdminError> {
-        let Some(meta) = self.metadata() else { return Ok(false) };
-        let mut all = true;
-        for incarnation in incarnations {
-            let present = meta.group(incarnation.group).map(|info| info.incarnation);
-            if present != Some(incarnation.ended) && present != Some(incarnation.incarnation()) {
-                let error =
-                    format!("group {} was deleted or has begun another incarnation meanwhile", incarnation.group);
-                return Err(refused(AdminErrorKind::Conflict, error, "make a new plan"));
-            }
-            all &= present == Some(incarnation.incarnation());
-        }
-        Ok(all)
-    }
+    Ok(all)
 }
 
 impl QueueRecovery {
@@ -73,25 +73,25 @@ impl QueueRecovery {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
-        cluster.expect_answer(request, cx);
-        let told = cluster.metadata_leader();
+        cluster.admin_requests.expect_answer(request, cx);
+        let told = cluster.leaders.metadata_leader();
         self.awaited.push(Awaited { request, incarnations: incarnations.clone(), told });
-        cluster.begin_incarnations(incarnations, cx);
+        begin_incarnations(incarnations, &cluster.leaders, &mut cluster.network, cx);
     }
 
     /// Answers the requests whose incarnations have begun, or can no longer begin.
     pub(super) fn answer_awaited(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         for mut awaited in std::mem::take(&mut self.awaited) {
-            if !cluster.is_expected(awaited.request) {
+            if !cluster.admin_requests.is_expected(awaited.request) {
                 continue; // The request was already answered with a time-out error.
             }
-            match cluster.have_begun(&awaited.incarnations) {
+            match have_begun(&awaited.incarnations, cluster.metadata()) {
                 Ok(false) => {
-                    cluster.tell_next_leader(&mut awaited, cx);
+                    tell_next_leader(&mut awaited, &cluster.leaders, &mut cluster.network, cx);
                     self.awaited.push(awaited);
                 }
-                Ok(true) => cluster.admin_reply(awaited.request, Ok(AdminReply::Done), cx),
-                Err(error) => cluster.admin_reply(awaited.request, Err(error), cx),
+                Ok(true) => cluster.admin_requests.reply(awaited.request, Ok(AdminReply::Done), cx),
+                Err(error) => cluster.admin_requests.reply(awaited.request, Err(error), cx),
             }
         }
     }
@@ -107,6 +107,6 @@ impl QueueRecovery {
                 format!("{} of the queues have changed since the plan was made: only the others go on", groups.len())
             }
         };
-        cluster.admin_reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
+        cluster.admin_requests.reply(request, Err(refused(AdminErrorKind::Conflict, error, "make a new plan")), cx);
     }
 }

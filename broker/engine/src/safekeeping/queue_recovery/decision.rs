@@ -1,10 +1,10 @@
 //! The leader of the metadata decides here whether queues without a majority continue from one copy each.
 //!
 //! A queue may regain its majority at any time, and the messages that it then confirms must not be lost. Its group is
-//! therefore fenced first: new leases do not count for it ([`crate::cluster::leases`]). Once the earlier leases have
-//! expired, no member confirms or delivers anything of the queue. Then all members are asked again for their copies. A
-//! queue that has its majority again, or would now continue from another copy, is left alone. For the others, the
-//! leader proposes the command that begins their next incarnations.
+//! therefore fenced first: new leases do not count for it ([`crate::cluster::metadata::leases`]). Once the earlier
+//! leases have expired, no member confirms or delivers anything of the queue. Then all members are asked again for
+//! their copies. A queue that has its majority again, or would now continue from another copy, is left alone. For the
+//! others, the leader proposes the command that begins their next incarnations.
 //!
 //! The fence remains until that command is applied, even if this takes long. Group 0 may get a new leader meanwhile. If
 //! its log lacks the command, the command never takes effect. Otherwise, the command is committed before any new lease
@@ -22,10 +22,12 @@ use holdfast_replica::ProposeError;
 use super::{Purpose, QueueRecovery, Survey};
 use crate::api::queue_plan::{QueuePlan, QueueScope};
 use crate::cluster::Cluster;
-use crate::cluster::leases::RUN_OUT_AFTER;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::metadata::leases::RUN_OUT_AFTER;
+use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
+use crate::safekeeping::queue_recovery::silent_in;
 use crate::seam::Severity;
 
 /// Members that have just started may not have reported their copies. All members are asked again until the groups have
@@ -96,20 +98,18 @@ impl QueueRecovery {
     }
 }
 
-impl Cluster {
-    fn leave_alone(&mut self, askers: &[Asker], groups: &[GroupId], cx: &mut Cx) {
-        let text = format!(
-            "{} queues are not recovered from one copy: they have changed, or a member has not reported its copies",
-            groups.len()
-        );
-        cx.event(Severity::Info, text);
-        for Asker { member, nonce, groups: asked } in askers {
-            let groups: Vec<GroupId> = asked.iter().copied().filter(|group| groups.contains(group)).collect();
-            // Older builds do not know this message. Their request waits until it times out.
-            let knows_it = self.peers.get(*member).is_none_or(|peer| peer.knows_fences == Some(true));
-            if !groups.is_empty() && knows_it {
-                self.send_or_take(*member, PeerMessage::LeftAlone { nonce: *nonce, groups }, cx);
-            }
+fn leave_alone(askers: &[Asker], groups: &[GroupId], network: &mut Network, cx: &mut Cx) {
+    let text = format!(
+        "{} queues are not recovered from one copy: they have changed, or a member has not reported its copies",
+        groups.len()
+    );
+    cx.event(Severity::Info, text);
+    for Asker { member, nonce, groups: asked } in askers {
+        let groups: Vec<GroupId> = asked.iter().copied().filter(|group| groups.contains(group)).collect();
+        // Older builds do not know this message. Their request waits until it times out.
+        let knows_it = network.peers.get(*member).is_none_or(|peer| peer.knows_fences == Some(true));
+        if !groups.is_empty() && knows_it {
+            network.send_or_take(*member, PeerMessage::LeftAlone { nonce: *nonce, groups }, cx);
         }
     }
 }
@@ -117,7 +117,7 @@ impl Cluster {
 impl QueueRecovery {
     /// On the leader of the metadata: begins to decide whether these groups continue from one copy each.
     pub(crate) fn decide_about(&mut self, asked_by: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &Cx) {
-        let Some(term) = cluster.led.get(&GroupId::META).copied() else { return };
+        let Some(term) = cluster.leaders.own_term(GroupId::META) else { return };
         let Ok(Batch { commands, .. }) = Batch::<MetaCommand>::from_bytes(batch) else { return };
         let fenced = self.fenced(term);
         for command in commands {
@@ -139,8 +139,8 @@ impl QueueRecovery {
     /// Continues the decisions whose groups have no valid lease any more. Forgets decisions that were applied or belong
     /// to an earlier term.
     pub(super) fn tick_decisions(&mut self, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
-        let (now, applied) = (cx.now, cluster.meta_applied);
-        let term = cluster.led.get(&GroupId::META).copied();
+        let (now, applied) = (cx.now, cluster.freshness.applied());
+        let term = cluster.leaders.own_term(GroupId::META);
         let is_open = |step: Step| !matches!(step, Step::Proposed(index) if index <= applied);
         let decisions = &mut self.decisions;
         decisions.retain(|_, it| Some(it.term) == term && is_open(it.step));
@@ -158,7 +158,7 @@ impl QueueRecovery {
 
     /// Decides, after all members have reported their copies while the groups were fenced.
     pub(super) fn decide(&mut self, nonce: u64, survey: &Survey, cluster: &mut Cluster, cx: &mut Cx) {
-        let silent = cluster.silent_in(survey).is_some();
+        let silent = silent_in(survey, cluster.roster()).is_some();
         let Some(mut decision) = self.decisions.remove(&nonce) else { return };
         if silent && cx.now.since(decision.fenced_at) < ASK_FOR {
             decision.step = Step::Fenced;
@@ -166,7 +166,7 @@ impl QueueRecovery {
             return;
         }
         if silent {
-            return cluster.leave_alone(&decision.askers, &groups_of(&decision.incarnations), cx);
+            return leave_alone(&decision.askers, &groups_of(&decision.incarnations), &mut cluster.network, cx);
         }
         let Some(meta) = cluster.metadata() else { return };
         let plan = QueuePlan::make(meta, &survey.found, &QueueScope { even_if_away: true, queue: None });
@@ -179,7 +179,7 @@ impl QueueRecovery {
             decision.incarnations.into_iter().partition(is_as_planned);
         decision.incarnations = incarnations;
         if !changed.is_empty() {
-            cluster.leave_alone(&decision.askers, &groups_of(&changed), cx);
+            leave_alone(&decision.askers, &groups_of(&changed), &mut cluster.network, cx);
         }
         if !decision.incarnations.is_empty() {
             self.propose_incarnations(nonce, decision, cluster, cx);
@@ -190,8 +190,8 @@ impl QueueRecovery {
         let batch = Batch { origin: None, commands: vec![NextIncarnation::command(decision.incarnations.clone())] };
         let mut entry = EntryBuilder::new();
         entry.push(&batch);
-        let payload = entry.finish(cluster.best_time_ms(cx));
-        let proposed = cluster.host.as_mut().map(|host| host.propose(GroupId::META, payload));
+        let payload = entry.finish(cluster.time.best_time_ms(cx));
+        let proposed = cluster.replicas.hosts_mut().map(|host| host.propose(GroupId::META, payload));
         let step = match proposed {
             Some(Ok(proposed)) if proposed.term == decision.term => Step::Proposed(proposed.index),
             // Group 0 accepts no proposals now, perhaps because its leader is handing over. Ask the members again, and

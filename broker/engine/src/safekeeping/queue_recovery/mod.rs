@@ -28,19 +28,22 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
-use holdfast_queue::meta::{NextIncarnation, Standing};
+use holdfast_queue::meta::NextIncarnation;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::Role;
 
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
-use crate::cluster::leases::first_round;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::admin_requests::need_metadata;
+use crate::cluster::membership::roster::Roster;
+use crate::cluster::metadata::leases::first_round;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::placement::replicas::is_given_up;
 use crate::protocol::copy_report::CopyReport;
 use crate::protocol::groups::GroupIncarnation;
+use crate::safekeeping::queue_recovery::begin::begin_incarnations;
 use crate::seam::{AdminRequestId, Severity};
 
 pub use crate::api::queue_plan::{DamagedQueue, Held, KnownCopy, QueueGroupPlan, QueuePlan, QueueScope};
@@ -106,23 +109,11 @@ impl Cx {
     }
 }
 
-impl Cluster {
-    /// The other members that can be asked.
-    fn others_up(&self) -> impl Iterator<Item = MemberId> + '_ {
-        let me = self.me();
-        let is_up =
-            move |member: &MemberId| *member != me && self.peers.get(*member).is_some_and(|peer| !peer.suspected);
-        let members = self.metadata().into_iter().flat_map(|meta| meta.members());
-        let stay = members.filter(|(_, info)| !matches!(info.standing, Standing::Replaced { .. }));
-        stay.map(|(member, _)| member).filter(is_up)
-    }
-
-    /// Returns a member that is up and has not reported, perhaps because it has just started. It may give queues their
-    /// majority back.
-    fn silent_in(&self, survey: &Survey) -> Option<MemberId> {
-        let came = || self.others_up().find(|member| !survey.found.contains_key(member));
-        survey.waiting.first().copied().or_else(came)
-    }
+/// Returns a member that is up and has not reported, perhaps because it has just started. It may give queues their
+/// majority back.
+fn silent_in(survey: &Survey, roster: Roster<'_>) -> Option<MemberId> {
+    let came = || roster.others_up().find(|member| !survey.found.contains_key(member));
+    survey.waiting.first().copied().or_else(came)
 }
 
 impl QueueRecovery {
@@ -137,13 +128,13 @@ impl QueueRecovery {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
-        cluster.need_metadata()?;
+        need_metadata(cluster.metadata())?;
         if !cluster.lease_fresh(cx) {
             let hint = "if the cluster has lost the majority of its members, recover it as a whole";
             let error = "this member is not in touch with a majority of the metadata's members";
             return Err(refused(AdminErrorKind::Unavailable, error, hint));
         }
-        cluster.expect_answer(request, cx);
+        cluster.admin_requests.expect_answer(request, cx);
         self.begin_survey(Purpose::Asked { request, scope, plan_hash }, placement, cluster, cx);
         Ok(())
     }
@@ -151,9 +142,9 @@ impl QueueRecovery {
     fn begin_survey(&mut self, purpose: Purpose, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         self.last_round += 1;
         let (round, me) = (self.last_round, cluster.me());
-        let waiting: BTreeSet<MemberId> = cluster.others_up().collect();
+        let waiting: BTreeSet<MemberId> = cluster.roster().others_up().collect();
         for member in &waiting {
-            cluster.send(*member, PeerMessage::AskCopies { round }, cx);
+            cluster.network.send(*member, PeerMessage::AskCopies { round }, cx);
         }
         let found = BTreeMap::from([(me, Self::copies_standing_still(placement, cluster))]);
         let survey = Survey { purpose, due: cx.now + ANSWER_WITHIN, waiting, found, led: BTreeSet::new() };
@@ -163,7 +154,7 @@ impl QueueRecovery {
 
     pub(crate) fn copies_asked(from: MemberId, round: u64, placement: &Placer, cluster: &mut Cluster, cx: &mut Cx) {
         let copies = Self::copies_standing_still(placement, cluster);
-        cluster.send(from, PeerMessage::Copies { round, copies }, cx);
+        cluster.network.send(from, PeerMessage::Copies { round, copies }, cx);
     }
 
     pub(crate) fn copies_told(
@@ -183,9 +174,10 @@ impl QueueRecovery {
 
     /// Reports on this member's copies of groups that seem to have no majority, and on its unusable copies.
     fn copies_standing_still(placement: &Placer, cluster: &Cluster) -> Vec<CopyReport> {
-        let Some(host) = cluster.host.as_ref() else { return Vec::new() };
+        let Some(host) = cluster.replicas.hosts() else { return Vec::new() };
         let me = cluster.me();
-        let is_up = |member: MemberId| member == me || cluster.peers.get(member).is_some_and(|peer| !peer.suspected);
+        let is_up =
+            |member: MemberId| member == me || cluster.network.peers.get(member).is_some_and(|peer| !peer.suspected);
         let report = |group: GroupId| {
             let status = host.status(group).filter(|_| group != GroupId::META)?;
             let answers = |voter: &&holdfast_queue::ids::ReplicaId| {
@@ -194,7 +186,7 @@ impl QueueRecovery {
             };
             let up = status.voters.iter().filter(answers).count();
             let stands = status.quarantined.is_some()
-                || cluster.is_of_earlier_incarnation(group)
+                || cluster.replicas.is_of_earlier_incarnation(group)
                 || (status.role != Role::Forming && (status.leader.is_none() || up <= status.voters.len() / 2));
             if !stands {
                 // The group makes progress. A report would take long, because `messages_up_to` counts messages one by
@@ -239,7 +231,7 @@ impl QueueRecovery {
             match survey.purpose.clone() {
                 Purpose::Asked { request, scope, plan_hash } => {
                     if let Err(error) = self.surveyed(request, (&scope, plan_hash.as_deref()), &survey, cluster, cx) {
-                        cluster.admin_reply(request, Err(error), cx);
+                        cluster.admin_requests.reply(request, Err(error), cx);
                     }
                 }
                 Purpose::Policies => self.recover_by_policy(&survey, cluster, cx),
@@ -256,19 +248,19 @@ impl QueueRecovery {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Result<(), AdminError> {
-        if let Some(silent) = cluster.silent_in(survey) {
-            let name = cluster.name_of(silent).unwrap_or_else(|| silent.to_string());
+        if let Some(silent) = silent_in(survey, cluster.roster()) {
+            let name = cluster.roster().name_or_number(silent);
             let error = format!("member '{name}' is up and has not said what it has");
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
-        let Some(meta) = cluster.metadata() else { return cluster.need_metadata() };
+        let Some(meta) = cluster.metadata() else { return need_metadata(cluster.metadata()) };
         let plan = QueuePlan::make(meta, &survey.found, scope);
         if plan.groups.iter().any(|group| survey.led.contains(&GroupId(group.group))) {
             let error = "a queue that stood still has found a leader meanwhile";
             return Err(refused(AdminErrorKind::Unavailable, error, "ask again soon"));
         }
         let Some(plan_hash) = plan_hash else {
-            cluster.admin_reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
+            cluster.admin_requests.reply(request, Ok(AdminReply::QueuePlan(Box::new(plan))), cx);
             return Ok(());
         };
         let hash = plan.hash();
@@ -307,7 +299,7 @@ impl QueueRecovery {
             return;
         }
         self.next_look = cx.now + LOOK_EVERY;
-        let leads = cluster.led.contains_key(&GroupId::META) && cluster.lease_fresh(cx);
+        let leads = cluster.leaders.leads(GroupId::META) && cluster.lease_fresh(cx);
         let promotes =
             || cx.config.recover_after.is_some() && cluster.metadata().is_some_and(|meta| meta.promotes_any());
         let may_be = leads && (promotes() || Self::waits_for_damaged(placement, cluster));
@@ -332,7 +324,7 @@ impl QueueRecovery {
 
     fn recover_by_policy(&mut self, survey: &Survey, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, by_policy) = (cx.now, cx.config.recover_after);
-        let Some(meta) = cluster.metadata().filter(|_| cluster.silent_in(survey).is_none()) else { return };
+        let Some(meta) = cluster.metadata().filter(|_| silent_in(survey, cluster.roster()).is_none()) else { return };
         let scope = QueueScope { even_if_away: true, queue: None };
         let plan = QueuePlan::make(meta, &survey.found, &scope);
         let patience = |group: &QueueGroupPlan| match group.heals {
@@ -353,7 +345,7 @@ impl QueueRecovery {
             willing.get(&id).is_some_and(|patience| now.since(since[&id]) >= *patience)
         };
         let due: Vec<&QueueGroupPlan> = plan.groups.iter().filter(is_due).collect();
-        if due.is_empty() || !cluster.led.contains_key(&GroupId::META) {
+        if due.is_empty() || !cluster.leaders.leads(GroupId::META) {
             return;
         }
         for group in &due {
@@ -364,6 +356,6 @@ impl QueueRecovery {
             cx.event(Severity::Warning, format!("{why}: {}", group.in_words()));
         }
         let incarnations = cx.incarnations_of(due.into_iter());
-        cluster.begin_incarnations(incarnations, cx);
+        begin_incarnations(incarnations, &cluster.leaders, &mut cluster.network, cx);
     }
 }

@@ -20,7 +20,7 @@ use crate::amqp::messages::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
 use crate::clients::gate::audit::Audit;
 use crate::clients::gate::route;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
@@ -114,13 +114,14 @@ impl Absences {
     }
 
     pub(super) fn tick(&mut self, audit: &mut Audit, commands: &mut Commands, cluster: &mut Cluster, cx: &Cx) {
-        if !cluster.led.contains_key(&GroupId::META) {
+        if !cluster.leaders.leads(GroupId::META) {
             *self = Self::default();
             return;
         }
-        let serves = cluster.lease_fresh(cx) && cluster.registered() && cluster.why_closed().is_none();
+        let serves =
+            cluster.lease_fresh(cx) && cluster.registered() && service::why_closed(cluster.metadata()).is_none();
         let Some(meta) = cluster.metadata().filter(|_| serves) else { return };
-        let index = cluster.meta_applied;
+        let index = cluster.freshness.applied();
         if self.cursor == ClientId::default() && self.walked_at.replace(index) == Some(index) && self.earlier.is_empty()
         {
             return;
@@ -183,7 +184,7 @@ impl Absences {
     ) {
         let target = cluster.metadata().and_then(|meta| Some((group_of(meta, queue)?, super::copies_for(queue, meta))));
         let (Some((group, copies)), Some(absence)) = (target, self.seen.get_mut(&of)) else { return };
-        let is_durable = cluster.transient_owner(group).is_none();
+        let is_durable = cluster.replicas.transient_owner(group).is_none();
         absence.unstored += usize::from(is_durable);
         let awaited = (Tracked::Will { of: is_durable.then_some(of) }, Waiter::Nobody);
         let size = OVERHEAD_BYTES + message.properties.len() + message.body.len();

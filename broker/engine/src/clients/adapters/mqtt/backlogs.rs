@@ -44,7 +44,7 @@ impl MqttSessions {
                 }
                 if let Some(through) = last_dropped {
                     let command = QueueCommand::Mqtt { queue, request: MqttRequest::Shed { through } };
-                    commands.tell(cluster.transient_group(), command, cluster);
+                    commands.tell(cluster.local.transient_group(), command, cluster);
                 }
                 if bytes > most {
                     disconnect(owner, bytes, &format!("maxCleanSessionBytes is {most}"), connections, cx);

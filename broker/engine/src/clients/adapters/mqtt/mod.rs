@@ -78,7 +78,7 @@ fn queue_is_gone() -> Refusal {
 
 fn declare_retained(client: &Client, cluster: &Cluster) -> Next {
     Next::Metadata(Box::new(MetaCommand::DeclareQueueElsewhere {
-        silent: cluster.silent_members(),
+        silent: cluster.roster().silent_members(),
         vhost: client.endpoint.vhost.clone(),
         name: RETAINED_QUEUE.to_owned(),
         auto_delete: false,

@@ -136,7 +136,7 @@ impl Backups {
         for name in &page.released {
             self.details.remove(name);
             for (request, _) in self.releases.remove(name).unwrap_or_default() {
-                cluster.admin_reply(request, Ok(AdminReply::Done), cx);
+                cluster.admin_requests.reply(request, Ok(AdminReply::Done), cx);
             }
             cx.event(Severity::Info, format!("archive: the backup '{name}' is released"));
         }
@@ -158,7 +158,7 @@ impl Backups {
         for (name, requests) in &mut self.releases {
             for (request, _) in requests.extract_if(.., |(_, until)| now >= *until) {
                 let error = format!("the store has not recorded the release of the backup '{name}' yet");
-                cluster.admin_reply(
+                cluster.admin_requests.reply(
                     request,
                     Err(refused(AdminErrorKind::Unavailable, error, "repeat the request")),
                     cx,

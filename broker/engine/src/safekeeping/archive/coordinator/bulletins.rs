@@ -8,7 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::cuts::Cuts;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::figures::{ArchiveBackup, ArchiveStatus};
 use crate::protocol::archive::{Bulletin, Receipt};
@@ -57,8 +57,8 @@ pub(super) struct Bulletins {
 /// The members that answer, with their boots.
 fn heard(cluster: &Cluster) -> impl Iterator<Item = (MemberId, BootId)> {
     let members = cluster.metadata().into_iter().flat_map(|meta| meta.members());
-    members.filter_map(|(member, _)| match cluster.peers.get(member) {
-        _ if member == cluster.me() => Some((member, cluster.boot)),
+    members.filter_map(|(member, _)| match cluster.network.peers.get(member) {
+        _ if member == cluster.me() => Some((member, cluster.local.boot())),
         peer => peer.filter(|peer| !peer.suspected).map(|peer| (member, peer.boot)),
     })
 }
@@ -105,7 +105,7 @@ impl Bulletins {
                 Some(other) => format!("the archive {other}"),
                 None => "no archive".to_owned(),
             };
-            let name = cluster.name_of(member)?;
+            let name = cluster.roster().name_of(member)?;
             Some(format!("member {name} has {has} in its configuration: {url} is written once all members have it"))
         })
     }
@@ -135,7 +135,8 @@ impl Bulletins {
         let is_unanswered = |(member, boot)| self.receipts.get(&member).is_none_or(|it| it.boot != boot);
         let is_hurried = is_hurried || heard(cluster).any(is_unanswered);
         now.since(self.sent) >= if is_hurried { HURRIED_EVERY } else { EVERY }
-            || (kept, (cuts.done(), cuts.last()), cluster.has_asked_store()) != (self.kept, self.cuts, self.has_asked)
+            || (kept, (cuts.done(), cuts.last()), cluster.service.has_asked_store())
+                != (self.kept, self.cuts, self.has_asked)
             || heard(cluster).any(is_new)
     }
 
@@ -162,7 +163,7 @@ impl Bulletins {
         if new_cuts.is_none() {
             self.served.clear();
         }
-        (self.number, self.sent, self.has_asked) = (self.number + 1, cx.now, cluster.has_asked_store());
+        (self.number, self.sent, self.has_asked) = (self.number + 1, cx.now, cluster.service.has_asked_store());
         let (number, has_asked, done) = (self.number, self.has_asked, cuts.done());
         let same = Bulletin { term, number, has_asked, status: status.clone(), done, ..Bulletin::default() };
         let changed_backups = (self.backups != backups).then(|| backups.to_vec());
@@ -177,7 +178,7 @@ impl Bulletins {
                 let backups = Some(backups.to_vec());
                 Bulletin { is_whole: true, backups, floors: all_floors(), cuts: cuts.all(), ..same.clone() }
             };
-            cluster.send_or_take(member, PeerMessage::ArchiveBulletin(Box::new(bulletin)), cx);
+            cluster.network.send_or_take(member, PeerMessage::ArchiveBulletin(Box::new(bulletin)), cx);
         }
         (self.kept, self.cuts, self.shipped.1) = (kept, (done, cuts.last()), head.map_or(0, |head| head.page));
         if let Some(backups) = changed_backups {

@@ -19,6 +19,8 @@ use super::succession::{Course, Position, course};
 use super::trouble::Trouble;
 use super::writer::Writer;
 use super::{Parts, Recorder};
+use crate::cluster::service;
+use crate::cluster::service::archive_record;
 use crate::cx::config::ArchiveSettings;
 use crate::figures::ArchiveStatus;
 use crate::protocol::shipping::ShipReport;
@@ -177,7 +179,7 @@ impl Feed {
     }
 
     fn find_course(&mut self, parts: &mut Parts<'_>) {
-        let (now, closing) = (parts.cx.now, parts.cluster.closing());
+        let (now, closing) = (parts.cx.now, service::closing(parts.cluster.metadata()));
         self.objection = self.bulletins.objection(&self.settings.url, parts.cluster);
         self.drained.take_if(|(of, _)| Some(*of) != closing);
         if let (Some(closing), None) = (closing, self.drained)
@@ -185,7 +187,9 @@ impl Feed {
         {
             self.drained = Some((closing, self.next_cut()));
         }
-        let (Some(author), Some(record)) = (self.author(parts), parts.cluster.archive_record()) else { return };
+        let (Some(author), Some(record)) = (self.author(parts), archive_record(parts.cluster.metadata())) else {
+            return;
+        };
         self.course = self.pages.head().map(|head| {
             let is_last =
                 |((mark, cut), (_, from)): ((Mark, u64), (u64, u64))| head.newest == Some(mark) && cut >= from;
@@ -194,7 +198,7 @@ impl Feed {
             course(head, record, &Position { url: &self.settings.url, author: &author, has_last_point, has_won })
         });
         if !matches!(self.course, None | Some(Course::Record(ArchiveCommand::Supersede { .. }) | Course::Turn(_))) {
-            parts.cluster.store_was_asked();
+            parts.cluster.service.store_was_asked();
         }
         if closing.is_some() || matches!(self.course, Some(Course::Keep(_))) {
             self.backups.give_up(parts.cluster, parts.cx);
@@ -221,7 +225,8 @@ impl Feed {
     }
 
     fn follow_course(&mut self, members: &BTreeSet<MemberId>, parts: &mut Parts<'_>) {
-        let stage = parts.cluster.archive_record().and_then(|record| record.handing_over()).map(|it| it.stage);
+        let stage =
+            archive_record(parts.cluster.metadata()).and_then(|record| record.handing_over()).map(|it| it.stage);
         let head = self.pages.settle(stage == Some(HandOverStage::Offered), parts.cx);
         let Some((head, course)) = head.zip(self.course.clone()) else { return };
         match course {
@@ -279,7 +284,8 @@ impl Feed {
     /// A round begins with a fresh cut if it can, so that the newest point in the store is as young as possible.
     fn is_round_due(&self, parts: &Parts<'_>) -> bool {
         let (interval, due) = (self.interval(), self.round.since + self.interval());
-        let is_awaited = self.is_starting || self.backups.is_making() || parts.cluster.closing().is_some();
+        let is_awaited =
+            self.is_starting || self.backups.is_making() || service::closing(parts.cluster.metadata()).is_some();
         let is_in_time = is_awaited || self.cut_came + interval.min(2 * SECOND) / 4 >= due;
         self.round.is_hurried
             || (self.cuts.last() > self.round.target && self.cut_came > self.round.since && is_in_time)
@@ -302,7 +308,8 @@ impl Feed {
             false => 0,
         };
         // The window ends at the last exact point, so a long gap does not push the good points out of it.
-        let end_ms = parts.cluster.undisputed_time_ms(parts.cx).zip(head.exact).map(|(now, it)| now.min(it.time_ms));
+        let end_ms =
+            parts.cluster.time.undisputed_time_ms(parts.cx).zip(head.exact).map(|(now, it)| now.min(it.time_ms));
         let is_base_due = ends_round && turn == Turn::Stay && self.settings.continuous && head.is_base_due();
         let draft = Draft {
             author: Author { token, ..author },
@@ -329,7 +336,8 @@ impl Feed {
             self.round.is_hurried = self.round.is_short && next.cuts_used > 0;
         }
         let is_back = |stage| matches!(stage, HandOverStage::TakingBack | HandOverStage::GivingUp);
-        let record = parts.cluster.archive_record().filter(|it| it.handing_over().is_some_and(|it| is_back(it.stage)));
+        let record =
+            archive_record(parts.cluster.metadata()).filter(|it| it.handing_over().is_some_and(|it| is_back(it.stage)));
         let uses = Uses { shipments: count, cuts: numbers, takes_back: record.map(|record| record.closings) };
         self.pages.commit(next, uses, parts.cx);
     }
@@ -392,7 +400,7 @@ impl Feed {
             return;
         }
         let kept = self.kept(parts);
-        let awaits_drain = parts.cluster.closing().is_some() && self.drained.is_none();
+        let awaits_drain = service::closing(parts.cluster.metadata()).is_some() && self.drained.is_none();
         if !self.bulletins.is_due(kept, &self.cuts, awaits_drain, parts.cluster, parts.cx.now) {
             return;
         }

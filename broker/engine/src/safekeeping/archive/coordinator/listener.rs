@@ -8,7 +8,8 @@ use holdfast_queue::{Machine, MachineVersion};
 use super::Parts;
 use super::cuts::Cuts;
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::service::archive_record;
 use crate::cx::Cx;
 use crate::figures::{ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, Promotion, Superseded};
 use crate::protocol::archive::{Bulletin, Receipt};
@@ -66,16 +67,18 @@ impl Listener {
             }
         }
         if has_asked {
-            parts.cluster.store_was_asked();
+            parts.cluster.service.store_was_asked();
         }
-        let (boot, drained) = (parts.cluster.boot, parts.cluster.service.drained);
+        let (boot, drained) = (parts.cluster.local.boot(), parts.cluster.service.drained);
         let receipt = Receipt { term, number, boot, is_in_step: self.is_in_step, url, drained };
-        parts.cluster.send_or_take(from, PeerMessage::ArchiveReceipt(receipt), parts.cx);
+        parts.cluster.network.send_or_take(from, PeerMessage::ArchiveReceipt(receipt), parts.cx);
     }
 
     /// Logs each step of a hand-over, and a successor's claim.
     pub(super) fn tick(&mut self, cluster: &Cluster, cx: &mut Cx) {
-        let Some(record) = cluster.archive_record().filter(|_| !cluster.is_replaying()) else { return };
+        let Some(record) = archive_record(cluster.metadata()).filter(|_| !cluster.freshness.is_replaying()) else {
+            return;
+        };
         self.heard.get_or_insert(cx.now);
         let present = (hand_over(record), superseded(record));
         if self.logged.as_ref().map_or(record.closed_by().is_some(), |logged| *logged != present) {
@@ -100,7 +103,7 @@ impl Listener {
 
     /// `None` without an archive in the configuration, unless the cluster is closed because of one.
     pub(super) fn status(&self, cluster: &Cluster, cx: &Cx) -> Option<ArchiveStatus> {
-        let (record, settings) = (cluster.archive_record(), cx.config.archive.as_ref());
+        let (record, settings) = (archive_record(cluster.metadata()), cx.config.archive.as_ref());
         let closed_by = record.and_then(ArchiveRecord::closed_by);
         let url = settings.map(|settings| settings.url.as_str()).or(closed_by)?;
         let mut status = ArchiveStatus {
@@ -132,7 +135,7 @@ impl Listener {
             ));
         }
         self.heard.filter(|heard| cx.now.since(*heard) >= SILENT_AFTER)?;
-        let leader = cluster.announced.get(&GroupId::META).and_then(|(leader, _)| cluster.name_of(*leader));
+        let leader = cluster.leaders.leader_of(GroupId::META).and_then(|leader| cluster.roster().name_of(leader));
         Some(match leader.filter(|_| cluster.lease_fresh(cx)) {
             Some(name) => format!("member {name} leads the metadata, and has no archive in its configuration"),
             None => "this member is not in touch with a majority of the cluster".into(),

@@ -31,7 +31,8 @@ use holdfast_queue::{Machine, MachineVersion};
 
 use super::points::Points;
 use super::shipping::Shipping;
-use crate::cluster::Cluster;
+use crate::cluster::service::archive_record;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::figures::{ArchivePoint, ArchiveStatus};
@@ -55,7 +56,7 @@ pub(super) struct Parts<'a> {
 
 impl Parts<'_> {
     fn name_of(&self, member: MemberId) -> String {
-        self.cluster.name_of(member).unwrap_or_else(|| member.to_string())
+        self.cluster.roster().name_or_number(member)
     }
 }
 
@@ -99,8 +100,8 @@ impl Coordinator {
             meta.version() >= MachineVersion::ARCHIVE
                 && meta.archive().closed_by().is_none_or(|url| url == settings.url)
         });
-        let term = parts.cluster.led.get(&GroupId::META).filter(|_| may_write);
-        let tenure = term.map(|term| (*term, parts.cluster.boot));
+        let term = parts.cluster.leaders.own_term(GroupId::META).filter(|_| may_write);
+        let tenure = term.map(|term| (term, parts.cluster.local.boot()));
         if self.feed.as_ref().map(|feed| feed.tenure) == tenure {
             return;
         }
@@ -113,18 +114,20 @@ impl Coordinator {
 
     /// Gives up a hand-over that takes too long. A leader without an archive in its configuration does that too.
     fn limit_hand_over(&mut self, cluster: &mut Cluster, cx: &Cx) {
-        let Some(record) = cluster.archive_record().filter(|record| record.superseded.is_none()) else { return };
+        let Some(record) = archive_record(cluster.metadata()).filter(|record| record.superseded.is_none()) else {
+            return;
+        };
         let (Some(hand_over), closing) = (record.handing_over(), record.closings) else { return };
         let (from, to) = match hand_over.stage {
             HandOverStage::Closing => (HandOverStage::Closing, HandOverStage::GivenUp),
             HandOverStage::Offered => (HandOverStage::Offered, HandOverStage::GivingUp),
             _ => return,
         };
-        if !cluster.led.contains_key(&GroupId::META) || !cluster.lease_fresh(cx) {
+        if !cluster.leaders.leads(GroupId::META) || !cluster.lease_fresh(cx) {
             return;
         }
         self.give_up_at.take_if(|(of, _)| *of != closing);
-        let passed = Duration::from_millis(cluster.best_time_ms(cx).saturating_sub(hand_over.since_ms));
+        let passed = Duration::from_millis(cluster.time.best_time_ms(cx).saturating_sub(hand_over.since_ms));
         let (_, at) = self.give_up_at.get_or_insert((closing, cx.now + HANDS_OVER_WITHIN.saturating_sub(passed)));
         if cx.now < *at {
             return;
@@ -173,9 +176,9 @@ impl Coordinator {
 
     pub(crate) fn count(&self, metrics: &mut Metrics, cluster: &Cluster, cx: &Cx) {
         let status = self.listener.told();
-        let age = |last: ArchivePoint| cluster.best_time_ms(cx).saturating_sub(last.time_ms);
+        let age = |last: ArchivePoint| cluster.time.best_time_ms(cx).saturating_sub(last.time_ms);
         metrics.archive_point_age_ms =
-            status.last_point.filter(|_| status.continuous && cluster.closing().is_none()).map(age);
+            status.last_point.filter(|_| status.continuous && service::closing(cluster.metadata()).is_none()).map(age);
         metrics.archive_queues_behind = status.queues_behind.count;
     }
 

@@ -9,7 +9,9 @@ use super::backups::check_name;
 use super::feed::Feed;
 use super::succession::Course;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
-use crate::cluster::Cluster;
+use crate::cluster::admin_requests::need_metadata;
+use crate::cluster::service::archive_record;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::figures::ArchiveBackup;
 use crate::seam::AdminRequestId;
@@ -25,7 +27,7 @@ pub(crate) fn no_archive(kind: AdminErrorKind) -> AdminError {
 
 fn need_archive(cluster: &Cluster, cx: &Cx) -> Result<String, AdminError> {
     let url = cx.config.archive.as_ref().ok_or_else(|| no_archive(AdminErrorKind::Conflict))?.url.clone();
-    cluster.need_metadata()?;
+    need_metadata(cluster.metadata())?;
     if cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::ARCHIVE) {
         let error = "members of an earlier version belong to the cluster, and cannot write an archive";
         return Err(refused(AdminErrorKind::Unavailable, error, "try again once all are upgraded"));
@@ -45,12 +47,13 @@ impl Coordinator {
     /// The feed, if this member coordinates an archive that takes ordinary pages.
     fn open_feed(&mut self, cluster: &Cluster, cx: &Cx) -> Result<&mut Feed, AdminError> {
         need_archive(cluster, cx)?;
-        if let Some(why) = cluster.why_closed() {
+        if let Some(why) = service::why_closed(cluster.metadata()) {
             return Err(refused(AdminErrorKind::Conflict, why, "its archive takes no changes"));
         }
         let Some(feed) = self.feed.as_deref_mut().filter(|_| cluster.lease_fresh(cx)) else {
-            let leader = cluster.announced.get(&GroupId::META).map(|(leader, _)| *leader);
-            let name = leader.filter(|leader| *leader != cluster.me()).and_then(|leader| cluster.name_of(leader));
+            let leader = cluster.leaders.leader_of(GroupId::META);
+            let name =
+                leader.filter(|leader| *leader != cluster.me()).and_then(|leader| cluster.roster().name_of(leader));
             let hint = name.map_or("ask again soon".to_owned(), |name| format!("ask member '{name}'"));
             let error = "this member does not lead the metadata, which coordinates the archive";
             return Err(refused(AdminErrorKind::Unavailable, error, &hint));
@@ -95,8 +98,8 @@ impl Coordinator {
 
     /// Begins a hand-over; without an id, takes it back. Any member can do that.
     pub(crate) fn hand_over(request: AdminRequestId, id: Option<String>, cluster: &mut Cluster, cx: &Cx) -> Answer {
-        cluster.need_metadata()?;
-        let last = cluster.archive_record().and_then(|record| record.hand_over.as_ref());
+        need_metadata(cluster.metadata())?;
+        let last = archive_record(cluster.metadata()).and_then(|record| record.hand_over.as_ref());
         let (command, is_done) = match id {
             None => (ArchiveCommand::TakeBack, last.is_none_or(|last| last.stage.is_over())),
             Some(id) if id.is_empty() || id.len() > MOST_ID_BYTES => {
@@ -105,7 +108,7 @@ impl Coordinator {
             }
             Some(id) => {
                 let is_done = last.is_some_and(|last| last.id == id);
-                let (url, since_ms) = (need_archive(cluster, cx)?, cluster.best_time_ms(cx));
+                let (url, since_ms) = (need_archive(cluster, cx)?, cluster.time.best_time_ms(cx));
                 (ArchiveCommand::HandOver { id, url, since_ms }, is_done)
             }
         };

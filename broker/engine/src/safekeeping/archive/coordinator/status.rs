@@ -8,7 +8,7 @@ use super::Parts;
 use super::feed::Feed;
 use super::succession::Course;
 use super::trouble::Trouble;
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, service};
 use crate::cx::Cx;
 use crate::figures::{ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, NamedQueues};
 use crate::seam::Severity;
@@ -28,7 +28,7 @@ pub(super) fn named_queues(groups: impl Iterator<Item = GroupId>, cluster: &Clus
         queues.count += 1;
         if queues.names.len() < MOST_NAMES {
             let other = || if group == GroupId::META { "(the metadata)" } else { "(a deleted queue)" }.to_owned();
-            queues.names.push(cluster.queue_names(group).into_iter().next().unwrap_or_else(other));
+            queues.names.push(cluster.roster().queue_names(group).into_iter().next().unwrap_or_else(other));
         }
     }
     queues
@@ -119,7 +119,7 @@ impl Feed {
 
     fn delay(&self, head: &Head, cluster: &Cluster, cx: &Cx) -> Option<Trouble> {
         let running_for = cx.now.since(self.running?);
-        if !self.settings.continuous && cluster.closing().is_none() {
+        if !self.settings.continuous && service::closing(cluster.metadata()).is_none() {
             return self.orders.trouble();
         }
         let Some(newest) = head.newest.filter(|_| !head.places.is_empty()) else {
@@ -135,7 +135,7 @@ impl Feed {
             return Some(Trouble::new(ArchiveState::QueuesBehind, text));
         }
         let limit = 2 * self.interval() + LAGS_AFTER;
-        let age = Duration::from_millis(cluster.best_time_ms(cx).saturating_sub(newest.time_ms));
+        let age = Duration::from_millis(cluster.time.best_time_ms(cx).saturating_sub(newest.time_ms));
         let text = || format!("the newest stored point is older than {} s", limit.as_secs());
         let state = if running_for > limit { ArchiveState::Lagging } else { ArchiveState::Starting };
         (age > limit).then(|| Trouble::new(state, text()))

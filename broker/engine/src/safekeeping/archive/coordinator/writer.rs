@@ -49,7 +49,7 @@ impl Writer {
     /// The answer shows that every member with a lease has the token, so no earlier coordinator begins another page.
     pub(super) fn committed(&mut self, token: u64, cluster: &Cluster) {
         if let Some((_, count)) = self.asked.take_if(|(asked, _)| *asked == token) {
-            (self.token, self.index, self.covered) = (Some(token), cluster.meta_applied, Some(count));
+            (self.token, self.index, self.covered) = (Some(token), cluster.freshness.applied(), Some(count));
         }
     }
 }

@@ -2,19 +2,19 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `noting` | each member's part: closes the gate, and notes what its replicas have reached |
+//! | `noting` | each member's part: closes the effect barrier, and notes what its replicas have reached |
 //! | `table` | the notes of all members; each group's place, and whether it is behind |
 //! | `latency` | which members are too slow to be asked |
 //! | `pace` | when the next attempt is made, and how long clients may wait for it |
 //!
 //! The leader of the metadata coordinates. It asks the members that it hears, except slow ones. Each closes its
-//! gate ([`crate::cluster::gate`]), takes its notes, and answers. With the last answer the coordinator takes its own
-//! notes, which is the time of the point, and lets the gates open. Then the members send their notes. A group's place
-//! is the highest index that one of them has applied.
+//! effect barrier ([`crate::cluster::effect_barrier`]), takes its notes, and answers. With the last answer the
+//! coordinator takes its own notes, which is the time of the point, and lets the effect barriers open. Then the members
+//! send their notes. A group's place is the highest index that one of them has applied.
 //!
-//! The cut is consistent because each gate is closed from its member's notes until the time of the point. An effect
-//! that left before that time is therefore in the notes of its sender, and what clients do because of a later effect is
-//! in nobody's notes. A member that was not asked may still lead groups; `table` finds those.
+//! The cut is consistent because each effect barrier is closed from its member's notes until the time of the point. An
+//! effect that left before that time is therefore in the notes of its sender, and what clients do because of a later
+//! effect is in nobody's notes. A member that was not asked may still lead groups; `table` finds those.
 
 mod latency;
 mod noting;
@@ -31,8 +31,8 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::leases::first_round;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::metadata::leases::first_round;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::protocol::points::{Notes, PointMessage};
 use crate::seam::Severity;
@@ -95,11 +95,11 @@ struct Attempt {
 #[derive(Clone, Copy)]
 enum Phase {
     Closing,
-    /// All gates are closed, and the coordinator has yet to apply the metadata up to `commit`.
+    /// All effect barriers are closed, and the coordinator has yet to apply the metadata up to `commit`.
     Closed {
         commit: u64,
     },
-    /// The gates are open, and the notes are on their way.
+    /// The effect barriers are open, and the notes are on their way.
     Opened {
         time_ms: u64,
     },
@@ -133,15 +133,19 @@ impl Points {
     pub(crate) fn message(&mut self, from: MemberId, message: PointMessage, cluster: &mut Cluster, cx: &mut Cx) {
         match message {
             PointMessage::Close { attempt, limit_ms, asked, known } => {
-                if cluster.gate.pause(attempt, asked, pace::allowed(limit_ms), cx.now) {
+                if cluster.effect_barrier.pause(attempt, asked, pace::allowed(limit_ms), cx.now) {
                     self.noting.note_for_later(attempt, known, cluster, cx.now);
-                    cluster.send(from, PeerMessage::Point(PointMessage::Closed { attempt }), cx);
+                    cluster.network.send(from, PeerMessage::Point(PointMessage::Closed { attempt }), cx);
                 }
             }
             PointMessage::Open { attempt } => {
-                let was_closed = cluster.gate.cut_pause_short(attempt, cx.now);
+                let was_closed = cluster.effect_barrier.cut_pause_short(attempt, cx.now);
                 if let Some(notes) = self.noting.take(attempt) {
-                    cluster.send(from, PeerMessage::Point(PointMessage::Notes { attempt, was_closed, notes }), cx);
+                    cluster.network.send(
+                        from,
+                        PeerMessage::Point(PointMessage::Notes { attempt, was_closed, notes }),
+                        cx,
+                    );
                 }
             }
             PointMessage::Closed { attempt } => {
@@ -175,7 +179,7 @@ impl Points {
     /// Called in each round. Returns true if it has made a cut.
     pub(crate) fn drive(&mut self, cluster: &mut Cluster, cx: &mut Cx) -> bool {
         self.noting.stop_if_unused(cluster, cx.now);
-        let Some(term) = cluster.led.get(&GroupId::META).copied().filter(|_| self.is_wanted) else {
+        let Some(term) = cluster.leaders.own_term(GroupId::META).filter(|_| self.is_wanted) else {
             self.coordination = None;
             return false;
         };
@@ -201,7 +205,7 @@ impl Points {
         cluster: &Cluster,
         now: Instant,
     ) -> BTreeSet<MemberId> {
-        let voters: Vec<MemberId> = cluster.metadata_voters();
+        let voters: Vec<MemberId> = cluster.replicas.metadata_voters();
         let keeps_quorum = |out: &BTreeSet<MemberId>| {
             let is_asked =
                 |member: MemberId| member == cluster.me() || (heard.contains(&member) && !out.contains(&member));
@@ -216,7 +220,7 @@ impl Points {
         if heard.len() < 2 || cx.now < self.resigns_from || own.latencies.too_slow(heard, cx.now) != *heard {
             return;
         }
-        if cluster.host.as_mut().is_some_and(|host| host.hand_over(GroupId::META)) {
+        if cluster.replicas.hosts_mut().is_some_and(|host| host.hand_over(GroupId::META)) {
             self.resigns_from = cx.now + REACTS_EVERY;
             let text = "archive: all members respond too slowly for a point, so this one hands over the metadata group";
             cx.event(Severity::Warning, text.to_owned());
@@ -226,7 +230,7 @@ impl Points {
     fn warn_of(&mut self, left_out: &BTreeSet<MemberId>, cluster: &Cluster, cx: &mut Cx) {
         if !left_out.is_empty() && cx.now >= self.warns_from {
             self.warns_from = cx.now + REACTS_EVERY;
-            let names: Vec<String> = left_out.iter().filter_map(|member| cluster.name_of(*member)).collect();
+            let names: Vec<String> = left_out.iter().filter_map(|member| cluster.roster().name_of(*member)).collect();
             let effect = "queues that they lead, or that need them for quorum, are behind";
             cx.event(
                 Severity::Warning,
@@ -240,13 +244,14 @@ impl Points {
             return None;
         }
         let is_known = cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::ARCHIVE);
-        if !is_known || !cluster.clocks.were_compared() {
+        if !is_known || !cluster.time.clocks().were_compared() {
             self.pace.put_off(cx.now);
             return None;
         }
         self.attempts += 1;
-        let (number, limit) = (first_round(cluster.boot) + self.attempts, self.pace.begin(cx.now));
-        let heard: BTreeSet<MemberId> = cluster.other_members().filter(|member| cluster.hears(*member)).collect();
+        let (number, limit) = (first_round(cluster.local.boot()) + self.attempts, self.pace.begin(cx.now));
+        let heard: BTreeSet<MemberId> =
+            cluster.roster().other_members().filter(|member| cluster.roster().hears(*member)).collect();
         let left_out: BTreeSet<MemberId> = self.left_out(&heard, own, cluster, cx.now);
         self.warn_of(&left_out, cluster, cx);
         self.resign_if_slow(&heard, own, cluster, cx);
@@ -257,7 +262,7 @@ impl Points {
             let limit_ms: u64 = if left_out.contains(member) { 0 } else { limit.as_millis() as u64 };
             let asked: Vec<MemberId> = asked.iter().copied().collect();
             let close = PointMessage::Close { attempt: number, limit_ms, asked, known: own.table.known(*member) };
-            cluster.send(*member, PeerMessage::Point(close), cx);
+            cluster.network.send(*member, PeerMessage::Point(close), cx);
         }
         #[cfg(feature = "mutants")]
         let limit = if is_planted(Mutant::LateAnswerCounted) { NOTES_WITHIN } else { limit };
@@ -272,14 +277,14 @@ impl Points {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) -> Option<Attempt> {
-        let host = cluster.host.as_ref()?;
+        let host = cluster.replicas.hosts()?;
         let (applied, committed) = (host.applied(GroupId::META), host.commit(GroupId::META));
         if matches!(attempt.phase, Phase::Closing) && attempt.awaited.is_empty() {
             attempt.phase = Phase::Closed { commit: committed };
         }
         // Followers may apply the metadata before their leader does. It must have caught up, because its machine says
         // which groups the cut has. A member that was not asked may have applied anything that is committed.
-        let are_all_asked = || cluster.other_members().all(|member| attempt.asked.contains(&member));
+        let are_all_asked = || cluster.roster().other_members().all(|member| attempt.asked.contains(&member));
         if let Phase::Closed { commit } = attempt.phase
             && cx.now < attempt.until
             && (applied == committed || (applied >= commit && are_all_asked()))
@@ -296,7 +301,9 @@ impl Points {
                 attempt.awaited.iter().for_each(|member| own.latencies.missed_notes(*member));
                 None
             }
-            Phase::Opened { .. } => attempt.awaited.iter().all(|member| cluster.hears(*member)).then_some(attempt),
+            Phase::Opened { .. } => {
+                attempt.awaited.iter().all(|member| cluster.roster().hears(*member)).then_some(attempt)
+            }
             _ if cx.now < attempt.until => Some(attempt),
             _ => {
                 self.pace.failed(attempt.began, cx.now);
@@ -305,28 +312,18 @@ impl Points {
         }
     }
 
-    /// This is the moment of the point, so the coordinator's own gate need not close at all.
+    /// This is the moment of the point, so the coordinator's own effect barrier need not close at all.
     fn open(&mut self, attempt: &mut Attempt, table: &mut Table, cluster: &mut Cluster, cx: &mut Cx) {
         let (me, number) = (cluster.me(), attempt.number);
         table.add(me, number, self.noting.note(number, table.known(me), cluster, cx.now));
         table.follow_metadata(cluster);
         attempt.awaited = attempt.asked.iter().copied().filter(|member| *member != me).collect();
         for member in &attempt.awaited {
-            cluster.send(*member, PeerMessage::Point(PointMessage::Open { attempt: number }), cx);
+            cluster.network.send(*member, PeerMessage::Point(PointMessage::Open { attempt: number }), cx);
         }
         self.pace.paused(attempt.began, cx.now);
         cx.metrics.archive_pause_us = cx.now.since(attempt.began).as_micros() as u64;
-        (attempt.phase, attempt.until) = (Phase::Opened { time_ms: cluster.best_time_ms(cx) }, cx.now + NOTES_WITHIN);
-    }
-}
-
-impl Cluster {
-    fn other_members(&self) -> impl Iterator<Item = MemberId> + '_ {
-        let members = self.metadata().into_iter().flat_map(|meta| meta.members());
-        members.map(|(member, _)| member).filter(|member| *member != self.me())
-    }
-
-    fn hears(&self, member: MemberId) -> bool {
-        self.peers.get(member).is_some_and(|peer| !peer.suspected) && self.peers.is_reachable(member)
+        (attempt.phase, attempt.until) =
+            (Phase::Opened { time_ms: cluster.time.best_time_ms(cx) }, cx.now + NOTES_WITHIN);
     }
 }

@@ -35,7 +35,7 @@ impl Noting {
             true => Some(BTreeSet::new()),
             false => (last.since == Some(known)).then_some(last.groups),
         });
-        let Some(host) = cluster.host.as_mut() else { return Notes { is_whole: true, replicas: Vec::new() } };
+        let Some(host) = cluster.replicas.hosts_mut() else { return Notes { is_whole: true, replicas: Vec::new() } };
         let (is_whole, touched) = (unknown.is_none(), host.take_touched());
         let mut groups = unknown.unwrap_or_else(|| host.groups().collect());
         groups.extend(touched);
@@ -58,7 +58,7 @@ impl Noting {
 
     pub(super) fn stop_if_unused(&mut self, cluster: &mut Cluster, now: Instant) {
         if self.last.take_if(|last| now.since(last.at) >= UNUSED_AFTER).is_some()
-            && let Some(host) = cluster.host.as_mut()
+            && let Some(host) = cluster.replicas.hosts_mut()
         {
             host.forget_touched();
         }

@@ -1,4 +1,4 @@
-//! When points are attempted, and how long the gates may stay closed for one.
+//! When points are attempted, and how long the effect barriers may stay closed for one.
 
 use holdfast_queue::time::{Duration, Instant};
 
@@ -18,7 +18,7 @@ pub(super) fn allowed(limit_ms: u64) -> Duration {
 }
 
 pub(super) struct Pace {
-    /// After this time, gates open by themselves.
+    /// After this time, effect barriers open by themselves.
     limit: Duration,
     /// That of the last attempt.
     pause: Duration,
@@ -53,7 +53,7 @@ impl Pace {
         self.limit
     }
 
-    /// Called when the gates are told to open.
+    /// Called when the effect barriers are told to open.
     pub(super) fn paused(&mut self, began: Instant, now: Instant) {
         self.pause = now.since(began);
         self.allowed_from = began + (self.pause * APART).max(SOON);
@@ -66,7 +66,7 @@ impl Pace {
         }
     }
 
-    /// Called when a gate has opened by itself.
+    /// Called when an effect barrier has opened by itself.
     pub(super) fn failed(&mut self, began: Instant, now: Instant) {
         (self.due, self.allowed_from) = (now, began + self.limit * APART);
         (self.limit, self.quick_points) = ((self.limit * 2).min(LONGEST_LIMIT), 0);

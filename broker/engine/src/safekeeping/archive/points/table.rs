@@ -79,7 +79,7 @@ impl Table {
 
     /// Reads which groups the metadata have now, unless they are unchanged.
     pub(super) fn follow_metadata(&mut self, cluster: &Cluster) {
-        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.host.as_ref()) else { return };
+        let (Some(meta), Some(host)) = (cluster.metadata(), cluster.replicas.hosts()) else { return };
         let applied = host.applied(GroupId::META);
         if std::mem::replace(&mut self.followed, applied) == applied {
             return;

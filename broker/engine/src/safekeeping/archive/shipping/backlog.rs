@@ -55,9 +55,9 @@ impl Backlog {
 
 impl Limiter {
     pub(super) fn tick(&mut self, most: MaxBacklog, cluster: &mut Cluster, cx: &mut Cx) {
-        let is_due = cx.now >= self.next_count || cluster.space != self.space;
-        let Some(hosts) = cluster.host.as_mut().filter(|_| is_due) else { return };
-        (self.next_count, self.space) = (cx.now + COUNT_EVERY, cluster.space);
+        let is_due = cx.now >= self.next_count || cluster.alarms.space() != self.space;
+        let Some(hosts) = cluster.replicas.hosts_mut().filter(|_| is_due) else { return };
+        (self.next_count, self.space) = (cx.now + COUNT_EVERY, cluster.alarms.space());
         let mut kept = Kept::default();
         hosts.all().for_each(|host| host.count_kept(&mut kept, cx.now));
         let entries = kept.entries + kept.pinned_payloads;

@@ -18,7 +18,7 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::group_key;
 
 use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::protocol::shipping::{FloorNews, ShipError, ShipErrorKind, ShipMessage, ShipOrder, ShipReport};
@@ -51,7 +51,7 @@ struct Lane {
 }
 
 fn send(to: MemberId, message: ShipMessage, cluster: &mut Cluster, cx: &mut Cx) {
-    cluster.send_or_take(to, PeerMessage::Ship(message), cx);
+    cluster.network.send_or_take(to, PeerMessage::Ship(message), cx);
 }
 
 /// Whether a shipment has a state that an order asks for.
@@ -82,7 +82,7 @@ impl Shipping {
 
     /// Takes the news of a stored page.
     pub(crate) fn archived(&mut self, news: FloorNews, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(hosts) = cluster.host.as_mut().filter(|_| cx.config.archive.is_some()) else { return };
+        let Some(hosts) = cluster.replicas.hosts_mut().filter(|_| cx.config.archive.is_some()) else { return };
         let are_all = matches!(news, FloorNews::All { .. });
         match news {
             FloorNews::All { places, metadata } | FloorNews::Changed { places, metadata } => {
@@ -128,7 +128,7 @@ impl Shipping {
         }
         let for_base = order.wanted.iter().all(|wanted| wanted.for_base);
         let name = if for_base { ArchiveLane::Base } else { ArchiveLane::Entries };
-        match (self.lanes.get_mut(&name), cluster.host.as_mut()) {
+        match (self.lanes.get_mut(&name), cluster.replicas.hosts_mut()) {
             (Some(lane), _) if (lane.work.from, lane.work.id) == (from, order.id) => {}
             (Some(lane), _) => lane.waiting = Some((from, order)),
             (None, Some(hosts)) => {
@@ -145,7 +145,7 @@ impl Shipping {
         let name = news.lane;
         let Some(lane) = self.lanes.get_mut(&name) else { return };
         let Some(report) = lane.work.news(news, cluster, cx) else {
-            return cluster.host.iter_mut().for_each(|hosts| lane.work.go_on(hosts, cx));
+            return cluster.replicas.hosts_mut().into_iter().for_each(|hosts| lane.work.go_on(hosts, cx));
         };
         let Some(Lane { work, waiting }) = self.lanes.remove(&name) else { return };
         match waiting {
@@ -163,7 +163,7 @@ impl Shipping {
     pub(super) fn tick(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let Some(most) = cx.config.archive.as_ref().map(|settings| settings.max_backlog) else { return };
         self.limiter.tick(most, cluster, cx);
-        if let Some(hosts) = cluster.host.as_mut() {
+        if let Some(hosts) = cluster.replicas.hosts_mut() {
             self.lanes.values_mut().for_each(|lane| lane.work.go_on(hosts, cx));
         }
         if cx.now < self.next_telling {

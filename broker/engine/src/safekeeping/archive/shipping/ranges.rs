@@ -5,7 +5,7 @@ use holdfast_journal::GroupKey;
 use holdfast_queue::ids::GroupId;
 use holdfast_replica::{Allowance, MachineAt, PinId, group_key};
 
-use crate::cluster::hosts::Hosts;
+use crate::cluster::replicas::hosts::Hosts;
 use crate::protocol::shipping::Wanted;
 use crate::seam::archive_parts::{Packed, Piece, Snapshot};
 

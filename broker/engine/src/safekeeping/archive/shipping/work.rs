@@ -10,7 +10,7 @@ use holdfast_replica::Allowance;
 
 use super::ranges::Range;
 use crate::cluster::Cluster;
-use crate::cluster::hosts::Hosts;
+use crate::cluster::replicas::hosts::Hosts;
 use crate::cx::Cx;
 use crate::protocol::shipping::{ShipError, ShipOrder, ShipReport, Wanted};
 
@@ -132,7 +132,7 @@ impl Work {
     /// Takes the result of a job. Returns the report if the order has ended.
     pub(super) fn news(&mut self, news: ShipNews, cluster: &mut Cluster, cx: &mut Cx) -> Option<ShipReport> {
         let ShipNews { mut packing, packed, unread, stored_bytes, error, .. } = news;
-        let (member, hosts) = (cluster.me(), cluster.host.as_mut()?);
+        let (member, hosts) = (cluster.me(), cluster.replicas.hosts_mut()?);
         self.has_stored |= stored_bytes > 0;
         for packed in packed {
             self.packed_bytes += packed.bytes;

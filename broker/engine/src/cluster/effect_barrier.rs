@@ -1,8 +1,8 @@
-//! The gate for a backup's barrier. While the gate is closed, this member holds back the effects of the groups that it
-//! leads. The barrier can then record a place in each group's log.
+//! The effect barrier. While it is closed, this member holds back the effects of the groups that it
+//! leads. A backup's barrier can then record a place in each group's log.
 //!
-//! A point of the archive closes the gate too, for a short *pause*. Pauses and barriers know nothing of each other: the
-//! gate is open while neither closes it.
+//! A point of the archive closes the effect barrier too, for a short *pause*. Pauses and backups know nothing of each
+//! other: the effect barrier is open while neither closes it.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,14 +12,15 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
-use crate::cluster::Cluster;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::replicas::Replicas;
+use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::protocol::barrier::{GroupCut, Led};
 
-/// The gate opens by itself after this time, in case the coordinator has failed. The coordinator gives up a little
-/// earlier.
-const GATE_FOR: Duration = Duration::from_secs(4);
+/// The effect barrier opens by itself after this time, in case the coordinator has failed. The coordinator gives up a
+/// little earlier.
+const CLOSED_FOR: Duration = Duration::from_secs(4);
 /// Other barriers are refused until the present coordinator has been silent for this long.
 const ENGAGED_FOR: Duration = Duration::from_secs(10);
 /// The number of finished attempts that are remembered, so that late messages about them are ignored.
@@ -33,7 +34,8 @@ struct Closed {
     groups: Vec<GroupId>,
 }
 
-/// The gate is closed for an attempt at a point, until a round calls [`Gate::end_pause`] at or after `until`.
+/// The effect barrier is closed for an attempt at a point, until a round calls [`EffectBarrier::end_pause`] at or after
+/// `until`.
 struct Pause {
     attempt: u64,
     asked: Vec<MemberId>,
@@ -51,7 +53,7 @@ pub(crate) struct Paused {
 
 /// This member's part in barriers, whichever member coordinates them.
 #[derive(Default)]
-pub(crate) struct Gate {
+pub(crate) struct EffectBarrier {
     /// The attempt in which this member takes part: its coordinator, its number, and when it expires.
     engaged: Option<(MemberId, u64, Instant)>,
     closed: Option<Closed>,
@@ -61,7 +63,7 @@ pub(crate) struct Gate {
     held: BTreeMap<GroupId, VecDeque<(u64, QueueEffect)>>,
 }
 
-impl Gate {
+impl EffectBarrier {
     pub fn is_closed(&self, now: Instant) -> bool {
         self.is_paused() || self.closed.as_ref().is_some_and(|closed| now < closed.until)
     }
@@ -74,7 +76,7 @@ impl Gate {
         self.pause.is_some()
     }
 
-    /// Closes the gate for a point, for at most `limit`. Returns false if it is closed for another point.
+    /// Closes the effect barrier for a point, for at most `limit`. Returns false if it is closed for another point.
     pub fn pause(&mut self, attempt: u64, asked: Vec<MemberId>, limit: Duration, now: Instant) -> bool {
         let is_free = self.pause.is_none();
         self.pause.get_or_insert(Pause { attempt, asked, since: now, until: now + limit, kept: Vec::new() });
@@ -97,7 +99,7 @@ impl Gate {
     }
 
     /// Tells whether a member's envelopes must wait for the end of a pause. A member that was not asked has no closed
-    /// gate, so it must not commit anything with the help of this one.
+    /// effect barrier, so it must not commit anything with the help of this one.
     pub fn leaves_unread(&self, from: MemberId) -> bool {
         self.pause.as_ref().is_some_and(|pause| !pause.asked.contains(&from))
     }
@@ -114,8 +116,8 @@ impl Gate {
         self.engaged.is_some_and(|(.., until)| now < until)
     }
 
-    /// Tells whether an effect of this group must be held back. After the gate has opened, an effect must still wait
-    /// for earlier ones of its group.
+    /// Tells whether an effect of this group must be held back. After the effect barrier has opened, an effect must
+    /// still wait for earlier ones of its group.
     pub fn holds_back(&self, group: GroupId, now: Instant) -> bool {
         self.is_closed(now) || (!self.held.is_empty() && self.held.contains_key(&group))
     }
@@ -154,10 +156,11 @@ impl Gate {
         Engagement::Taken
     }
 
-    /// Closes the gate for the present attempt. Returns false if the gate has opened again after [`GATE_FOR`].
+    /// Closes the effect barrier for the present attempt. Returns false if the effect barrier has opened again after
+    /// [`CLOSED_FOR`].
     pub fn close(&mut self, now: Instant) -> bool {
         let closed = self.closed.get_or_insert_with(|| Closed {
-            until: now + GATE_FOR,
+            until: now + CLOSED_FOR,
             places: BTreeMap::new(),
             groups: Vec::new(),
         });
@@ -178,47 +181,22 @@ impl Gate {
         }
         engaged
     }
-}
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Engagement {
-    Taken,
-    /// Another coordinator's barrier is under way.
-    Busy,
-    Over,
-}
-
-impl Cluster {
-    pub(crate) fn gate_is_closed(&self, cx: &Cx) -> bool {
-        self.gate.is_closed(cx.now)
-    }
-
-    /// The present place in the log of each group led here, and whether the leadership is proven.
-    pub(crate) fn places_now(&self, cx: &Cx) -> Vec<Led> {
-        let Some(host) = self.host.as_ref() else { return Vec::new() };
-        let led = self.led.iter().filter_map(|(group, term)| {
-            let key = host.key(*group)?;
-            let (counter, nonce) = (key.incarnation.counter, key.incarnation.nonce);
-            let incarnation = Incarnation { counter, nonce };
-            let place = GroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
-            // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
-            // applied group 0 up to the commit index.
-            let is_whole = *group != GroupId::META || host.applied(*group) == place.index;
-            Some(Led { place, proven: is_whole && host.may_emit(*group, cx.now) })
-        });
-        led.collect()
-    }
-
-    /// As [`Cluster::places_now`], while the gate is closed. A group's place is recorded once its leadership is proven,
-    /// and stays the same for the rest of the term. The second result lists the groups at group 0's recorded place, if
-    /// this member leads group 0.
-    pub(crate) fn places_behind_gate(&mut self, cx: &Cx) -> (Vec<Led>, Vec<GroupId>) {
-        let mut led = self.places_now(cx);
-        let shown: Vec<GroupId> = match self.metadata() {
+    /// As [`places_now`], while the effect barrier is closed. A group's place is recorded once its leadership is
+    /// proven, and stays the same for the rest of the term. The second result lists the groups at group 0's recorded
+    /// place, if this member leads group 0.
+    pub(crate) fn recorded_places(
+        &mut self,
+        replicas: &Replicas,
+        leaders: &KnownLeaders,
+        cx: &Cx,
+    ) -> (Vec<Led>, Vec<GroupId>) {
+        let mut led = places_now(replicas, leaders, cx);
+        let shown: Vec<GroupId> = match replicas.metadata() {
             Some(meta) => meta.groups().map(|(group, _)| group).filter(|group| *group != GroupId::META).collect(),
             None => Vec::new(),
         };
-        let Some(closed) = self.gate.closed.as_mut() else { return (led, Vec::new()) };
+        let Some(closed) = self.closed.as_mut() else { return (led, Vec::new()) };
         for one in &mut led {
             let group = one.place.group;
             match closed.places.get(&group) {
@@ -226,7 +204,7 @@ impl Cluster {
                     one.place = *kept;
                     // Only the leadership must be proven again. The metadata were already applied up to this place when
                     // it was recorded.
-                    let host = self.host.as_ref();
+                    let host = replicas.hosts();
                     one.proven = host.is_some_and(|host| host.may_emit(group, cx.now));
                 }
                 _ if one.proven => {
@@ -244,19 +222,43 @@ impl Cluster {
     }
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Engagement {
+    Taken,
+    /// Another coordinator's barrier is under way.
+    Busy,
+    Over,
+}
+
+/// The present place in the log of each group led here, and whether the leadership is proven.
+pub(crate) fn places_now(replicas: &Replicas, leaders: &KnownLeaders, cx: &Cx) -> Vec<Led> {
+    let Some(host) = replicas.hosts() else { return Vec::new() };
+    let led = leaders.own_terms().filter_map(|(group, term)| {
+        let key = host.key(*group)?;
+        let (counter, nonce) = (key.incarnation.counter, key.incarnation.nonce);
+        let incarnation = Incarnation { counter, nonce };
+        let place = GroupCut { group: *group, incarnation, term: *term, index: host.commit(*group) };
+        // The barrier also needs the list of groups at group 0's place. This member has that list only if it has
+        // applied group 0 up to the commit index.
+        let is_whole = *group != GroupId::META || host.applied(*group) == place.index;
+        Some(Led { place, proven: is_whole && host.may_emit(*group, cx.now) })
+    });
+    led.collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn neither_a_barrier_nor_a_point_opens_the_gate_for_the_other() {
-        let (mut gate, now, limit) = (Gate::default(), Instant(0), Duration::from_millis(25));
-        assert!(gate.pause(1, Vec::new(), limit, now) && !gate.pause(2, Vec::new(), limit, now));
-        assert_eq!(gate.engage(MemberId(2), 7, now), Engagement::Taken);
-        assert!(gate.is_closed(now) && gate.close(now) && gate.end(7) && gate.is_closed(now));
-        assert_eq!(gate.engage(MemberId(2), 8, now), Engagement::Taken);
-        assert!(gate.close(now) && gate.end_pause(now + limit).is_some() && gate.is_closed(now + limit));
-        assert!(!gate.cut_pause_short(1, now + limit), "it had ended by itself");
-        assert!(gate.end(8) && !gate.is_closed(now + limit));
+    fn neither_a_barrier_nor_a_point_opens_the_effect_barrier_for_the_other() {
+        let (mut effects, now, limit) = (EffectBarrier::default(), Instant(0), Duration::from_millis(25));
+        assert!(effects.pause(1, Vec::new(), limit, now) && !effects.pause(2, Vec::new(), limit, now));
+        assert_eq!(effects.engage(MemberId(2), 7, now), Engagement::Taken);
+        assert!(effects.is_closed(now) && effects.close(now) && effects.end(7) && effects.is_closed(now));
+        assert_eq!(effects.engage(MemberId(2), 8, now), Engagement::Taken);
+        assert!(effects.close(now) && effects.end_pause(now + limit).is_some() && effects.is_closed(now + limit));
+        assert!(!effects.cut_pause_short(1, now + limit), "it had ended by itself");
+        assert!(effects.end(8) && !effects.is_closed(now + limit));
     }
 }

@@ -14,8 +14,8 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{AnyEffect, AnyMachine};
 use holdfast_replica::{Envelope, EnvelopeError, Host, HostOutput};
 
-use crate::cluster::peer_message::ENVELOPE_FRAME;
-use crate::cluster::peers::Lane;
+use crate::cluster::network::peer_message::ENVELOPE_FRAME;
+use crate::cluster::network::peers::Lane;
 
 /// Larger envelopes are sent in frames of their own.
 const LARGE_BYTES: usize = 4096;

@@ -8,8 +8,8 @@ use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::alarms::Alarms;
-use crate::cluster::hello::Hello;
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::hello::Hello;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::seam::{LinkId, LinkOrigin, Output};
 
 /// The interval of heartbeats to each peer (docs/decisions.md, "One Raft group for each queue").

@@ -6,7 +6,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId, SessionId};
 use holdfast_queue::meta::{MetaCommand, MetaReply};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueReply};
 
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::waiting::{Tracked, Waiter};
 
 pub(crate) enum ToSelf {

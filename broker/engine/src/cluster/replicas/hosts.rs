@@ -18,7 +18,7 @@ use holdfast_replica::{
     SoundReplicas, SuccessionError, TransferError,
 };
 
-use crate::cluster::workers::{Arrival, Crew, Made, Worker, worker_of};
+use crate::cluster::replicas::workers::{Arrival, Crew, Made, Worker, worker_of};
 
 /// The bits of a batch's number from this one up are the index of the worker that made the batch.
 const WORKER_SHIFT: u32 = 48;

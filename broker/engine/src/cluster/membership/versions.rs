@@ -8,7 +8,7 @@
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::hello::Hello;
+use crate::cluster::network::hello::Hello;
 use crate::cx::Cx;
 use crate::seam::{LinkId, Severity};
 
@@ -39,7 +39,7 @@ impl Cluster {
     pub(crate) fn fence_outdated(&mut self, cx: &mut Cx) {
         let Some(version) = self.metadata().map(|meta| meta.version()) else { return };
         let refusal = |(link, hello): (LinkId, &Hello)| Some((link, too_old(hello, version)?));
-        let outdated: Vec<(LinkId, String)> = self.peers.greeted().filter_map(refusal).collect();
+        let outdated: Vec<(LinkId, String)> = self.network.peers.greeted().filter_map(refusal).collect();
         for (link, why) in outdated {
             self.refuse_link(link, why, cx);
         }

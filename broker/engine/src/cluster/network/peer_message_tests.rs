@@ -10,7 +10,7 @@ use crate::figures::{
     RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
 };
 use crate::protocol::archive::CutChange;
-use crate::protocol::streams::{Filter, Place, Record, StreamId, Stretch, Wanted};
+use crate::protocol::streams::{Filter, Record, StreamId, Stretch, StretchStart, Wanted};
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -64,7 +64,8 @@ fn samples() -> Vec<PeerMessage> {
     let consumer = ConsumerId::default();
     let question = ClockQuestion { boot: BootId(4), asked: holdfast_queue::time::Instant(5) };
     let stream = StreamId { group: GroupId(3), queue: QueueId(4) };
-    let place = Place { stream, filter: Some(Filter::new(&["b".into(), "a".into()], true)), cleaned: 3, from: 2 };
+    let place =
+        StretchStart { stream, filter: Some(Filter::new(&["b".into(), "a".into()], true)), cleaned: 3, from: 2 };
     let removed = crate::protocol::streams::Removed { floor: 1, cleaned: 3 };
     let record = Record { offset: 3, arrived_ms: 7, message: Message::default() };
     let mut samples = vec![
@@ -110,7 +111,7 @@ fn samples() -> Vec<PeerMessage> {
             address: "a:1".into(),
             awaits: vec![u128::MAX - 7, 3],
             knows_fences: true,
-            provenance: crate::cluster::hello::Provenance {
+            provenance: crate::cluster::network::hello::Provenance {
                 disk: Some(DiskProgress { boot: BootId(8), sequence: 70 }),
                 has_moved: true,
                 is_denounced: true,

@@ -1,10 +1,8 @@
 //! A forced recovery begins a new epoch of the cluster. Members whose disks are still of an earlier epoch take no part
 //! in the cluster.
 
-use crate::cluster::Cluster;
-use crate::cluster::hello::Hello;
 use crate::cluster::identity::Membership;
-use crate::cx::Cx;
+use crate::cluster::network::hello::Hello;
 
 /// Explains how the epochs of this member and of another member of the same cluster differ. Returns `None` if they are
 /// the same. `awaited` means that the forced recovery relies on the disk with the earlier epoch, which must therefore
@@ -39,17 +37,6 @@ pub(crate) fn other_epoch(own: &Membership, hello: &Hello, awaited: bool) -> Opt
     })
 }
 
-impl Cluster {
-    /// Returns the disks that the last forced recovery relies on and that have not joined its epoch yet. Without the
-    /// metadata, this member does not know which disks have joined, and returns all of the recovery's disks but its
-    /// own. This does no harm, because only members of another epoch use the list.
-    pub(crate) fn awaited_disks(&self, cx: &Cx) -> Vec<u128> {
-        let came = |uuid: &str| self.metadata().is_some_and(|meta| meta.has_come(uuid));
-        let others = cx.config.recovered_with.iter().filter(|uuid| **uuid != self.identity.uuid);
-        others.filter(|uuid| !came(&uuid.to_string())).map(|uuid| uuid.0).collect()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,7 +56,7 @@ mod tests {
 
     fn hello(epoch: u64, nonce: u64) -> Hello {
         Hello {
-            protocol: crate::cluster::hello::PROTOCOL_VERSION,
+            protocol: crate::cluster::network::hello::PROTOCOL_VERSION,
             cluster_id: Some("c".into()),
             cluster_epoch: epoch,
             meta_incarnation: Incarnation { counter: 1, nonce },

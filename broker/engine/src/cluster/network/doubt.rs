@@ -7,7 +7,7 @@ use holdfast_queue::ids::BootId;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 
-use crate::cluster::hello::{DiskProgress, Provenance};
+use crate::cluster::network::hello::{DiskProgress, Provenance};
 
 /// Why a process may not be the member that it names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,14 +1,21 @@
-//! Asks the other members for their clocks, has them compared ([`super::clocks`]), and reports those that are off.
+//! Asks the other members for their clocks, has them compared ([`clocks`]), and reports those that are off.
+
+pub(crate) mod clocks;
 
 use holdfast_queue::codec::{Codec, DecodeError, Reader, Writer};
 use holdfast_queue::ids::{BootId, MemberId};
-use holdfast_queue::meta::Standing;
+use holdfast_queue::meta::{MetaMachine, Standing};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
 use crate::cluster::Cluster;
-use crate::cluster::clocks::{CLOCK_TOLERANCE_MS, Clock};
-use crate::cluster::peer_message::PeerMessage;
+use crate::cluster::membership::local::LocalMember;
+use crate::cluster::membership::roster::Roster;
+use crate::cluster::metadata::freshness::Freshness;
+use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::peers::Peers;
+use crate::cluster::time::clocks::{CLOCK_TOLERANCE_MS, Clock, Clocks};
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
 use crate::seam::Severity;
@@ -35,23 +42,18 @@ impl Codec for ClockQuestion {
 }
 
 #[derive(Default)]
-pub(super) struct Timekeeping {
+pub(crate) struct Timekeeping {
+    clocks: Clocks,
     next_question: Instant,
     /// Whether the log says that this member's clock is off.
     is_off: bool,
 }
 
-impl Cx {
-    fn own_clock(&self) -> Clock {
-        Clock::showing(self.wall_ms, self.wall_read)
+impl Timekeeping {
+    pub(crate) fn clocks(&self) -> &Clocks {
+        &self.clocks
     }
-}
 
-fn in_words(offset_ms: i64) -> String {
-    format!("{:.1} s {}", offset_ms.abs() as f64 / 1000.0, if offset_ms > 0 { "ahead" } else { "behind" })
-}
-
-impl Cluster {
     /// The agreed time, or else that of the earliest clock. Until the clocks were compared, this is 0, which leaves the
     /// time of a group as it is.
     pub(crate) fn best_time_ms(&self, cx: &Cx) -> u64 {
@@ -63,24 +65,9 @@ impl Cluster {
         self.clocks.agreed_ms(cx.now).filter(|_| self.clocks.are_all_right(cx.own_clock(), cx.now))
     }
 
-    /// Tells whether both builds know the question. It is also asked before the cluster has the version, since a member
-    /// needs the time from its start on, and its metadata may be old then.
-    fn can_ask(&self, member: MemberId, cx: &Cx) -> bool {
-        let needed = MachineVersion::AGREED_TIME;
-        let is_known = self.peers.get(member).is_some_and(|peer| peer.supports >= needed)
-            || self.metadata().is_some_and(|meta| meta.version() >= needed);
-        is_known && cx.config.supports >= needed
-    }
-
-    pub(super) fn ask_for_clock(&mut self, member: MemberId, cx: &mut Cx) {
-        if self.can_ask(member, cx) {
-            self.send(member, PeerMessage::AskClock(ClockQuestion { boot: self.boot, asked: cx.now }), cx);
-        }
-    }
-
-    pub(crate) fn clock_asked(&mut self, from: MemberId, question: ClockQuestion, cx: &mut Cx) {
+    pub(crate) fn clock_asked(&self, from: MemberId, question: ClockQuestion, network: &mut Network, cx: &mut Cx) {
         let (wall_ms, agreed_ms) = (cx.own_clock().time_ms(cx.now), self.clocks.agreed_ms(cx.now));
-        self.send(from, PeerMessage::Clock { question, wall_ms, agreed_ms }, cx);
+        network.send(from, PeerMessage::Clock { question, wall_ms, agreed_ms }, cx);
     }
 
     pub(crate) fn clock_told(
@@ -89,42 +76,22 @@ impl Cluster {
         question: ClockQuestion,
         wall_ms: u64,
         agreed_ms: Option<u64>,
+        local: &LocalMember,
         cx: &Cx,
     ) {
-        if question.boot == self.boot {
+        if question.boot == local.boot() {
             self.clocks.read(from, wall_ms, agreed_ms, question.asked, cx.now);
-        }
-    }
-
-    pub(crate) fn tick_clocks(&mut self, cx: &mut Cx) {
-        self.compare_clocks(cx);
-        if cx.now < self.timekeeping.next_question {
-            return;
-        }
-        self.timekeeping.next_question = cx.now + ASK_EVERY;
-        let heard = self.peers.iter().filter(|(_, peer)| !peer.suspected).map(|(member, _)| member);
-        for member in heard.collect::<Vec<_>>() {
-            self.ask_for_clock(member, cx);
-        }
-        self.log_own_clock(cx);
-    }
-
-    /// Compares the clocks for the first time, as soon as the members that are linked have answered. Queues wait for
-    /// this.
-    pub(crate) fn begin_to_compare_clocks(&mut self, cx: &mut Cx) {
-        if !self.clocks.were_compared() {
-            self.compare_clocks(cx);
         }
     }
 
     /// This needs fresh metadata. In old ones, a member of a cluster that has grown would find itself alone, and trust
     /// its own clock.
-    fn compare_clocks(&mut self, cx: &mut Cx) {
-        let Some(meta) = self.metadata().filter(|_| self.lease_fresh(cx)) else { return };
+    fn compare_clocks(&mut self, metadata: Option<&MetaMachine>, peers: &Peers, freshness: &Freshness, cx: &mut Cx) {
+        let Some(meta) = metadata.filter(|_| freshness.lease_fresh(cx)) else { return };
         let counted = meta.members().filter(|(_, info)| !matches!(info.standing, Standing::Replaced { .. }));
         let members: Vec<MemberId> = counted.map(|(member, _)| member).collect();
         let is_awaited = |member: &MemberId| {
-            self.peers.is_direct(*member) && self.can_ask(*member, cx) && !self.clocks.has_answered(*member)
+            peers.is_direct(*member) && can_ask(*member, metadata, peers, cx) && !self.clocks.has_answered(*member)
         };
         // Members that have yet to join count too, so that a founder does not trust its own clock.
         let count = members.len().max(meta.cluster().map_or(0, |cluster| cluster.expected.len()));
@@ -144,7 +111,7 @@ impl Cluster {
     fn log_own_clock(&mut self, cx: &mut Cx) {
         let offset_ms = self.clocks.own_offset_ms(cx.own_clock(), cx.now);
         let is_off = offset_ms.unsigned_abs() > CLOCK_TOLERANCE_MS;
-        match (std::mem::replace(&mut self.timekeeping.is_off, is_off), is_off) {
+        match (std::mem::replace(&mut self.is_off, is_off), is_off) {
             (false, true) => {
                 let text = format!(
                     "this member's clock is {}, compared with the other members: check the time service of its node",
@@ -159,14 +126,68 @@ impl Cluster {
 
     /// How far the clock of each member is ahead, in milliseconds, by the member's name. Members whose clocks are not
     /// known are left out.
-    pub(crate) fn clock_offsets_ms(&self, cx: &Cx) -> Vec<(String, i64)> {
-        let own = (self.me(), self.clocks.own_offset_ms(cx.own_clock(), cx.now));
+    pub(crate) fn clock_offsets_ms(&self, roster: Roster<'_>, cx: &Cx) -> Vec<(String, i64)> {
+        let own = (roster.me, self.clocks.own_offset_ms(cx.own_clock(), cx.now));
         let all = self.clocks.offsets_ms(cx.own_clock(), cx.now).chain([own]);
-        all.filter_map(|(member, offset_ms)| Some((self.name_of(member)?, offset_ms))).collect()
+        all.filter_map(|(member, offset_ms)| Some((roster.name_of(member)?, offset_ms))).collect()
     }
 
     pub(crate) fn count_clocks(&self, metrics: &mut Metrics, cx: &Cx) {
         metrics.clock_offset_ms = self.clocks.own_offset_ms(cx.own_clock(), cx.now);
         metrics.has_agreed_time = self.clocks.agreed_ms(cx.now).is_some();
+    }
+}
+
+impl Cx {
+    fn own_clock(&self) -> Clock {
+        Clock::showing(self.wall_ms, self.wall_read)
+    }
+}
+
+fn in_words(offset_ms: i64) -> String {
+    format!("{:.1} s {}", offset_ms.abs() as f64 / 1000.0, if offset_ms > 0 { "ahead" } else { "behind" })
+}
+
+impl Cluster {
+    pub(crate) fn tick_clocks(&mut self, cx: &mut Cx) {
+        self.time.compare_clocks(self.replicas.metadata(), &self.network.peers, &self.freshness, cx);
+        if cx.now < self.time.next_question {
+            return;
+        }
+        self.time.next_question = cx.now + ASK_EVERY;
+        let heard = self.network.peers.iter().filter(|(_, peer)| !peer.suspected).map(|(member, _)| member);
+        for member in heard.collect::<Vec<_>>() {
+            ask_for_clock(member, self.replicas.metadata(), &self.local, &mut self.network, cx);
+        }
+        self.time.log_own_clock(cx);
+    }
+
+    /// Compares the clocks for the first time, as soon as the members that are linked have answered. Queues wait for
+    /// this.
+    pub(crate) fn begin_to_compare_clocks(&mut self, cx: &mut Cx) {
+        if !self.time.clocks.were_compared() {
+            self.time.compare_clocks(self.replicas.metadata(), &self.network.peers, &self.freshness, cx);
+        }
+    }
+}
+
+/// Tells whether both builds know the question. It is also asked before the cluster has the version, since a member
+/// needs the time from its start on, and its metadata may be old then.
+fn can_ask(member: MemberId, metadata: Option<&MetaMachine>, peers: &Peers, cx: &Cx) -> bool {
+    let needed = MachineVersion::AGREED_TIME;
+    let is_known = peers.get(member).is_some_and(|peer| peer.supports >= needed)
+        || metadata.is_some_and(|meta| meta.version() >= needed);
+    is_known && cx.config.supports >= needed
+}
+
+pub(super) fn ask_for_clock(
+    member: MemberId,
+    metadata: Option<&MetaMachine>,
+    local: &LocalMember,
+    network: &mut Network,
+    cx: &mut Cx,
+) {
+    if can_ask(member, metadata, &network.peers, cx) {
+        network.send(member, PeerMessage::AskClock(ClockQuestion { boot: local.boot(), asked: cx.now }), cx);
     }
 }

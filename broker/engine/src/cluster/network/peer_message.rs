@@ -12,9 +12,9 @@ use holdfast_queue::queue::{QueueEffect, Room};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::api::alarms::Alarms;
-use crate::cluster::hello::{DiskProgress, Hello, incarnation, put_incarnation};
-use crate::cluster::peers::Lane;
-use crate::cluster::timekeeping::ClockQuestion;
+use crate::cluster::network::hello::{DiskProgress, Hello, incarnation, put_incarnation};
+use crate::cluster::network::peers::Lane;
+use crate::cluster::time::ClockQuestion;
 use crate::protocol::archive::{Bulletin, Receipt};
 use crate::protocol::barrier::BarrierMessage;
 use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports, with_lacking};
@@ -158,7 +158,7 @@ pub(crate) enum PeerMessage {
         round: u64,
         commit: u64,
         /// The groups that the lease does not count for, ascending. Empty for members whose build does not know such
-        /// leases ([`crate::cluster::hello::Hello::knows_fences`]).
+        /// leases ([`crate::cluster::network::hello::Hello::knows_fences`]).
         fenced: Vec<GroupId>,
     },
     /// The sender has applied group 0 up to `index`.

@@ -1,0 +1,111 @@
+//! How this member talks to the others, and to itself.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `peers` | `Peers`: peer connections, suspicion, relays |
+//! | `dialling`, `links` | which addresses are dialled; hellos, heartbeats and refusals |
+//! | `hello`, `peer_message`, `to_self` | the peer protocol; the messages of this member to itself |
+//! | `second_process`, `doubt` | `SecondProcesses`: ignores a copy of a member; how it is told from a restart |
+
+mod dialling;
+mod doubt;
+pub(crate) mod hello;
+mod links;
+pub(crate) mod peer_message;
+pub(crate) mod peers;
+pub(crate) mod second_process;
+pub(crate) mod to_self;
+
+use std::collections::VecDeque;
+
+use holdfast_queue::codec::Pieces;
+use holdfast_queue::ids::MemberId;
+use holdfast_queue::meta::{MemberInfo, MetaMachine, Standing};
+
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cluster::network::peers::{Lane, Peers};
+use crate::cluster::network::to_self::ToSelf;
+use crate::cluster::replicas::workers::Shape;
+use crate::cx::Cx;
+
+/// All that is needed to send a message to any member.
+pub(crate) struct Network {
+    /// The sender of all messages: this member's id, or 0 while it belongs to no cluster.
+    me: MemberId,
+    pub(crate) peers: Peers,
+    to_self: VecDeque<ToSelf>,
+}
+
+impl Network {
+    pub(super) fn new(me: MemberId) -> Self {
+        Self { me, peers: Peers::default(), to_self: VecDeque::new() }
+    }
+
+    pub(crate) fn me(&self) -> MemberId {
+        self.me
+    }
+
+    pub(super) fn joined_as(&mut self, member: MemberId) {
+        self.me = member;
+    }
+
+    /// Queues a message that `Member` hands to another of its parts.
+    pub(crate) fn tell_self(&mut self, message: ToSelf) {
+        self.to_self.push_back(message);
+    }
+
+    pub(crate) fn next_to_self(&mut self) -> Option<ToSelf> {
+        self.to_self.pop_front()
+    }
+
+    pub(crate) fn has_messages_to_self(&self) -> bool {
+        !self.to_self.is_empty()
+    }
+
+    /// Frees the memory that a burst of messages to this member has taken.
+    pub(crate) fn shrink_to(&mut self, messages: usize) {
+        self.to_self.shrink_to(messages);
+    }
+
+    /// Registers all members as peers. A member that was never heard is then noticed as silent.
+    pub(super) fn expect_members(&mut self, metadata: Option<&MetaMachine>, cx: &Cx) {
+        let (me, now) = (self.me(), cx.now);
+        let is_other = |(member, info): &(MemberId, &MemberInfo)| {
+            *member != me && !matches!(info.standing, Standing::Replaced { .. })
+        };
+        let others = metadata.into_iter().flat_map(|meta| meta.members()).filter(is_other);
+        let others: Vec<(MemberId, String)> = others.map(|(member, info)| (member, info.name.clone())).collect();
+        for (member, name) in others {
+            self.peers.expect(member, &name, now);
+        }
+    }
+
+    /// Queues a message for a member. All messages of a round to the same member share a frame.
+    pub(crate) fn send(&mut self, to: MemberId, message: PeerMessage, cx: &mut Cx) {
+        self.send_in(message.lane(), to, &message, cx);
+    }
+
+    fn send_in(&mut self, lane: Lane, to: MemberId, message: &PeerMessage, cx: &mut Cx) {
+        self.peers.send_or_relay(self.me(), to, lane, message, &mut cx.outputs);
+    }
+
+    /// Sends a Raft envelope. A large one is already encoded as a frame, which saves a copy.
+    pub(crate) fn send_envelope(&mut self, to: MemberId, bytes: Pieces, shape: Shape, cx: &mut Cx) {
+        match shape {
+            Shape::Frame if self.peers.is_direct(to) => self.peers.send_frame(to, bytes, &mut cx.outputs),
+            // The envelope must go through a third member, as a message. Leave out the first byte, which only marks a
+            // frame.
+            Shape::Frame => self.send(to, PeerMessage::Envelope(bytes.into_bytes().slice(1..)), cx),
+            Shape::Message(lane) => self.send_in(lane, to, &PeerMessage::Envelope(bytes.into_bytes()), cx),
+        }
+    }
+
+    /// Sends a message to a member, which may be this one.
+    pub(crate) fn send_or_take(&mut self, to: MemberId, message: PeerMessage, cx: &mut Cx) {
+        if to == self.me() {
+            self.to_self.push_back(ToSelf::Message(message));
+        } else {
+            self.send(to, message, cx);
+        }
+    }
+}
