@@ -11,6 +11,7 @@ use holdfast_queue::ids::{GroupId, Incarnation, MemberId};
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
@@ -107,6 +108,7 @@ impl EffectBarrier {
     /// Keeps a message until the pause ends. A gateway would repeat its request only after half a second, and there is
     /// a pause each second.
     pub fn keep(&mut self, from: MemberId, message: PeerMessage) {
+        invariant!(self.pause.is_some(), "messages are kept only during a pause");
         if let Some(pause) = &mut self.pause {
             pause.kept.push((from, message));
         }
@@ -159,6 +161,7 @@ impl EffectBarrier {
     /// Closes the effect barrier for the present attempt. Returns false if the effect barrier has opened again after
     /// [`CLOSED_FOR`].
     pub fn close(&mut self, now: Instant) -> bool {
+        invariant!(self.is_engaged(now), "only an attempt in which this member takes part holds effects back");
         let closed = self.closed.get_or_insert_with(|| Closed {
             until: now + CLOSED_FOR,
             places: BTreeMap::new(),
@@ -196,7 +199,10 @@ impl EffectBarrier {
             Some(meta) => meta.groups().map(|(group, _)| group).filter(|group| *group != GroupId::META).collect(),
             None => Vec::new(),
         };
-        let Some(closed) = self.closed.as_mut() else { return (led, Vec::new()) };
+        let Some(closed) = self.closed.as_mut() else {
+            impossible!("places are recorded only while effects are held back");
+            return (led, Vec::new());
+        };
         for one in &mut led {
             let group = one.place.group;
             match closed.places.get(&group) {

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_queue::codec::{Batch, Codec, Origin};
 use holdfast_queue::ids::{BootId, MemberId};
+use holdfast_queue::invariant;
 use holdfast_queue::time::{Duration, Instant};
 
 /// A gateway attaches again if the group has confirmed nothing for this long.
@@ -166,6 +167,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
 
     /// Registers `waiter` for the answer to a command from `push_tracked`.
     pub(crate) fn expect_answer(&mut self, seq: u64, waiter: W) {
+        invariant!(self.ever_sent < seq && seq < self.next_seq(), "a command gets its waiter before it is sent");
         self.waiting.insert(seq, waiter);
     }
 
@@ -176,6 +178,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
     /// Sends the commands from this number on in one batch, so that the group applies all of them or none. This holds
     /// for up to [`TOGETHER_BYTES`].
     pub(crate) fn keep_together(&mut self, from: u64) {
+        invariant!(from <= self.next_seq(), "only commands in the sequence are kept together");
         let start = (from.max(self.first) - self.first) as usize;
         let end = self.retained.len().saturating_sub(1);
         self.retained.range_mut(start.min(end)..end).for_each(|retained| retained.with_next = true);
@@ -183,6 +186,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
 
     fn retain(&mut self, retained: Retained<C, P>) -> u64 {
         let seq = self.next_seq();
+        invariant!(seq > self.ever_sent, "a number that was sent is never given to another command");
         self.retained_bytes += retained.size;
         self.retained.push_back(retained);
         seq
@@ -296,6 +300,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
         if self.attachment != Attachment::Attached {
             return None;
         }
+        invariant!(self.leader.is_some(), "an attached sequence knows its leader");
         let sent = self.sent.max(self.first - 1);
         let mut commands = Vec::with_capacity((self.next_seq().saturating_sub(sent + 1) as usize).min(1024));
         let mut paced_bytes = 0;
@@ -311,6 +316,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
         }
         self.sent = sent + commands.len() as u64;
         self.ever_sent = self.ever_sent.max(self.sent);
+        invariant!(self.ever_sent < self.next_seq(), "a command that was sent is kept until it is confirmed");
         self.paced.sent(self.sent, paced_bytes);
         (self.last_sent, self.held_since) = (now, None);
         Some(Batch { origin: Some(Origin { boot, first: sent + 1, answered: self.answered() }), commands })
@@ -346,6 +352,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
                 self.uncopied.push_back(Uncopied { seq, copies: retained.copies, since: now, publish });
             }
         }
+        invariant!(!self.retained.is_empty() || self.retained_bytes == 0, "only retained commands count as bytes");
         publishes
     }
 

@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::invariant;
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
@@ -137,6 +138,7 @@ impl Leaders {
                 continue;
             }
             let taken = short.take_up_to(reached);
+            invariant!(!taken.is_empty(), "a confirm whose entry has enough copies is repeated");
             if short.0.is_empty() {
                 self.copies.short.remove(&group);
             }

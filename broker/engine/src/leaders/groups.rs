@@ -8,7 +8,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId, QueueId};
 use holdfast_queue::meta::{MetaCommand, StreamRules};
 use holdfast_queue::queue::{QueueCommand, QueueEffect, QueueLimits, QueueMachine, QueueSettings};
 use holdfast_queue::time::Instant;
-use holdfast_queue::{AnyEffect, AnyMachine};
+use holdfast_queue::{AnyEffect, AnyMachine, impossible, invariant};
 use holdfast_replica::ProposeError;
 
 use crate::cluster::Cluster;
@@ -272,6 +272,7 @@ impl Leaders {
                 }
             }
         }
+        invariant!(leading.refused_bytes == 0, "only waiting payloads count as refused bytes");
     }
 
     /// Proposes the payloads again that the replica host could not accept.
@@ -426,6 +427,7 @@ impl Leaders {
     }
 
     fn push_encoded(&mut self, group: GroupId, from: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &mut Cx) {
+        invariant!(cluster.leaders.leads(group), "only a group's leader collects commands");
         if self.takes_no_more(group) {
             return;
         }
@@ -455,12 +457,15 @@ impl Leaders {
         cluster: &mut Cluster,
         cx: &mut Cx,
     ) {
+        invariant!(group != GroupId::META, "the effects of the metadata wait for leases, and do not pass here");
         if !cluster.leaders.leads(group) {
             return;
         }
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
             leading.under_way.take_if(|proposed| *proposed <= index);
+        } else {
+            impossible!("each group that is led here has the state of a leader");
         }
         self.end_late_runs(group, &effects, cluster, cx);
         if !leading {
@@ -486,12 +491,14 @@ impl Leaders {
     }
 
     pub(crate) fn begin_to_lead(&mut self, group: GroupId, term: u64, cluster: &mut Cluster) {
+        invariant!(group != cluster.local.transient_group(), "transient queues elect no leader");
         self.leaderships.led.insert(group, Leading::default());
         cluster.leaders.begin_leading(group, term);
     }
 
     /// Makes a queue's group that is newly led here wait until it is compared with fresh metadata.
     pub(crate) fn await_adoption(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        invariant!(!self.leaderships.is_adopted(group), "a new leader accepts no commands before it adopts its group");
         self.leaderships.unadopted.insert(group);
         self.sweep_boots_of(group, cluster, cx);
         self.watch_copies(group, cluster, cx);
@@ -506,6 +513,8 @@ impl Leaders {
 
     /// Compares a group's queues with the metadata. Returns true if the group may now be served.
     pub(crate) fn adopt(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) -> bool {
+        invariant!(cluster.time.clocks().were_compared(), "a queue is served only after the clocks were compared");
+        invariant!(cluster.lease_fresh(cx), "a group is compared only with fresh metadata");
         if cluster.replicas.is_of_earlier_incarnation(group) {
             return false; // The group began a new incarnation while this leader was away.
         }

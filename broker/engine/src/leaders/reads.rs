@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use holdfast_journal::{Location, ReadError};
 use holdfast_queue::ids::{BootId, ConsumerId, GroupId, MemberId, MessageRef, QueueId};
+use holdfast_queue::invariant;
 use holdfast_queue::queue::QueueEffect;
 use holdfast_queue::time::{Duration, Instant};
 
@@ -151,6 +152,7 @@ impl Reads {
     fn take(&mut self, id: u64) -> Option<Asked> {
         let taken = self.under_way.remove(&id)?.asked;
         self.askers.remove(&taken.asker());
+        invariant!(self.askers.len() == self.under_way.len(), "each reading has exactly one asker");
         Some(taken)
     }
 
@@ -199,6 +201,7 @@ impl Leaders {
         let id = self.read_ahead(asked.group(), messages, cluster, cx);
         self.reads.askers.insert(asker, id);
         self.reads.under_way.insert(id, UnderWay { asked, late_at: cx.now + SLOW_READ });
+        invariant!(self.reads.askers.len() == self.reads.under_way.len(), "each asker has exactly one reading");
     }
 
     /// Hands over the leadership of groups whose messages this disk does not return in time. Another disk may be

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::{ExpectedMember, MemberInfo, MetaCommand, MetaMachine, MetaReply, NewMember, Standing};
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::identity::MemberUuid;
@@ -123,6 +124,7 @@ impl Cluster {
     /// the metadata has it, the member gets this name with its address and zone. A blank disk can then join under the
     /// member's previous name.
     pub(super) fn name_members(&mut self, cx: &Cx) {
+        invariant!(self.leaders.leads(GroupId::META) && self.lease_fresh(cx), "only a proven leader renames members");
         let Some(meta) = self.metadata() else { return };
         let Some(cluster) = meta.cluster() else { return };
         let names =
@@ -158,7 +160,10 @@ pub(crate) fn admitted(
 
 fn send_invite(link: LinkId, member: MemberId, metadata: Option<&MetaMachine>, local: &LocalMember, cx: &mut Cx) {
     let Some(meta) = metadata else { return };
-    let Some(cluster) = meta.cluster() else { return };
+    let Some(cluster) = meta.cluster() else {
+        impossible!("metadata are used only once they describe a cluster");
+        return;
+    };
     let wanted = meta.group(GroupId::META).and_then(|group| group.target.replica_on(member));
     let Some(replica) = wanted else { return };
     let invite = Invite {

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, Op};
 use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
+use holdfast_queue::invariant;
 use holdfast_queue::meta::{CLUSTER_NAME, MetaMachine};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
@@ -61,6 +62,7 @@ impl LocalMember {
     }
 
     pub(super) fn become_member(&mut self, membership: Membership) {
+        invariant!(self.identity.membership.is_none(), "only a blank disk joins or bootstraps a cluster");
         self.identity.membership = Some(membership);
     }
 
@@ -103,6 +105,7 @@ impl LocalMember {
                 id
             }
         };
+        invariant!((batch.0 & OWN_BATCH == 0) == replicas.hosts().is_some(), "no batch of a replica host is marked");
         self.identity_writes.push((batch, after));
     }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::replicas::Replicas;
@@ -24,7 +25,11 @@ impl Readiness {
 
     /// Delays the member's readiness until its replicas have applied everything that was committed at the start.
     pub(crate) fn wait_for_replicas(&mut self, replicas: &Replicas) {
-        let Some(host) = replicas.hosts() else { return };
+        invariant!(!self.was_ready, "the replicas on disk are started before the member is ready");
+        let Some(host) = replicas.hosts() else {
+            impossible!("replicas are restored only once there are replica hosts");
+            return;
+        };
         let commits: Vec<_> = host.groups().filter_map(|group| Some((group, host.status(group)?.commit))).collect();
         self.ready_at.extend(commits);
     }
@@ -41,7 +46,10 @@ impl Cluster {
         if self.readiness.was_ready || !self.lease_fresh(cx) || self.service.is_asking_store(self.metadata(), cx) {
             return;
         }
-        let Some(host) = self.replicas.hosts() else { return };
+        let Some(host) = self.replicas.hosts() else {
+            impossible!("a member with a lease has replica hosts");
+            return;
+        };
         self.readiness.ready_at.retain(|group, commit| host.is_present(*group) && host.applied(*group) < *commit);
         if self.registered() && self.readiness.ready_at.is_empty() {
             self.readiness.was_ready = true;

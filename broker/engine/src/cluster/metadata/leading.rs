@@ -7,6 +7,7 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::meta::{MemberInfo, MetaEffect, MetaMachine};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::{impossible, invariant};
 
 use crate::cluster::Cluster;
 use crate::cluster::membership::admissions::Admissions;
@@ -68,6 +69,7 @@ impl MetaLeader {
 
     /// Keeps an effect until [`Cluster::release_visible`] sends it to its gateway.
     pub(crate) fn owe_effect(&mut self, index: u64, effect: MetaEffect) {
+        invariant!(!matches!(effect, MetaEffect::Changed { .. }), "each member learns of changes from its own replica");
         self.owed_effects.push_back((index, effect));
     }
 
@@ -104,6 +106,10 @@ impl Cluster {
         if self.effect_barrier.is_closed(cx.now) {
             return false; // Wait: a barrier is about to record the place of each group in its log.
         }
+        invariant!(
+            self.leaders.own_term(GroupId::META) == Some(self.meta_leader.granter.term()),
+            "responses wait for the leases of the present term"
+        );
         let (now, me, applied) = (cx.now, self.me(), self.freshness.applied());
         self.meta_leader.granter.report_applied(me, applied);
         if self.meta_leader.owed_effects.is_empty() {
@@ -135,7 +141,7 @@ impl Cluster {
             | MetaEffect::SequenceGap { boot, .. }
             | MetaEffect::Ended { boot }
             | MetaEffect::Reply { boot, .. } => *boot,
-            MetaEffect::Changed { .. } => return,
+            MetaEffect::Changed { .. } => return impossible!("no gateway is owed a change of the metadata"),
         };
         if let Some(member) = self.member_of_boot(boot) {
             self.network.send_or_take(member, PeerMessage::MetaEffect { effect, index }, cx);
@@ -162,6 +168,7 @@ impl Cluster {
     }
 
     pub(crate) fn lead_metadata(&mut self, term: u64, cx: &Cx) {
+        invariant!(self.leaders.own_term(GroupId::META) == Some(term), "only the leader of group 0 grants leases");
         self.meta_leader.granter.lead(term, cx.now);
         self.meta_leader.owed_effects.clear();
         self.admissions = Admissions::default();

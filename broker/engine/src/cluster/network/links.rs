@@ -1,9 +1,9 @@
 //! Links with other members: hellos, heartbeats, and refusing members.
 
 use bytes::Bytes;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::meta::{MetaMachine, Standing};
+use holdfast_queue::{Machine, invariant};
 use holdfast_replica::EnvelopeError;
 
 use crate::cluster::Cluster;
@@ -190,6 +190,7 @@ impl Cluster {
 
     /// Sends due heartbeats, and finds silent members.
     pub(crate) fn tick_peers(&mut self, cx: &mut Cx) {
+        invariant!(self.network.me() == self.me(), "messages are sent under the id in this member's identity");
         if self.network.peers.heartbeat_due(cx.now) {
             let write_age_ms = self.replicas.oldest_write_age_ms(cx);
             let ready = self.readiness.was_ready();

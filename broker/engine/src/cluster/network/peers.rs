@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::{Codec, PieceWriter, Pieces};
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
+use holdfast_queue::{MachineVersion, impossible, invariant};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::network::hello::Hello;
@@ -207,7 +207,10 @@ impl Peers {
     }
 
     fn choose_beside(&mut self, member: MemberId) {
-        let Some((link, boot)) = self.peers.get(&member).map(|peer| (peer.link, peer.boot)) else { return };
+        let Some((link, boot)) = self.peers.get(&member).map(|peer| (peer.link, peer.boot)) else {
+            impossible!("links are chosen only for a known peer");
+            return;
+        };
         let is_other =
             |id: LinkId, hello: &Hello| Some(id) != link && hello.member == Some(member) && hello.boot == boot;
         let beside = self.greeted().find(|(id, hello)| is_other(*id, hello)).map(|(id, _)| id);
@@ -237,7 +240,10 @@ impl Peers {
     }
 
     fn recall_build(&mut self, member: MemberId) {
-        let Some(peer) = self.peers.get_mut(&member) else { return };
+        let Some(peer) = self.peers.get_mut(&member) else {
+            impossible!("only a known peer has a build");
+            return;
+        };
         let mut hellos = self.links.values().filter_map(|link| link.hello.as_ref());
         let own = hellos.rfind(|hello| hello.member == Some(member) && hello.boot == peer.boot);
         peer.supports = own.map_or(MachineVersion::OLDEST, |hello| hello.supports);
@@ -327,6 +333,7 @@ impl Peers {
         outputs: &mut impl Extend<Output>,
     ) {
         let way = if self.is_direct(to) { None } else { self.way_to(to) };
+        invariant!(way != Some(to), "a message is relayed by a third member");
         match way {
             None => self.send(to, lane, message, outputs),
             Some(way) => {
@@ -408,7 +415,10 @@ impl Peers {
         if peer.outbox.len() < FRAME_BYTES {
             return;
         }
-        let Some(Output::LinkSend { link, mut frame }) = peer.take_frame() else { return };
+        let Some(Output::LinkSend { link, mut frame }) = peer.take_frame() else {
+            impossible!("a full outbox of a linked peer makes a frame");
+            return;
+        };
         // If the new message is large, send the earlier ones in a frame of their own. One frame with all of them could
         // exceed the largest size that members accept.
         if before > 0 && frame.len() - before > KEPT_BYTES {
@@ -421,8 +431,14 @@ impl Peers {
 
     /// Sends a complete frame after everything that is already queued.
     pub(crate) fn send_frame(&mut self, to: MemberId, frame: Pieces, outputs: &mut impl Extend<Output>) {
-        let Some(peer) = self.peers.get_mut(&to) else { return };
-        let Some(link) = peer.link else { return };
+        let Some(peer) = self.peers.get_mut(&to) else {
+            impossible!("whole frames go only to a known peer");
+            return;
+        };
+        let Some(link) = peer.link else {
+            impossible!("whole frames go only to a linked peer");
+            return;
+        };
         outputs.extend(peer.take_frame());
         outputs.extend([Output::LinkSend { link, frame }]);
     }
@@ -456,11 +472,13 @@ impl Peer {
 
     fn take_frame(&mut self) -> Option<Output> {
         let frame = take_pieces(&mut self.outbox)?;
+        invariant!(self.link.is_some(), "nothing is queued for a peer without a link");
         Some(Output::LinkSend { link: self.link?, frame })
     }
 
     fn take_frame_beside(&mut self) -> Option<Output> {
         let frame = take_pieces(&mut self.outbox_beside)?;
+        invariant!(self.link.is_some(), "nothing is queued for a peer without a link");
         Some(Output::LinkSend { link: self.beside.or(self.link)?, frame })
     }
 }

@@ -7,7 +7,7 @@ use holdfast_admin_types::NamedQueues;
 use holdfast_journal::GroupKey;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{Machine, MachineVersion};
+use holdfast_queue::{Machine, MachineVersion, invariant};
 use holdfast_replica::{DivergedReplica, group_key};
 
 use crate::api::{AdminError, AdminErrorKind, refused};
@@ -75,6 +75,7 @@ impl Diverged {
 
     /// At a start, quarantines the replicas that the identity lists.
     pub(crate) fn recall(&mut self, local: &LocalMember, replicas: &mut Replicas) {
+        invariant!(self.replicas.is_empty(), "diverged replicas are recalled before any is found");
         let Some(host) = replicas.hosts_mut() else { return };
         for replica in &local.identity().diverged {
             self.may_record = true;

@@ -14,10 +14,10 @@ pub(crate) mod workers;
 use std::collections::BTreeSet;
 
 use holdfast_journal::{AnyReader, Location, ReadError};
-use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId};
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::time::Duration;
+use holdfast_queue::{AnyMachine, impossible, invariant};
 use holdfast_replica::{GroupBirth, GroupStatus, HostConfig, group_key};
 
 use crate::cluster::Cluster;
@@ -67,6 +67,7 @@ impl Replicas {
 
     /// Creates group 0 with this member as its only voter, in the same batch as the identity.
     pub(crate) fn create_metadata(&mut self, local: &LocalMember, cx: &mut Cx) {
+        invariant!(self.host.is_some(), "the replica hosts are started before group 0 is created");
         let me = local.me();
         let birth = GroupBirth {
             key: group_key(GroupId::META, local.metadata_incarnation()),
@@ -196,7 +197,11 @@ impl Replicas {
 impl Cluster {
     /// Creates the [`Hosts`], once the cluster and this member's id are known.
     pub(crate) fn start_host(&mut self, cx: &mut Cx) {
-        let Some(own) = self.local.identity().membership.as_ref() else { return };
+        invariant!(self.replicas.host.is_none(), "a process starts its replica hosts once");
+        let Some(own) = self.local.identity().membership.as_ref() else {
+            impossible!("only a member of a cluster has replica hosts");
+            return;
+        };
         let keeps_for_archive = cx.config.archive.as_ref().is_some_and(|archive| archive.continuous);
         let config =
             HostConfig { cluster: cluster_hash(&own.cluster_id), keeps_for_archive, ..cx.config.replication.clone() };

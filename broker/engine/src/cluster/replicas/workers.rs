@@ -11,7 +11,7 @@ use holdfast_journal::{AnyReader, Written};
 use holdfast_queue::codec::Pieces;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::time::{Duration, Instant};
-use holdfast_queue::{AnyEffect, AnyMachine};
+use holdfast_queue::{AnyEffect, AnyMachine, invariant};
 use holdfast_replica::{Envelope, EnvelopeError, Host, HostOutput};
 
 use crate::cluster::network::peer_message::ENVELOPE_FRAME;
@@ -166,6 +166,7 @@ impl Worker {
     }
 
     pub(crate) fn take_made(&mut self) -> std::vec::Drain<'_, Made> {
+        invariant!(self.arrivals.is_empty(), "a crew lets each worker handle all its inputs");
         self.made.drain(..)
     }
 }

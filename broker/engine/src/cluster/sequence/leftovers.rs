@@ -1,6 +1,7 @@
 //! Withdraws unsent commands that nobody needs any more. Later commands take over their numbers.
 
 use holdfast_queue::codec::Codec;
+use holdfast_queue::invariant;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::GatewaySequence;
@@ -37,6 +38,7 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
                 self.waiting.insert(place, waiter);
             }
         }
+        invariant!(waiting.is_empty(), "each waiter of an unsent command moves or goes with it");
         self.held_since = None;
     }
 }

@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 
 use holdfast_queue::codec::Codec;
+use holdfast_queue::invariant;
 
 use super::{Attachment, GatewaySequence, Retained};
 
@@ -19,6 +20,7 @@ pub(super) struct UnderWay {
 impl UnderWay {
     pub(super) fn sent(&mut self, last: u64, bytes: usize) {
         if bytes > 0 {
+            invariant!(self.batches.back().is_none_or(|(before, _)| *before < last), "a command is paced only once");
             self.batches.push_back((last, bytes));
             self.bytes += bytes;
         }
@@ -29,6 +31,7 @@ impl UnderWay {
             self.batches.pop_front();
             self.bytes -= bytes;
         }
+        invariant!(self.batches.is_empty() == (self.bytes == 0), "only unconfirmed batches use the budget");
     }
 }
 

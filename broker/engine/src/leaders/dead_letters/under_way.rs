@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::ids::{GroupId, QueueId};
+use holdfast_queue::invariant;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::DeathReason;
@@ -141,6 +142,7 @@ impl UnderWay {
                 self.taken.entry(attempt.queue).or_default().insert(number);
             }
         }
+        invariant!(!self.sent.is_empty() || self.bytes == 0, "only dead letters under way count as bytes");
     }
 
     /// Returns the stored letters that the machine must be told to drop now.
