@@ -73,7 +73,7 @@ pub use safekeeping::{backup, queue_recovery};
 pub use seam::archive::{ArchiveJob, ArchiveLane, ArchiveNews};
 pub use seam::archive_pages::{PageJob, PageNews};
 pub use seam::archive_parts::{ShipJob, ShipNews};
-pub use seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
+pub use seam::audit::{AuditLevel, AuditOutcome, AuditRecord, UnknownAuditLevel};
 pub use seam::certificates::{CertificateUsers, CertifiedUser};
 pub use seam::inside::{InsideClient, Move, Purpose};
 pub use seam::kafka::{KafkaDone, KafkaJob};

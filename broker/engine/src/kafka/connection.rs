@@ -16,6 +16,7 @@ use holdfast_queue::queue::QueueReply;
 use holdfast_queue::time::{Duration, Instant};
 
 use super::arrival::{Arrival, Gap};
+use super::close_reason::CloseReason;
 use super::fetch::{Fetch, Readers};
 use super::forwarded::Forwarded;
 use super::listing::Listing;
@@ -189,7 +190,7 @@ impl Connection {
         let Err(why) = self.go_on(notice, serving) else { return };
         (self.frames, self.slots) = Default::default();
         if !std::mem::replace(&mut self.is_closing, true) && self.gone_at.is_none() {
-            serving.close(&why);
+            serving.close(&why.to_string());
             serving
                 .cx
                 .event(Severity::Info, format!("closing the Kafka connection of {}: {why}", self.login.client.peer));
@@ -197,11 +198,10 @@ impl Connection {
         }
     }
 
-    /// The error is why the connection must be closed.
-    fn go_on(&mut self, notice: Option<Notice>, serving: &mut Serving<'_>) -> Result<(), String> {
+    fn go_on(&mut self, notice: Option<Notice>, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         match notice {
             Some(Notice::Closed) => self.gone_at = Some(serving.cx.now),
-            Some(Notice::Close(why)) => return Err(why),
+            Some(Notice::Close(why)) => return Err(CloseReason::Dismissed(why)),
             _ if self.is_closing => return Ok(()),
             Some(Notice::Authenticated(is_accepted)) => self.login.authenticated(is_accepted, serving)?,
             Some(Notice::Opened(result)) => self.login.opened(result, serving)?,
@@ -235,11 +235,11 @@ impl Connection {
         !self.login.is_under_way() && serving.backlog() < MOST_BACKLOG_BYTES && self.slots.back().is_none_or(may_follow)
     }
 
-    fn read_request(&mut self, serving: &mut Serving<'_>) -> Result<bool, String> {
+    fn read_request(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
         let Some(size) = self.frames.next_size().filter(|_| self.has_room(serving)) else { return Ok(false) };
         if size > MOST_BYTES {
-            let why = "its request has more than 100 MiB, or it uses TLS or another protocol on this port";
-            return Err(if self.login.expects_sasl() { serving.deny_login(why) } else { why.to_owned() });
+            let why = CloseReason::RequestTooLarge;
+            return Err(if self.login.expects_sasl() { serving.deny_login(&why.to_string()) } else { why });
         }
         if size > MOST_BYTES_BEFORE_LOGIN && !self.login.is_done() {
             return self.login.without_sasl(serving).map(|()| false);
@@ -252,7 +252,7 @@ impl Connection {
         let (header, request) = match Request::decode(frame) {
             Ok(decoded) => decoded,
             Err(error) if is_login => return Err(serving.deny_login(&error.to_string())),
-            Err(error) => return Err(error.to_string()),
+            Err(error) => return Err(CloseReason::MalformedRequest(error.to_string())),
         };
         let arrived_ms = self.arrival.agreed_ms(serving.cluster, serving.cx);
         let bytes = size + header.elements * ELEMENT_BYTES;
@@ -265,7 +265,7 @@ impl Connection {
     }
 
     /// Sends the batches that are checked, in the order of their requests.
-    fn start_producing(&mut self, serving: &mut Serving<'_>) -> Result<(), String> {
+    fn start_producing(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         for slot in self.slots.iter_mut().skip_while(|slot| matches!(slot.state, State::Producing(_))) {
             let State::Checked(request) = &mut slot.state else { break };
             slot.state = State::Producing(Writes::produce(std::mem::take(request), &mut self.refused, serving));
@@ -296,7 +296,7 @@ impl Connection {
     }
 
     /// Starts or finishes the first request. Returns false if it has to wait.
-    fn advance_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, String> {
+    fn advance_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { header, state, .. }) = self.slots.front_mut() else { return Ok(false) };
         let response = match state {
             State::Waiting(request) => match &**request {

@@ -11,6 +11,7 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{Credentials, Mechanism, Refusal};
 
+use super::close_reason::CloseReason;
 use super::connection::send;
 use super::serving::{Serving, User};
 use crate::clients::Clients;
@@ -74,12 +75,12 @@ impl Login {
     }
 
     /// Checks that the connection may be served, and gives `serving` its present user.
-    pub(super) fn check(&mut self, serving: &mut Serving<'_>) -> Result<(), String> {
+    pub(super) fn check(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         if serving.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::KAFKA) {
-            return Err("Kafka clients are served once all members run this release".to_owned());
+            return Err(CloseReason::UpgradeUnfinished);
         }
         if let Some(why) = service::why_closed(serving.cluster.metadata()) {
-            return Err(why);
+            return Err(CloseReason::Unavailable(why));
         }
         if let Some(endpoint) = serving.clients.connections.endpoint(serving.conn).filter(|_| self.is_done()) {
             self.user.identity = endpoint.identity.clone();
@@ -89,11 +90,11 @@ impl Login {
             _ if !self.is_late(serving.cx.now) => Ok(()),
             // Clients open connections before they need them.
             Step::Fresh => self.without_sasl(serving),
-            _ => Err(format!("it has not logged in within {} s", WITHIN.as_secs())),
+            _ => Err(CloseReason::LoginTimedOut(WITHIN)),
         }
     }
 
-    pub(super) fn without_sasl(&mut self, serving: &mut Serving<'_>) -> Result<(), String> {
+    pub(super) fn without_sasl(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         let listener = &self.client.listener;
         let (mechanism, name) = match (&self.step, &self.client.tls_subject, &listener.anonymous_user) {
             (Step::Fresh, Some(subject), _) => {
@@ -121,7 +122,12 @@ impl Login {
     }
 
     /// Takes SaslHandshake or SaslAuthenticate, and sends the response when it is due.
-    pub(super) fn sasl(&mut self, header: &Header, request: &Request, serving: &mut Serving<'_>) -> Result<(), String> {
+    pub(super) fn sasl(
+        &mut self,
+        header: &Header,
+        request: &Request,
+        serving: &mut Serving<'_>,
+    ) -> Result<(), CloseReason> {
         let asked = match request {
             Request::SaslAuthenticate(request) => return self.authenticate(Some(header), &request.message, serving),
             Request::SaslHandshake(request) if matches!(self.step, Step::Fresh | Step::Done) => &request.mechanism,
@@ -142,14 +148,14 @@ impl Login {
         header: Option<&Header>,
         message: &Bytes,
         serving: &mut Serving<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), CloseReason> {
         let Step::Agreed { mechanism, .. } = self.step else {
             return Err(serving.deny_login("it has sent no SASL handshake"));
         };
         let awaited = header.cloned().map_or(Awaited::BareFrame, Awaited::Response);
         let Some(sasl::Credentials { vhost, user, secret }) = mechanism.credentials(message) else {
             self.step = Step::UnderWay(awaited);
-            return self.refuse(&serving.deny_login("Authentication failed: the SASL message is malformed"), serving);
+            return self.refuse(serving.deny_login("Authentication failed: the SASL message is malformed"), serving);
         };
         self.vhost = vhost.unwrap_or_else(|| self.client.listener.default_vhost.clone());
         let credentials =
@@ -158,10 +164,10 @@ impl Login {
         Ok(())
     }
 
-    pub(super) fn authenticated(&mut self, is_accepted: bool, serving: &mut Serving<'_>) -> Result<(), String> {
+    pub(super) fn authenticated(&mut self, is_accepted: bool, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         let Clients { logins, connections, .. } = serving.clients;
         let Some(new) = connections.endpoint(serving.conn).filter(|_| is_accepted).map(|it| it.identity.clone()) else {
-            return self.refuse(REFUSED, serving);
+            return self.refuse(CloseReason::LoginDenied(REFUSED.to_owned()), serving);
         };
         let old = std::mem::replace(&mut self.user.identity, new.clone());
         if self.user.vhost.is_empty() {
@@ -175,7 +181,7 @@ impl Login {
         {
             true => self.opened(Ok(()), serving),
             false => self.refuse(
-                &serving.deny_login("Authentication failed: a connection must keep its user and virtual host"),
+                serving.deny_login("Authentication failed: a connection must keep its user and virtual host"),
                 serving,
             ),
         }
@@ -188,10 +194,14 @@ impl Login {
         })
     }
 
-    pub(super) fn opened(&mut self, result: Result<(), Refusal>, serving: &mut Serving<'_>) -> Result<(), String> {
+    pub(super) fn opened(&mut self, result: Result<(), Refusal>, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         if let Err(Refusal { text, .. }) = result {
             // Clients give up after a failed authentication, but must retry at a limit or during a switchover.
-            return if self.may_enter(serving) { Err(text) } else { self.refuse(&text, serving) };
+            return if self.may_enter(serving) {
+                Err(CloseReason::Unavailable(text))
+            } else {
+                self.refuse(CloseReason::LoginDenied(text), serving)
+            };
         }
         self.user.vhost = self.vhost.as_str().into();
         self.user.audit = serving.audit_template();
@@ -210,12 +220,12 @@ impl Login {
         Ok(())
     }
 
-    fn refuse(&self, why: &str, serving: &mut Serving<'_>) -> Result<(), String> {
+    fn refuse(&self, why: CloseReason, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         if let Step::UnderWay(Awaited::Response(header)) = &self.step {
-            let (code, text) = (Code::SASL_AUTHENTICATION_FAILED, Some(why.to_owned()));
+            let (code, text) = (Code::SASL_AUTHENTICATION_FAILED, Some(why.to_string()));
             let response = SaslAuthenticateResponse { code, text, ..Default::default() };
             send(Response::SaslAuthenticate(response).encode(header), serving);
         }
-        Err(why.to_owned())
+        Err(why)
     }
 }

@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `connection`, `login` | a connection's requests and responses, in order; SASL and logins without it |
+//! | `close_reason` | why this member closes a connection |
 //! | `arrival` | when a request has reached this member |
 //! | `serving` | what a request may use |
 //! | `writes`, `sent` | Produce and DeleteRecords; the commands that are under way |
@@ -14,6 +15,7 @@
 //! | `lags` | the offsets of groups, at the leaders of their partitions |
 
 mod arrival;
+mod close_reason;
 mod connection;
 mod coordinator;
 mod fetch;

@@ -8,6 +8,7 @@ use holdfast_kafka::audit::Event;
 use holdfast_kafka::topics::{Catalog, View};
 use holdfast_queue::{Machine, MachineVersion};
 
+use super::close_reason::CloseReason;
 use super::questions::{Addressee, Questions};
 use super::sent::Sent;
 use crate::clients::Clients;
@@ -103,13 +104,13 @@ impl Serving<'_> {
     }
 
     /// Records a login that fails for another reason than its credentials, and returns that reason.
-    pub(super) fn deny_login(&mut self, why: &str) -> String {
+    pub(super) fn deny_login(&mut self, why: &str) -> CloseReason {
         let connections = &mut self.clients.connections;
         let endpoint = connections.endpoint(self.conn);
         let record = endpoint.and_then(|it| it.audit(AuditLevel::Changes, AuditRecord::LOGIN, self.cx));
         connections.audit.record(record, AuditOutcome::Denied, why);
         self.cx.metrics.logins_refused += 1;
-        why.to_owned()
+        CloseReason::LoginDenied(why.to_owned())
     }
 
     pub(super) fn audit_all(&mut self, events: impl FnOnce() -> Vec<Event>) {

@@ -16,6 +16,7 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{BatchHeader, QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
 
+use super::close_reason::CloseReason;
 use super::sent::{Sender, target_of};
 use super::serving::Serving;
 use crate::clients::commands::copies::Target;
@@ -75,8 +76,8 @@ impl Refused {
         sent
     }
 
-    pub(super) fn check_size(&self) -> Result<(), String> {
-        if self.0.len() <= MOST_REFUSED { Ok(()) } else { Err("too many of its batches were rejected".to_owned()) }
+    pub(super) fn check_size(&self) -> Result<(), CloseReason> {
+        if self.0.len() <= MOST_REFUSED { Ok(()) } else { Err(CloseReason::TooManyRejections) }
     }
 }
 
@@ -225,12 +226,12 @@ impl Writes {
     }
 
     /// Whether the request is done. As in Kafka, a producer with `acks=0` learns of an error by losing its connection.
-    pub(super) fn poll_silently(&mut self, serving: &mut Serving<'_>) -> Result<bool, String> {
+    pub(super) fn poll_silently(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
         let Some(topics) = self.poll(serving) else { return Ok(false) };
         let failed = topics.iter().flat_map(|topic| &topic.partitions).map(|it| it.code).find(|it| *it != Code::NONE);
         serving.audit_all(|| audit::of_response(&Response::Produce(ProduceResponse { topics, throttle_ms: 0 })));
         match failed {
-            Some(code) => Err(format!("a batch with acks=0 has failed with error code {}", code.0)),
+            Some(code) => Err(CloseReason::SilentBatchFailed(code)),
             None => Ok(true),
         }
     }

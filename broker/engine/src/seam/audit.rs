@@ -13,16 +13,20 @@ pub enum AuditLevel {
     All,
 }
 
-impl TryFrom<String> for AuditLevel {
-    type Error = String;
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error("`{0}` is not an audit level; write Off, Changes or All")]
+pub struct UnknownAuditLevel(String);
 
-    fn try_from(text: String) -> Result<Self, String> {
+impl TryFrom<String> for AuditLevel {
+    type Error = UnknownAuditLevel;
+
+    fn try_from(text: String) -> Result<Self, Self::Error> {
         match text.trim().to_lowercase().as_str() {
             // Without quotes, YAML 1.1 reads `off` as `false`.
             "off" | "false" => Ok(Self::Off),
             "changes" => Ok(Self::Changes),
             "all" => Ok(Self::All),
-            _ => Err(format!("`{text}` is not an audit level; write Off, Changes or All")),
+            _ => Err(UnknownAuditLevel(text)),
         }
     }
 }

@@ -1,0 +1,28 @@
+//! Why this member closes a Kafka connection. The protocol cannot tell the client, so the text is for the log.
+
+use holdfast_kafka::Code;
+use holdfast_queue::time::Duration;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum CloseReason {
+    /// The client layer has ended the connection, for example at an administrator's request.
+    #[error("{0}")]
+    Dismissed(String),
+    #[error("Kafka clients are served once all members run this release")]
+    UpgradeUnfinished,
+    /// The client may retry: a limit is reached, or the cluster serves no clients.
+    #[error("{0}")]
+    Unavailable(String),
+    #[error("{0}")]
+    LoginDenied(String),
+    #[error("it has not logged in within {} s", .0.as_secs())]
+    LoginTimedOut(Duration),
+    #[error("its request has more than 100 MiB, or it uses TLS or another protocol on this port")]
+    RequestTooLarge,
+    #[error("{0}")]
+    MalformedRequest(String),
+    #[error("too many of its batches were rejected")]
+    TooManyRejections,
+    #[error("a batch with acks=0 has failed with error code {}", .0.0)]
+    SilentBatchFailed(Code),
+}
