@@ -209,7 +209,8 @@ impl Leaders {
     /// Brings the transient queues in line with the metadata, because this member may have missed changes.
     pub(crate) fn adopt_transient_queues(&mut self, cluster: &Cluster) {
         let Some(meta) = cluster.metadata() else { return };
-        let owns = |placement: &Placement| matches!(placement, Placement::Transient { owner } if owner.boot == cluster.local.boot());
+        let boot = cluster.local.boot();
+        let owns = |placement: &Placement| matches!(placement, Placement::Transient { owner } if owner.boot == boot);
         let machine = self.transient.machine();
         let own = meta.queues().filter(|(queue, info)| owns(&info.placement) && machine.stats(*queue).is_none());
         let missing = own.flat_map(|(queue, _)| commands_to_create(meta, queue));

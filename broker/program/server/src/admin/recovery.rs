@@ -14,8 +14,8 @@
 //! | `POST /v1/recovery/apply` | the same body: carries out this member's part. This is quick if the part was prepared and the member has been frozen since |
 //!
 //! Members that have carried out their part continue in the new epoch at once. Each of the others pauses as soon as it
-//! meets such a member (`engine/src/cluster/membership/epochs.rs`). An interrupted recovery can therefore be continued at any
-//! time: new surveys lead to the plan that was begun.
+//! meets such a member (`engine/src/cluster/membership/epochs.rs`). An interrupted recovery can therefore be continued
+//! at any time: new surveys lead to the plan that was begun.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -24,9 +24,9 @@
 //!
 //! 1. *The "lost" members still run somewhere*, have a majority of the old incarnation, and confirm messages. The
 //!    survivors cannot see that. The plan names the absent members, and the person who applies it asserts that they are
-//!    off. A stale member stops as soon as it meets a member of the new epoch (`cluster/membership/epochs.rs`). `minClusterEpoch`
-//!    in its configuration stops it even earlier. The Kubernetes operator sets this value before it lets volumes come
-//!    back.
+//!    off. A stale member stops as soon as it meets a member of the new epoch (`cluster/membership/epochs.rs`).
+//!    `minClusterEpoch` in its configuration stops it even earlier. The Kubernetes operator sets this value before it
+//!    lets volumes come back.
 //! 2. *The same cluster is recovered twice*, from different disks and to the same epoch. Each recovery has its own
 //!    random nonce, so the members of the two refuse each other. A person must decide which one continues.
 //! 3. *A copy of a recovered directory runs beside its original.* Both have the same UUID, and refuse each other.
