@@ -52,7 +52,7 @@ impl KafkaJob {
                 };
                 let payloads: Result<Vec<_>, ReadError> = payloads.into_iter().map(read).collect();
                 Done::Cleaned(match payloads {
-                    Ok(payloads) => pass.take(chunk, &payloads).map(|()| pass),
+                    Ok(payloads) => pass.take(chunk, &payloads).map(|()| pass).map_err(|error| error.to_string()),
                     // The journal has moved an entry meanwhile. The pass asks for this chunk again.
                     Err(ReadError::Gone { .. }) => Ok(pass),
                     Err(error) => Err(error.to_string()),

@@ -6,10 +6,13 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, percent_decode
 
 use crate::fault::invalid;
 
+/// The node that takes the requests of [`crate::management`].
 pub(crate) const MANAGEMENT: &str = "/management";
 pub(crate) const TOPICS: &str = "amq.topic";
+/// All but the unreserved characters of RFC 3986.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
+/// The standard leaves the syntax of addresses to the broker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Address {
     /// With `is_created`, it is declared if it is missing.
@@ -24,6 +27,7 @@ pub(crate) fn short(text: &str) -> Result<ShortStr, Refusal> {
     name.ok_or_else(|| invalid(format!("a name or key has at most 255 bytes, and no line ends: {text:?}")))
 }
 
+/// The name in a percent-encoded segment of a path.
 pub(crate) fn decoded(segment: &str) -> Result<ShortStr, Refusal> {
     short(&percent_decode_str(segment).decode_utf8().map_err(|_| invalid(format!("{segment:?} is not UTF-8")))?)
 }
@@ -32,6 +36,7 @@ pub(crate) fn encoded(bytes: &[u8]) -> PercentEncode<'_> {
     percent_encode(bytes, RESERVED)
 }
 
+/// The address by which a client reaches this queue.
 pub(crate) fn of_queue(name: &ShortStr) -> String {
     format!("/queues/{}", encoded(name.as_bytes()))
 }
@@ -46,13 +51,16 @@ impl Address {
     /// `is_topic` says what a plain name means.
     pub fn parse(text: &str, is_topic: bool) -> Result<Self, Refusal> {
         let topic = |key| Self::Exchange { name: ShortStr::from_static(TOPICS), key: Some(key) };
+        // Version 1 escapes only the slash.
         let old = |segment: &str| short(&segment.replace("%2F", "/"));
         let unknown =
             || invalid(format!("use /queues/NAME or /exchanges/NAME/KEY, percent-encoded, not the address {text:?}"));
         let address = match text.splitn(5, '/').collect::<Vec<_>>()[..] {
+            // Version 2, which never declares anything.
             ["", "queues", name] => Self::Queue { name: decoded(name)?, is_created: false },
             ["", "exchanges", name] => Self::Exchange { name: decoded(name)?, key: Some(ShortStr::EMPTY) },
             ["", "exchanges", name, key] => Self::Exchange { name: decoded(name)?, key: Some(decoded(key)?) },
+            // Version 1.
             ["", "exchange", "", name] | ["", "amq", "queue", name] => {
                 Self::Queue { name: old(name)?, is_created: false }
             }
@@ -60,7 +68,9 @@ impl Address {
             ["", "exchange", name, key] => Self::Exchange { name: old(name)?, key: Some(old(key)?) },
             ["", "topic", key] => topic(old(key)?),
             ["", "queue", name] => Self::Queue { name: old(name)?, is_created: true },
+            // The default exchange: each message's subject names its queue.
             ["", "queue"] => return Ok(Self::Exchange { name: ShortStr::EMPTY, key: None }),
+            // A mistyped path must not become the name of a new queue.
             ["", ..] => return Err(unknown()),
             _ => match text.strip_prefix("topic://").or(is_topic.then_some(text)) {
                 Some(key) => topic(short(key)?),

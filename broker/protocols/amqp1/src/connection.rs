@@ -13,12 +13,13 @@ use crate::codec::{EMPTY_FRAME, Frame, Kind, MOST_DEPTH, SASL_HEADER};
 use crate::fault::{Fault, required, unexpected, unsupported};
 use crate::inbound::Inbound;
 use crate::links::Link;
-use crate::login::MOST_FRAME_BYTES;
+use crate::login::{Admission, MOST_FRAME_BYTES};
 use crate::outbound::Outbound;
 use crate::requests::Requests;
 use crate::transactions::Transactions;
 use crate::transport::Transport;
 
+/// Until `open`. The size of a token is added to it.
 const MOST_LOGIN_FRAME_BYTES: u32 = 8192;
 /// What may still arrive after an alarm has taken the publishers' credit. Beyond it, the socket is not read.
 const MOST_BLOCKED_BYTES: usize = 1 << 20;
@@ -30,16 +31,21 @@ pub(crate) const RECORD_BYTES: usize = 48;
 pub(crate) enum Phase {
     #[default]
     SaslHeader,
+    /// `sasl-init` with the credentials.
     Sasl,
+    /// The second protocol header, which begins AMQP itself.
     Header,
+    /// `open`, which names the virtual host.
     Opening,
     Open,
+    /// Nothing: the broker has written its last frame.
     Closed,
 }
 
 /// The keys of its maps are channels.
 #[derive(Debug, Default)]
 pub struct Amqp1 {
+    /// The name of this member, which is the broker's container id.
     pub(crate) member: String,
     /// The client's name for itself, which is the client id in JMS.
     pub(crate) container: String,
@@ -47,14 +53,18 @@ pub struct Amqp1 {
     pub(crate) epoch_ms: i64,
     pub(crate) phase: Phase,
     pub(crate) transport: Transport,
+    /// Every link, from the client's `attach` until both sides have detached.
     pub(crate) links: BTreeMap<u16, Box<Link>>,
+    /// The transfer state of the links on which the client sends.
     pub(crate) inbound: BTreeMap<u16, Box<Inbound>>,
+    /// That of the links on which it receives. It exists before the broker's `attach`, since credit may come first.
     pub(crate) outbound: BTreeMap<u16, Box<Outbound>>,
     /// Until when each link that is detached waits for outcomes.
     pub(crate) lingering: BTreeMap<u16, u64>,
     /// Only for links with a request under way.
     pub(crate) requests: BTreeMap<u16, Box<Requests>>,
     pub(crate) transactions: Transactions,
+    /// How many were created, for the name of the next one.
     pub(crate) temporary_topics: u64,
     /// While publishers are blocked: the bytes that they have sent since.
     pub(crate) blocked_bytes: Option<usize>,
@@ -63,6 +73,7 @@ pub struct Amqp1 {
 }
 
 impl Amqp1 {
+    /// `wall_ms` is the time since 1970 at the session's time `now_us`.
     pub fn new(member: &str, wall_ms: u64, now_us: u64) -> Self {
         Self {
             member: member.to_owned(),
@@ -76,7 +87,7 @@ impl Amqp1 {
         let lane = || self.transport.lanes.get(&frame.channel);
         match kind {
             Kind::Close => !self.requests.is_empty(),
-            Kind::Detach | Kind::End => self.requests.values().any(|it| it.place.lane == frame.channel),
+            Kind::Detach | Kind::End => self.requests.values().any(|it| it.numbers.lane == frame.channel),
             Kind::Begin => lane().is_some_and(|it| it.is_ending),
             Kind::Attach => {
                 let [_, handle] = frame.performative.fields();
@@ -87,15 +98,18 @@ impl Amqp1 {
         }
     }
 
+    /// Carries out one whole frame, or postpones it.
     fn frame(&mut self, bytes: Bytes, session: &mut Session) -> Result<Step, Refusal> {
         let frame = Frame::parse(&bytes).ok_or_else(|| {
             Refusal::new(ReplyCode::SyntaxError, format!("a frame is malformed, or nested more than {MOST_DEPTH} deep"))
         })?;
         let Frame { channel: lane, performative, payload } = frame;
+        // A heartbeat. The session has already noted that bytes arrived.
         if performative.is_null() {
             return Ok(Step::Again);
         }
         let kind = required("performative", performative.kind())?;
+        // The new link may consume from the same queue, and should find the old link's messages back there.
         if kind == Kind::Attach {
             self.end_lingering(Some(lane), session);
         }
@@ -122,9 +136,11 @@ impl Amqp1 {
         Ok(Step::Again)
     }
 
+    /// A `flow` always updates its lane's window, and with a handle also that link's credit (§2.7.4).
     fn flow(&mut self, Frame { channel: lane, performative, .. }: Frame, session: &mut Session) -> Result<(), Refusal> {
         let [next, window, _, _, handle, count, credit, _, drain, echo, properties] = performative.fields();
         let state = self.transport.lane(lane)?;
+        // Frames that the client had not seen when it wrote this use up a part of its window (§2.5.6).
         let under_way = state.next_outgoing.wrapping_sub(next.uint().unwrap_or(0));
         state.window = required("incoming-window", window.uint())?.saturating_sub(under_way);
         let channel = if handle.is_null() { None } else { Some(self.transport.channel_of(lane, handle)?) };
@@ -146,6 +162,7 @@ impl Amqp1 {
         self.use_window(lane, session)
     }
 
+    /// Passes a result of the engine to the request that is under way on the channel, or else to its link.
     fn link_event(&mut self, channel: u16, event: LinkEvent, session: &mut Session) {
         match event {
             LinkEvent::Authenticated => self.authenticated(session),
@@ -209,7 +226,7 @@ impl Dialect for Amqp1 {
     fn event(&mut self, event: Event, session: &mut Session) -> Result<(), Refusal> {
         match event {
             _ if self.phase == Phase::Closed => {}
-            Event::LoggedIn => self.send_open(false, session),
+            Event::LoggedIn => self.send_open(Admission::Granted, session),
             Event::Link { channel, event } => self.link_event(channel, event, session),
             Event::Delivered { channel, tag, redelivered, message, .. } => {
                 if let Some(link) = self.outbound.get_mut(&channel).filter(|_| session.takes_deliveries()) {
@@ -221,6 +238,7 @@ impl Dialect for Amqp1 {
                 let fault = Fault::new("amqp:resource-deleted", "the queue is gone, or the user may no longer read it");
                 self.end_link(channel, Some(fault), session);
             }
+            // A failed request gets a response, and its link stays attached.
             Event::ChannelFailed { channel, refusal } if self.requests.contains_key(&channel) => {
                 self.calls_ended(channel, Err(refusal), session)
             }
@@ -237,6 +255,7 @@ impl Dialect for Amqp1 {
     }
 
     fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
+        // All events are handled by now, so the range of accepted deliveries cannot grow any further.
         self.transport.flush(session);
         self.end_lingering(None, session);
         if let Some(frame) = self.postponed.take() {
@@ -252,6 +271,7 @@ impl Dialect for Amqp1 {
         } else {
             MOST_LOGIN_FRAME_BYTES + session.config().token_max_bytes
         };
+        // Checked before the frame has arrived, so that it is never buffered.
         if size > most as usize {
             return Err(Refusal::new(
                 ReplyCode::FrameError,

@@ -5,8 +5,10 @@ use holdfast_session::Refusal;
 
 use crate::codec::{Kind, Out};
 
+/// The `error` in a `close`, a `detach` or the outcome `rejected` (§2.8.14).
 #[derive(Clone, Debug)]
 pub(crate) struct Fault {
+    /// The symbol by which clients choose their exception.
     condition: &'static str,
     pub text: ShortStr,
 }
@@ -49,14 +51,17 @@ impl From<Refusal> for Fault {
     }
 }
 
+/// Becomes `amqp:invalid-field`.
 pub(crate) fn invalid(text: impl Into<String>) -> Refusal {
     Refusal::new(ReplyCode::CommandInvalid, text)
 }
 
+/// Becomes `amqp:illegal-state`: the frame is well formed, but not allowed now.
 pub(crate) fn unexpected(text: impl Into<String>) -> Refusal {
     Refusal::new(ReplyCode::UnexpectedFrame, text)
 }
 
+/// Becomes `amqp:resource-limit-exceeded`.
 pub(crate) fn over_limit(text: impl Into<String>) -> Refusal {
     Refusal::new(ReplyCode::ResourceError, text)
 }
@@ -70,6 +75,7 @@ pub(crate) fn no_queue(name: &ShortStr, vhost: &str) -> Refusal {
     Refusal::new(ReplyCode::NotFound, format!("no queue '{name}' in vhost '{vhost}'"))
 }
 
+/// For a mandatory field. `field` is its name in the standard.
 pub(crate) fn required<T>(field: &str, value: Option<T>) -> Result<T, Refusal> {
     value.ok_or_else(|| invalid(format!("`{field}` is missing, or has the wrong type")))
 }

@@ -1,4 +1,10 @@
 //! Links on which the client sends: their credit, transfers, and the outcomes of publishes.
+//!
+//! ```text
+//!  transfer ─► Delivery ─┬─► Publication ─┬─► engine ─► resolved ─► disposition
+//!                        │                └─► its transaction, until the commit
+//!                        └─► a request to the broker itself
+//! ```
 
 use std::collections::BTreeMap;
 
@@ -15,34 +21,39 @@ use crate::fault::{Fault, invalid, required, unexpected, unsupported};
 use crate::message::Sections;
 use crate::requests::{MOST_REQUEST_BYTES, MOST_REQUESTS};
 use crate::transactions::TransactionId;
-use crate::transport::{ACCEPTED, Place, Transport};
+use crate::transport::{ACCEPTED, LinkNumbers, Transport};
 
 /// A link's credit and its unconfirmed messages together. Their bytes are limited as in AMQP 0-9-1.
 const MOST_PUBLISHES: u32 = 4096;
 
+/// Where the messages of a link go.
 #[derive(Debug)]
 pub(crate) enum Target {
+    /// A queue or an exchange.
     Node {
         address: Address,
+        /// The client has called it a topic, so a message may have no route.
         is_topic: bool,
     },
     /// Each message has its address in `to`.
     Anonymous,
     /// Responses go to the link with this name.
-    Management {
-        pair: ShortStr,
-    },
+    Management { pair: ShortStr },
+    /// Its messages declare and discharge transactions (§4.2).
     Coordinator,
 }
 
+/// A message from the client, put together from its `transfer` frames.
 #[derive(Debug, Default)]
 pub(crate) struct Delivery {
     /// `None` if the client has settled it.
     pub id: Option<u32>,
     transaction: Option<TransactionId>,
+    /// Its encoded sections.
     pub payload: Bytes,
 }
 
+/// A message in the stored form, and how to route it.
 #[derive(Debug)]
 pub(crate) struct Publication {
     pub message: Message,
@@ -68,37 +79,47 @@ impl Publication {
     }
 }
 
+/// Why a publish was not stored. The engine tells this just before it resolves the publish.
 #[derive(Debug)]
 enum Mishap {
+    /// It has no route, and gets the outcome `released`.
     Returned,
+    /// It gets the outcome `rejected`, with this error.
     Refused(Refusal),
 }
 
+/// The broker's end of a link on which the client sends.
 #[derive(Debug)]
 pub(crate) struct Inbound {
-    pub place: Place,
+    pub numbers: LinkNumbers,
     pub target: Target,
+    /// Its channel is closing. Earlier publishes still get their outcomes, and new transfers are dropped.
     pub is_ending: bool,
     /// Deliveries without a result.
     pub open: u32,
+    /// `delivery-count` (§2.6.7). It starts where the client's `attach` says, and wraps around.
     count: u32,
+    /// `link-credit`: how many more messages the client may send.
     credit: u32,
     /// A delivery whose last frame is still to come.
     partial: Option<Delivery>,
+    /// The payload of `partial` so far.
     pieces: Vec<u8>,
+    /// The number of the last publish, as the channel counts them for confirms.
     published: u64,
     /// The ids of unsettled deliveries, by the number of their publish.
     ids: BTreeMap<u64, u32>,
     /// Of the next publish to be resolved.
     mishap: Option<Mishap>,
+    /// See [`Publication::send`].
     ensured: ShortStr,
 }
 
 impl Inbound {
-    pub fn new(place: Place, target: Target, count: u32) -> Self {
+    pub fn new(numbers: LinkNumbers, target: Target, count: u32) -> Self {
         let (pieces, ids, ensured) = Default::default();
         Self {
-            place,
+            numbers,
             target,
             is_ending: false,
             open: 0,
@@ -117,6 +138,7 @@ impl Inbound {
         self.pieces.len()
     }
 
+    /// False for links with requests. They keep their credit during an alarm, so that a client can still purge a queue.
     fn publishes(&self) -> bool {
         matches!(self.target, Target::Node { .. } | Target::Anonymous)
     }
@@ -125,6 +147,7 @@ impl Inbound {
     pub fn refill(&mut self, is_blocked: bool, transport: &mut Transport, session: &mut Session) {
         let most = if self.publishes() { MOST_PUBLISHES } else { MOST_REQUESTS };
         let credit = if is_blocked && self.publishes() { 0 } else { most.saturating_sub(self.open) };
+        // Granting a quarter at a time saves a `flow` for each message.
         if credit >= self.credit + most / 4 || (credit == 0 && self.credit > 0) {
             self.credit = credit;
             self.flow(None, true, transport, session);
@@ -139,10 +162,15 @@ impl Inbound {
             (self.count, self.credit) = (self.count.wrapping_add(given_up), self.credit - given_up);
         }
         if echo && !self.is_ending {
-            transport.send_flow(self.place.lane, &[self.place.handle, self.count, self.credit].map(Out::Uint), session);
+            transport.send_flow(
+                self.numbers.lane,
+                &[self.numbers.handle, self.count, self.credit].map(Out::Uint),
+                session,
+            );
         }
     }
 
+    /// The queue may have been deleted, so the next message makes sure of it again.
     pub fn returned(&mut self) {
         (self.mishap, self.ensured) = (Some(Mishap::Returned), ShortStr::EMPTY);
     }
@@ -164,6 +192,7 @@ impl Inbound {
         }
         let mut delivery = match self.partial.take() {
             Some(begun) => begun,
+            // Only the first frame of a delivery must have its id. Any frame may settle it (§2.7.5).
             None => Delivery { id: Some(required("delivery-id", id.uint())?), ..Delivery::default() },
         };
         delivery.id.take_if(|_| settled.is_true());
@@ -175,6 +204,7 @@ impl Inbound {
                 format!("a message on this link has at most {most} bytes"),
             ));
         }
+        // A message in a single frame is not copied.
         if more.is_true() || !self.pieces.is_empty() {
             self.pieces.extend_from_slice(&piece);
         }
@@ -182,11 +212,13 @@ impl Inbound {
             self.partial = Some(delivery);
             return Ok(None);
         }
+        // An aborted delivery is dropped (§2.6.14), but has used its credit.
         (self.count, self.credit) = (self.count.wrapping_add(1), self.credit.saturating_sub(1));
         delivery.payload = if self.pieces.is_empty() { piece } else { std::mem::take(&mut self.pieces).into() };
         Ok(Some(delivery).filter(|_| !aborted.is_true()))
     }
 
+    /// Converts a message, and finds its exchange and routing key.
     fn publication(&self, payload: &Bytes, now_ms: i64) -> Result<Publication, Refusal> {
         let sections = Sections::parse(payload)?;
         sections.check_not_scheduled(now_ms)?;
@@ -208,18 +240,20 @@ impl Inbound {
         Ok(Publication { message: sections.stored(payload, exchange, key)?, may_reach_nobody, creates_queue })
     }
 
+    /// A delivery that came settled is confirmed too, since confirms are what renews the link's credit.
     fn publish(&mut self, id: Option<u32>, publication: Publication, session: &mut Session) {
         if self.published == 0 {
-            session.send(self.place.channel, Method::ConfirmSelect { no_wait: true });
+            session.send(self.numbers.channel, Method::ConfirmSelect { no_wait: true });
         }
         self.published += 1;
         self.open += 1;
         self.ids.extend(id.map(|id| (self.published, id)));
-        publication.send(self.place.channel, &mut self.ensured, session);
+        publication.send(self.numbers.channel, &mut self.ensured, session);
     }
 }
 
 impl Amqp1 {
+    /// Takes one `transfer` frame. A delivery that is too large or not supported ends only its link.
     pub(crate) fn transfer(
         &mut self,
         lane: u16,
@@ -230,6 +264,7 @@ impl Amqp1 {
         let fields @ [handle, ..] = transfer.fields::<10>();
         let channel = self.transport.channel_of(lane, handle)?;
         let state = self.transport.lane(lane)?;
+        // The lane counts frames, not messages, and also those that are dropped below (§2.5.6).
         state.next_incoming = state.next_incoming.wrapping_add(1);
         let Some(link) = self.inbound.get_mut(&channel).filter(|it| !it.is_ending) else {
             // The client may not know yet that its link has ended.
@@ -256,47 +291,50 @@ impl Amqp1 {
         }
     }
 
+    /// Publishes a whole delivery, or adds it to its transaction.
     fn publish(&mut self, channel: u16, Delivery { id, transaction, payload }: Delivery, session: &mut Session) {
         let Some(link) = self.inbound.get_mut(&channel) else { return };
         let now_ms = self.epoch_ms + (session.now_us() / 1000).cast_signed();
-        let (place, publication) = (link.place, link.publication(&payload, now_ms));
+        let (numbers, publication) = (link.numbers, link.publication(&payload, now_ms));
         let result = match transaction {
             None => publication.map(|it| link.publish(id, it, session)).map_err(Fault::from),
             Some(transaction) => self.transactions.publish(transaction, publication, session).map(|()| {
+                // The client is told at once which outcome a commit will give it (§4.4.1).
                 let bytes = transaction.to_bytes();
                 self.transport.dispose(
-                    place.lane,
+                    numbers.lane,
                     id,
                     Out::Composite(Kind::TransactionalState, &[Out::Binary(&bytes), ACCEPTED]),
                     session,
                 );
             }),
         };
-        result.unwrap_or_else(|fault| self.reject(place, id, fault, session));
+        result.unwrap_or_else(|fault| self.reject(numbers, id, fault, session));
     }
 
     /// A client that has settled its delivery can learn of an error only by the end of the link.
-    pub(crate) fn reject(&mut self, place: Place, id: Option<u32>, fault: Fault, session: &mut Session) {
+    pub(crate) fn reject(&mut self, numbers: LinkNumbers, id: Option<u32>, fault: Fault, session: &mut Session) {
         match id {
-            Some(_) => self.transport.dispose(place.lane, id, Out::Raw(&fault.rejection()), session),
-            None => self.end_link(place.channel, Some(fault), session),
+            Some(_) => self.transport.dispose(numbers.lane, id, Out::Raw(&fault.rejection()), session),
+            None => self.end_link(numbers.channel, Some(fault), session),
         }
     }
 
+    /// Tells the client the outcome of a publish. Outcomes name their deliveries, so they may leave in any order.
     pub(crate) fn resolved(&mut self, channel: u16, number: u64, is_stored: bool, session: &mut Session) {
         let Some(link) = self.inbound.get_mut(&channel) else { return };
-        let (place, id) = (link.place, link.ids.remove(&number));
+        let (numbers, id) = (link.numbers, link.ids.remove(&number));
         link.open = link.open.saturating_sub(1);
         match link.mishap.take() {
-            Some(Mishap::Refused(refusal)) => self.reject(place, id, refusal.into(), session),
+            Some(Mishap::Refused(refusal)) => self.reject(numbers, id, refusal.into(), session),
             Some(Mishap::Returned) => {
-                self.transport.dispose(place.lane, id, Out::Composite(Kind::Released, &[]), session)
+                self.transport.dispose(numbers.lane, id, Out::Composite(Kind::Released, &[]), session)
             }
-            None if is_stored => self.transport.dispose(place.lane, id, ACCEPTED, session),
+            None if is_stored => self.transport.dispose(numbers.lane, id, ACCEPTED, session),
             None => {
                 let fault =
                     Fault::new("amqp:resource-limit-exceeded", "a queue is full, or has too few replicas in sync");
-                self.transport.dispose(place.lane, id, Out::Raw(&fault.rejection()), session);
+                self.transport.dispose(numbers.lane, id, Out::Raw(&fault.rejection()), session);
             }
         }
         self.refill(channel, session);

@@ -1,6 +1,40 @@
 //! AMQP 1.0 as a dialect of the session, with RabbitMQ's addresses and the conventions of Qpid JMS. Each link is a
 //! channel of the session. Section numbers are those of the OASIS standard.
 //!
+//! # State machines
+//!
+//! ```text
+//!  connection:  SaslHeader ─► Sasl ─► Header ─► Opening ─open─► Open ─close, or an error─► Closed
+//!                   └──anonymous, without SASL─────▲
+//!
+//!  link:  attach ─► Attaching ─► Attached ─detach, or an error─► Closing ─channel closed─► Detached
+//!                       │            └─detach─► Lingering ──────► ▲ ▲
+//!                       └─refused───────────────────────────────────┘
+//! ```
+//!
+//! [`Amqp1`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from
+//! `poll_request` and responds to them, and sends what `poll_transmit` returns. Within these calls, the session passes
+//! each of the engine's results to `Dialect::event`, and then calls `Dialect::step` until it waits or needs input.
+//! A step reads at most one frame. `Dialect::deadline_us` asks for a step when a lingering link must end.
+//!
+//! An error has the smallest scope that can report it: a bad message is rejected, a bad address detaches its link, and
+//! only a frame that breaks the protocol closes the connection.
+//!
+//! # Mapping to queues
+//!
+//! | AMQP 1.0 | broker |
+//! |---|---|
+//! | session | nothing; it is called a *lane* here, and `Session` is the broker's |
+//! | link on which the client sends | a channel in confirm mode |
+//! | link on which it receives | a channel with one consumer, which has the link's credit |
+//! | `/queues/NAME`; a plain name | an existing queue; one that is declared if it is missing |
+//! | `/exchanges/NAME/KEY`, a topic | as a target, an exchange and a routing key; as a source, a queue that is bound so |
+//! | dynamic node | an exclusive queue that ends with its link |
+//! | the broker's `accepted`; `released`; `rejected` | confirmed; unroutable; refused |
+//! | the client's `accepted`; `released`; `rejected` | acknowledged; requeued; dead-lettered |
+//! | transaction coordinator | a channel in `tx` mode |
+//!
+//! # Files
 //! | file | holds |
 //! |---|---|
 //! | `codec` | values and frames |

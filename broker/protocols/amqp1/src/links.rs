@@ -14,7 +14,7 @@ use crate::inbound::{Inbound, Target};
 use crate::outbound::Outbound;
 use crate::sources::{self, Source};
 use crate::transactions::no_xa;
-use crate::transport::{Place, Transport, most_channels};
+use crate::transport::{LinkNumbers, Transport, most_channels};
 
 /// How long the unsettled deliveries of a detached link wait for their outcomes.
 const LINGER_US: u64 = 2_000_000;
@@ -24,17 +24,23 @@ const LINGER_US: u64 = 2_000_000;
 pub(crate) struct Attach<'a> {
     pub name: &'a str,
     handle: Value<'a>,
+    /// The client's role. The broker has the other one.
     is_receiver: bool,
+    /// `snd-settle-mode`: 0 is unsettled, 1 settled, and 2 mixed (§2.8.2).
     pub settle_mode: Value<'a>,
+    /// `rcv-settle-mode`: with 1, the receiver settles only after the sender has (§2.8.3).
     receiver_settle_mode: Value<'a>,
     pub source: Value<'a>,
     target: Value<'a>,
+    /// A sender's `initial-delivery-count`.
     count: u32,
+    /// `max-message-size`. `None` is no limit.
     pub most_bytes: Option<u64>,
     pub properties: Value<'a>,
 }
 
 impl<'a> Attach<'a> {
+    /// `bytes` are the encoded performative (§2.7.3).
     fn of(mut bytes: &'a [u8]) -> Self {
         let [
             name,
@@ -69,45 +75,54 @@ impl<'a> Attach<'a> {
     }
 
     /// `own` is the broker's terminus. Null refuses the link.
-    fn respond(&self, place: Place, own: Out, transport: &mut Transport, session: &mut Session) {
+    fn respond(&self, numbers: LinkNumbers, own: Out, transport: &mut Transport, session: &mut Session) {
         let (source, target) =
             if self.is_receiver { (own, Out::Raw(self.target.raw)) } else { (Out::Raw(self.source.raw), own) };
         let paired = [Out::Symbol("paired"), Out::Bool(true)];
         let fields = [
             Out::Text(self.name),
-            Out::Uint(place.handle),
+            Out::Uint(numbers.handle),
             Out::Bool(!self.is_receiver),
             Out::Raw(self.settle_mode.raw),
+            // As a receiver, the broker always settles first.
             Out::Ubyte(u8::from(self.is_receiver && self.receiver_settle_mode.uint() == Some(1))),
             source,
             target,
+            // `unsettled` and `incomplete-unsettled`: links are never resumed.
             Out::Null,
             Out::Null,
+            // As a sender the broker tells its `initial-delivery-count`, and as a receiver its `max-message-size`.
             if self.is_receiver { Out::Uint(0) } else { Out::Null },
             if self.is_receiver { Out::Null } else { Out::Ulong(session.config().message_max_bytes) },
             Out::Null,
             Out::Null,
             if self.properties.get("paired").is_true() { Out::Map(&paired) } else { Out::Null },
         ];
-        transport.send(place.lane, Kind::Attach, &fields, session);
+        transport.send(numbers.lane, Kind::Attach, &fields, session);
     }
 }
 
 /// A queue that can end with its link.
 #[derive(Debug)]
 pub(crate) enum Owned {
+    /// It ends however the link does.
     Temporary(ShortStr),
     /// It ends only if the client closes the link.
     Subscription(ShortStr),
 }
 
+/// How the client has left a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Farewell {
+    /// `detach` without `closed`: a durable subscription stays (§2.6.4).
     Detached,
+    /// `detach` with `closed`: the terminus is destroyed (§2.6.6).
     Closed,
+    /// `end` detaches all links of its lane, without a frame for each.
     SessionEnded,
 }
 
+/// The broker's end of a link that is being attached.
 #[derive(Debug)]
 enum Terminus {
     Source(Source),
@@ -117,9 +132,12 @@ enum Terminus {
 
 #[derive(Debug)]
 enum Stage {
+    /// Waits for the calls that prepare the terminus.
     Attaching {
+        /// A copy of the client's performative, parts of which the response repeats.
         attach: Vec<u8>,
         terminus: Terminus,
+        /// The replies to the current round of calls.
         replies: Vec<Reply>,
     },
     Attached,
@@ -131,12 +149,15 @@ enum Stage {
     Detached,
 }
 
+/// The life cycle of a link. Its transfers are in [`Inbound`] or [`Outbound`].
 #[derive(Debug)]
 pub(crate) struct Link {
-    place: Place,
+    numbers: LinkNumbers,
     stage: Stage,
     owned: Option<Owned>,
+    /// `None` until the client has left. The link's numbers stay in use at least until then.
     pub farewell: Option<Farewell>,
+    /// A lingering link sends it before its channel closes, and must not send a second one.
     has_sent_detach: bool,
 }
 
@@ -148,8 +169,8 @@ impl Link {
     fn send_detach(&mut self, fault: Option<Fault>, transport: &mut Transport, session: &mut Session) {
         if !std::mem::replace(&mut self.has_sent_detach, true) && self.farewell != Some(Farewell::SessionEnded) {
             let (closed, error) = (Out::Bool(self.farewell != Some(Farewell::Detached)), fault.map(|it| it.encode()));
-            let fields = [Out::Uint(self.place.handle), closed, error.as_deref().map_or(Out::Null, Out::Raw)];
-            transport.send(self.place.lane, Kind::Detach, &fields, session);
+            let fields = [Out::Uint(self.numbers.handle), closed, error.as_deref().map_or(Out::Null, Out::Raw)];
+            transport.send(self.numbers.lane, Kind::Detach, &fields, session);
         }
     }
 
@@ -158,6 +179,7 @@ impl Link {
     }
 }
 
+/// Declares an exclusive queue, whose name the engine chooses.
 pub(crate) fn declare_temporary(channel: u16, session: &mut Session) {
     let (queue, arguments) = (ShortStr::EMPTY, FieldTable::default());
     let declare = Method::QueueDeclare {
@@ -176,6 +198,7 @@ pub(crate) fn delete_queue(channel: u16, queue: ShortStr, if_unused: bool, sessi
     session.send(channel, Method::QueueDelete { queue, if_unused, if_empty: false, no_wait: false });
 }
 
+/// Qpid JMS sends plain names, and tells topics from queues by the capabilities of the terminus.
 pub(crate) fn is_topic(capabilities: Value) -> bool {
     capabilities.has("topic") || capabilities.has("temporary-topic")
 }
@@ -192,9 +215,11 @@ fn target_in_place(attach: Attach, target: &Target) -> Vec<u8> {
         Target::Node { address: Address::Exchange { key: Some(key), .. }, .. } if dynamic.is_true() => {
             format!("/topic/{key}")
         }
+        // A null target in the response would refuse the link.
         _ if attach.target.is_null() => return Out::Composite(Kind::Target, &[]).to_vec(),
         _ => return attach.target.raw.to_vec(),
     };
+    // `address`, `durable`, `expiry-policy`, `timeout`, `dynamic`, `dynamic-node-properties`, `capabilities` (§3.5.4).
     let fields = [
         Out::Text(&address),
         Out::Null,
@@ -208,37 +233,50 @@ fn target_in_place(attach: Attach, target: &Target) -> Vec<u8> {
 }
 
 impl Amqp1 {
-    pub(crate) fn attach(&mut self, lane: u16, performative: Value, session: &mut Session) -> Result<(), Refusal> {
-        let (attach, most) = (Attach::of(performative.raw), most_channels(session));
-        let handle = required("handle", attach.handle.uint())?;
+    /// The lowest channel without a link. The keys are sorted, so it is the first gap in them.
+    fn free_channel(&self, session: &Session) -> Result<u16, Refusal> {
+        let most = most_channels(session);
         let mut used = self.links.keys();
-        let channel = (1..=most).find(|number| used.next() != Some(number));
-        let channel =
-            channel.ok_or_else(|| over_limit(format!("a connection has at most {most} links: use several")))?;
+        let free = (1..=most).find(|number| used.next() != Some(number));
+        free.ok_or_else(|| over_limit(format!("a connection has at most {most} links: use several")))
+    }
+
+    /// Gives the link a channel, and begins the calls that check or create its node.
+    pub(crate) fn attach(&mut self, lane: u16, performative: Value, session: &mut Session) -> Result<(), Refusal> {
+        let attach = Attach::of(performative.raw);
+        let handle = required("handle", attach.handle.uint())?;
+        let channel = self.free_channel(session)?;
         if self.transport.lane(lane)?.channels.insert(handle, channel).is_some() {
             return Err(unexpected(format!("handle {handle} is in use")));
         }
-        let place = Place { lane, handle, channel };
+        let numbers = LinkNumbers { lane, handle, channel };
         let terminus = match attach.is_receiver {
             true => Source::prepare(attach, &self.container, channel, session).map(Terminus::Source),
             false => self.prepare_target(attach, channel, session).map(Terminus::Target),
         };
-        let mut link =
-            Box::new(Link { place, stage: Stage::Closing(None), owned: None, farewell: None, has_sent_detach: false });
+        let mut link = Box::new(Link {
+            numbers,
+            stage: Stage::Closing(None),
+            owned: None,
+            farewell: None,
+            has_sent_detach: false,
+        });
         match terminus {
             Ok(terminus) => {
                 if attach.is_receiver {
-                    self.outbound.insert(channel, Box::new(Outbound::new(place, attach)));
+                    self.outbound.insert(channel, Box::new(Outbound::new(numbers, attach)));
                 }
                 link.stage = Stage::Attaching { attach: performative.raw.to_vec(), terminus, replies: Vec::new() };
                 self.links.insert(channel, link);
+                // Some links need no call, such as a coordinator.
                 if !session.is_waiting(channel) {
                     self.link_replied(channel, Reply::Done, true, session);
                 }
             }
             Err(refusal) => {
+                // A link is refused by an `attach` without a terminus, and then a `detach` with the error (§2.6.3).
                 self.links.insert(channel, link);
-                attach.respond(place, Out::Null, &mut self.transport, session);
+                attach.respond(numbers, Out::Null, &mut self.transport, session);
                 self.channel_ended(channel, Some(refusal.into()), session);
             }
         }
@@ -263,6 +301,7 @@ impl Amqp1 {
         let [address, _, _, _, dynamic, _, capabilities] = attach.target.fields();
         let is_topic = is_topic(capabilities);
         let address = match address.text() {
+            // A temporary topic is only a unique routing key. Its subscribers bring the queues.
             _ if dynamic.is_true() && is_topic => {
                 self.temporary_topics += 1;
                 Address::parse(
@@ -281,6 +320,7 @@ impl Amqp1 {
         match address.clone() {
             Address::Exchange { name, .. } => session.call(channel, LinkCall::CheckExchange(name)),
             Address::Queue { name, is_created } => {
+                // Publishing to a queue needs the write permission on the default exchange.
                 session.call(channel, LinkCall::CheckExchange(ShortStr::EMPTY));
                 let is_jms = capabilities.has("temporary-queue") || capabilities.has("queue");
                 let may_be_gone = is_jms && address.is_temporary_queue();
@@ -294,6 +334,7 @@ impl Amqp1 {
         Ok(Some(Target::Node { address, is_topic }))
     }
 
+    /// Takes the reply to a call: one that prepares the link, cancels its consumer, or proves a commit's settlements.
     pub(crate) fn link_replied(&mut self, channel: u16, reply: Reply, is_last: bool, session: &mut Session) {
         let Some(link) = self.links.get_mut(&channel) else { return };
         if let Stage::Attaching { replies, .. } = &mut link.stage {
@@ -310,13 +351,15 @@ impl Amqp1 {
         }
     }
 
+    /// Continues after a round of calls. A target needs one round. A source needs two: to find its queue, and to
+    /// consume.
     fn go_on_attaching(&mut self, channel: u16, session: &mut Session) -> Result<(), Refusal> {
         let Some(link) = self.links.get_mut(&channel) else { return Ok(()) };
         let Stage::Attaching { attach, terminus, replies } = &mut link.stage else { return Ok(()) };
         let (attach, replies) = (Attach::of(attach), std::mem::take(replies));
         match terminus {
             Terminus::Source(Source::Ready(ready)) => {
-                attach.respond(link.place, Out::Raw(&sources::in_place(attach, ready)), &mut self.transport, session);
+                attach.respond(link.numbers, Out::Raw(&sources::in_place(attach, ready)), &mut self.transport, session);
                 if let Some(outbound) = self.outbound.get_mut(&channel) {
                     outbound.feed = Some(ready.feed.clone());
                     outbound.go_on(&mut self.transport, session);
@@ -341,8 +384,8 @@ impl Amqp1 {
                     }
                     (target, _) => required("target", target)?,
                 };
-                attach.respond(link.place, Out::Raw(&target_in_place(attach, &target)), &mut self.transport, session);
-                let mut inbound = Box::new(Inbound::new(link.place, target, attach.count));
+                attach.respond(link.numbers, Out::Raw(&target_in_place(attach, &target)), &mut self.transport, session);
+                let mut inbound = Box::new(Inbound::new(link.numbers, target, attach.count));
                 inbound.refill(self.blocked_bytes.is_some(), &mut self.transport, session);
                 self.inbound.insert(channel, inbound);
             }
@@ -358,6 +401,7 @@ impl Amqp1 {
         Ok(())
     }
 
+    /// The client ends a lane (§2.5.2). The response waits until the channels of all its links have closed.
     pub(crate) fn end(&mut self, lane: u16, session: &mut Session) -> Result<(), Refusal> {
         let state = self.transport.lane(lane)?;
         state.is_ending = true;
@@ -369,14 +413,17 @@ impl Amqp1 {
         Ok(())
     }
 
+    /// The client has detached a link, or ended its lane.
     fn leave(&mut self, channel: u16, farewell: Farewell, session: &mut Session) {
         let Some(link) = self.links.get_mut(&channel) else { return };
         link.farewell.get_or_insert(farewell);
+        // Late outcomes matter only if the queue outlives the link.
         let keeps_queue = matches!(
             (farewell, &link.owned),
             (Farewell::Closed, None) | (Farewell::Detached, None | Some(Owned::Subscription(_)))
         );
         match (&link.stage, self.outbound.get_mut(&channel)) {
+            // The broker has detached first, and this is the client's response.
             (Stage::Detached, _) => self.forget(channel, session),
             (Stage::Attached, Some(outbound)) if keeps_queue && outbound.expects_late_outcomes() => {
                 (link.stage, outbound.feed) = (Stage::Lingering, None);
@@ -394,7 +441,7 @@ impl Amqp1 {
     pub(crate) fn end_lingering(&mut self, attaching_in: Option<u16>, session: &mut Session) {
         let is_over = |channel: &u16, until_us: &mut u64| {
             let goes_on =
-                self.outbound.get(channel).is_some_and(|it| it.unsettled > 0 && Some(it.place.lane) != attaching_in);
+                self.outbound.get(channel).is_some_and(|it| it.unsettled > 0 && Some(it.numbers.lane) != attaching_in);
             !goes_on || session.now_us() >= *until_us
         };
         for (channel, _) in self.lingering.extract_if(.., is_over).collect::<Vec<_>>() {
@@ -407,19 +454,20 @@ impl Amqp1 {
         let Some(link) = self.links.get_mut(&channel) else { return };
         match &link.stage {
             Stage::Attaching { attach, .. } => {
-                Attach::of(attach).respond(link.place, Out::Null, &mut self.transport, session)
+                Attach::of(attach).respond(link.numbers, Out::Null, &mut self.transport, session)
             }
             Stage::Attached => {}
             Stage::Lingering => drop(self.lingering.remove(&channel)),
             Stage::Closing(_) | Stage::Detached => return,
         }
         if let Some(outbound) = self.outbound.remove(&channel) {
-            outbound.end(fault.is_none(), &mut self.transport, session);
+            outbound.end(fault.as_ref(), &mut self.transport, session);
         }
         match link.owned.take() {
             Some(Owned::Temporary(queue)) => delete_queue(channel, queue, false, session),
             // A client that gives up on a slow `attach` closes the link too, and does not mean to unsubscribe.
             Some(Owned::Subscription(queue)) if link.farewell == Some(Farewell::Closed) && !link.is_attaching() => {
+                // A shared subscription must stay while others consume from it, so the own consumer goes first.
                 session.send(
                     channel,
                     Method::BasicCancel { consumer_tag: sources::consumer_tag(channel), no_wait: false },
@@ -436,6 +484,7 @@ impl Amqp1 {
         self.settlements_ended(channel, session);
     }
 
+    /// The channel has closed or failed, so the broker's `detach` can leave. It reports the first error.
     pub(crate) fn channel_ended(&mut self, channel: u16, failure: Option<Fault>, session: &mut Session) {
         let Some(link) = self.links.get_mut(&channel) else { return };
         // The link may have a queue to delete, for which the channel opens again.
@@ -449,8 +498,9 @@ impl Amqp1 {
         }
     }
 
+    /// Frees the handle and the channel, once both sides have detached.
     fn forget(&mut self, channel: u16, session: &mut Session) {
-        let Some(Place { lane, handle, .. }) = self.links.remove(&channel).map(|it| it.place) else { return };
+        let Some(LinkNumbers { lane, handle, .. }) = self.links.remove(&channel).map(|it| it.numbers) else { return };
         if let Some(state) = self.transport.lanes.get_mut(&lane) {
             state.channels.remove(&handle);
         }

@@ -1,4 +1,9 @@
 //! From the first protocol header to `open` (§2.2, §2.4, §5.3), and the errors that close a connection.
+//!
+//! ```text
+//!  client:  SASL header             sasl-init           AMQP header, open
+//!  broker:     SASL header, mechanisms       sasl-outcome     AMQP header, open
+//! ```
 
 use holdfast_amqp_codec::FieldValue;
 use holdfast_session::dialect::Session;
@@ -13,12 +18,25 @@ use crate::transport::most_channels;
 
 /// RabbitMQ's clients demand 4.0, and renew tokens from 4.1 on.
 const COMPATIBLE_VERSION: &str = "4.1.0";
+/// Links without a target address, paired links for management, and the shared subscriptions of JMS. Clients use these
+/// only if the broker offers them.
 const CAPABILITIES: [&str; 3] = ["ANONYMOUS-RELAY", "LINK_PAIR_V1_0", "SHARED-SUBS"];
+/// Every peer must accept frames of this size (§2.4.1).
 const LEAST_FRAME_BYTES: u32 = 512;
+/// The broker's `max-frame-size`. Larger messages take several frames.
 pub(crate) const MOST_FRAME_BYTES: u32 = 128 << 10;
+/// A peer may refuse an idle timeout that it finds too short (§2.4.5).
 const LEAST_IDLE_MS: u32 = 200;
 
+/// Whether the client gets into its virtual host.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Admission {
+    Granted,
+    Refused,
+}
+
 impl Amqp1 {
+    /// Takes either of the client's two protocol headers.
     pub(crate) fn header(&mut self, header: &[u8], session: &mut Session) -> Result<(), Refusal> {
         if self.phase == Phase::SaslHeader && header == AMQP_HEADER && session.config().anonymous_user.is_some() {
             // Several clients skip SASL if they have no credentials.
@@ -27,6 +45,7 @@ impl Amqp1 {
         }
         let (expected, next) =
             if self.phase == Phase::SaslHeader { (SASL_HEADER, Phase::Sasl) } else { (AMQP_HEADER, Phase::Opening) };
+        // Even a wrong header gets a response, which tells the client what is supported (§2.2).
         session.write(expected);
         if header != expected {
             return Err(unexpected(
@@ -35,6 +54,7 @@ impl Amqp1 {
         }
         self.phase = next;
         if next == Phase::Sasl {
+            // AMQPLAIN carries a table of AMQP 0-9-1.
             let offered = session.config().mechanisms.iter().filter(|it| **it != Mechanism::AmqPlain);
             let names: Vec<_> = offered.map(|it| Out::Symbol(it.name())).collect();
             self.transport.send(0, Kind::SaslMechanisms, &[Out::Array(&names)], session);
@@ -42,6 +62,7 @@ impl Amqp1 {
         Ok(())
     }
 
+    /// A client that has skipped SASL expects no outcome.
     pub(crate) fn authenticated(&mut self, session: &mut Session) {
         if self.phase == Phase::Sasl {
             self.phase = Phase::Header;
@@ -49,6 +70,7 @@ impl Amqp1 {
         }
     }
 
+    /// Takes the client's limits (§2.7.1), and asks for its virtual host. The broker's `open` waits for the result.
     pub(crate) fn open(&mut self, open: Value, session: &mut Session) -> Result<(), Refusal> {
         let [container, host, frame_bytes, _, idle, _, _, _, _, properties] = open.fields();
         let (frame_bytes, idle_ms) = (frame_bytes.uint().unwrap_or(u32::MAX), idle.uint().unwrap_or(0));
@@ -59,17 +81,19 @@ impl Amqp1 {
         }
         self.container = required("container-id", container.text())?.to_owned();
         self.transport.most_frame_bytes = frame_bytes.min(MOST_FRAME_BYTES) as usize;
+        // Each side has its own idle timeout. A factor of two allows for delays in the network.
         session.set_heartbeats(u64::from(idle_ms) * 1000 / 2, u64::from(session.config().heartbeat_s) * 2_000_000);
         let mut properties = table_of(properties);
         if properties.get("connection_name").is_none() {
             properties = properties.with("connection_name", FieldValue::text(&self.container)).unwrap_or_default();
         }
+        // RabbitMQ's convention. Most clients put a DNS name into `hostname`, which chooses nothing.
         session.open_vhost(short(host.text().and_then(|it| it.strip_prefix("vhost:")).unwrap_or("/"))?, properties);
         Ok(())
     }
 
     /// A refused connection is opened too, because only `close` can tell why.
-    pub(crate) fn send_open(&mut self, is_refused: bool, session: &mut Session) {
+    pub(crate) fn send_open(&mut self, admission: Admission, session: &mut Session) {
         self.phase = Phase::Open;
         let cluster = session.config().cluster_name.clone();
         let properties = [
@@ -81,8 +105,11 @@ impl Amqp1 {
             ("version", COMPATIBLE_VERSION),
         ]
         .map(|(name, value)| [Out::Symbol(name), Out::Text(value)]);
+        // Tells the client to wait for the `close` before it reports success.
         let refused = [Out::Symbol("amqp:connection-establishment-failed"), Out::Bool(true)];
         let capabilities = CAPABILITIES.map(Out::Symbol);
+        // `container-id`, `hostname`, `max-frame-size`, `channel-max`, `idle-time-out`, two lists of locales, the
+        // offered and the desired capabilities, `properties`.
         let fields = [
             Out::Text(&self.member),
             Out::Null,
@@ -93,14 +120,15 @@ impl Amqp1 {
             Out::Null,
             Out::Array(&capabilities),
             Out::Null,
-            Out::Map(if is_refused { &refused } else { properties.as_flattened() }),
+            Out::Map(if admission == Admission::Refused { &refused } else { properties.as_flattened() }),
         ];
         self.transport.send(0, Kind::Open, &fields, session);
     }
 
+    /// Reports an error in the frame that the phase allows. Before a protocol header there is none.
     pub(crate) fn failed(&mut self, refusal: Refusal, session: &mut Session) {
         if self.phase == Phase::Opening {
-            self.send_open(true, session);
+            self.send_open(Admission::Refused, session);
         }
         match std::mem::replace(&mut self.phase, Phase::Closed) {
             Phase::Sasl => {

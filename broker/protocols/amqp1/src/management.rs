@@ -1,4 +1,15 @@
 //! The HTTP-like requests with which RabbitMQ's clients declare queues, exchanges and bindings, and renew tokens.
+//!
+//! A request has its verb in `subject`, its path in `to`, and a map as its body.
+//!
+//! | path | verbs |
+//! |---|---|
+//! | `/queues/NAME` | `GET`, `PUT`, `DELETE` |
+//! | `/queues/NAME/messages` | `DELETE`, which purges |
+//! | `/exchanges/NAME` | `PUT`, `DELETE` |
+//! | `/bindings` | `POST`; `GET` with a query |
+//! | `/bindings/PARAMETERS` | `DELETE` |
+//! | `/auth/tokens` | `PUT` |
 
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
@@ -13,33 +24,63 @@ use crate::fault::{invalid, no_queue, required};
 use crate::links::delete_queue;
 use crate::message::{Sections, table_of};
 
+/// What must be remembered of a request in order to respond to it.
 #[derive(Debug)]
 pub(crate) enum Operation {
     GetQueue(ShortStr),
     PutQueue(ShortStr),
     GetBindings(Binding),
+    /// Its result is an event of the connection, not a reply on the channel.
     RenewToken,
+    /// The reply alone gives the response.
     Other,
+}
+
+/// What a binding leads to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum NodeKind {
+    Queue,
+    Exchange,
+}
+
+impl NodeKind {
+    /// The key of the destination's name in a body.
+    fn key(self) -> &'static str {
+        match self {
+            Self::Queue => "destination_queue",
+            Self::Exchange => "destination_exchange",
+        }
+    }
+
+    /// The same in a path or a query.
+    fn parameter(self) -> &'static str {
+        match self {
+            Self::Queue => "dstq",
+            Self::Exchange => "dste",
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Change {
+    Bind,
+    Unbind,
 }
 
 #[derive(Debug)]
 pub(crate) struct Binding {
     bound: Bound,
     destination: ShortStr,
-    is_queue: bool,
+    kind: NodeKind,
 }
 
 impl Binding {
     fn of_body(body: Value) -> Result<Self, Refusal> {
         let name = |key| short(required(key, body.get(key).text())?);
-        let is_queue = !body.get("destination_queue").is_null();
+        let kind = if body.get(NodeKind::Queue.key()).is_null() { NodeKind::Exchange } else { NodeKind::Queue };
         let key = short(body.get("binding_key").text().unwrap_or_default())?;
         let bound = Bound { source: name("source")?, key, arguments: table_of(body.get("arguments")) };
-        Ok(Self {
-            bound,
-            destination: name(if is_queue { "destination_queue" } else { "destination_exchange" })?,
-            is_queue,
-        })
+        Ok(Self { bound, destination: name(kind.key())?, kind })
     }
 
     /// `args` is what [`Binding::encode`] has put into a location.
@@ -48,32 +89,38 @@ impl Binding {
         let name = |key| decoded(required(key, get(key))?);
         let arguments = FieldTable::parse(percent_decode_str(get("args").unwrap_or_default()).collect());
         let bound = Bound { source: name("src")?, key: name("key")?, arguments: required("args", arguments.ok())? };
-        let is_queue = get("dstq").is_some();
-        Ok(Self { bound, destination: name(if is_queue { "dstq" } else { "dste" })?, is_queue })
+        let kind = if get(NodeKind::Queue.parameter()).is_some() { NodeKind::Queue } else { NodeKind::Exchange };
+        Ok(Self { bound, destination: name(kind.parameter())?, kind })
     }
 
-    fn method(self, binds: bool) -> Result<Method, Refusal> {
-        let Self { bound: Bound { source, key: routing_key, arguments }, destination, is_queue } = self;
-        Ok(match (is_queue, binds) {
+    fn method(self, change: Change) -> Result<Method, Refusal> {
+        let Self { bound: Bound { source, key: routing_key, arguments }, destination, kind } = self;
+        Ok(match (kind, change) {
             // The channel would take its last queue.
             _ if destination.is_empty() => return Err(invalid("the destination of a binding needs a name")),
-            (true, true) => {
+            (NodeKind::Queue, Change::Bind) => {
                 Method::QueueBind { queue: destination, exchange: source, routing_key, no_wait: false, arguments }
             }
-            (true, false) => Method::QueueUnbind { queue: destination, exchange: source, routing_key, arguments },
-            (false, true) => Method::ExchangeBind { destination, source, routing_key, no_wait: false, arguments },
-            (false, false) => Method::ExchangeUnbind { destination, source, routing_key, no_wait: false, arguments },
+            (NodeKind::Queue, Change::Unbind) => {
+                Method::QueueUnbind { queue: destination, exchange: source, routing_key, arguments }
+            }
+            (NodeKind::Exchange, Change::Bind) => {
+                Method::ExchangeBind { destination, source, routing_key, no_wait: false, arguments }
+            }
+            (NodeKind::Exchange, Change::Unbind) => {
+                Method::ExchangeUnbind { destination, source, routing_key, no_wait: false, arguments }
+            }
         })
     }
 
+    /// An entry of the response to `GET`. Its location has the whole arguments, so `DELETE` needs no lookup.
     fn encode(&self, arguments: &FieldTable) -> Vec<u8> {
-        let Self { bound: Bound { source, key, .. }, destination, is_queue } = self;
-        let (kind, parameter) =
-            if *is_queue { ("destination_queue", "dstq") } else { ("destination_exchange", "dste") };
+        let Self { bound: Bound { source, key, .. }, destination, kind } = self;
+        let parameter = kind.parameter();
         let [src, dst, with] = [source, destination, key].map(|it| encoded(it.as_bytes()));
         map(&[
             ("source", Out::Text(source.as_str())),
-            (kind, Out::Text(destination.as_str())),
+            (kind.key(), Out::Text(destination.as_str())),
             ("binding_key", Out::Text(key.as_str())),
             ("arguments", Out::Field(&FieldValue::Table(arguments.clone()))),
             (
@@ -104,6 +151,8 @@ pub(crate) fn begin(request: &Sections, channel: u16, session: &mut Session) -> 
         (_, [_, _, "", ..]) => return Err(invalid(format!("{target:?} has an empty name"))),
         ("GET" | "PUT", ["", "queues", name]) => {
             let (name, passive) = (decoded(name)?, verb == "GET");
+            // The first description tells whether the queue is new, the declaration gives its counts, and the second
+            // description gives the rest.
             session.call(channel, LinkCall::Describe(name.clone()));
             let queue = name.clone();
             session.send(
@@ -134,13 +183,17 @@ pub(crate) fn begin(request: &Sections, channel: u16, session: &mut Session) -> 
         ("DELETE", ["", "exchanges", name]) => {
             Method::ExchangeDelete { exchange: decoded(name)?, if_unused: false, no_wait: false }
         }
-        ("POST", ["", "bindings"]) => Binding::of_body(body)?.method(true)?,
-        ("DELETE", ["", "bindings", which]) => Binding::of_parameters(which, ';')?.method(false)?,
+        ("POST", ["", "bindings"]) => Binding::of_body(body)?.method(Change::Bind)?,
+        ("DELETE", ["", "bindings", which]) => Binding::of_parameters(which, ';')?.method(Change::Unbind)?,
         ("GET", ["", "bindings"]) => {
+            // In a query, unlike in a path, `+` is a space.
             let wanted = Binding::of_parameters(&query.replace('+', " "), '&')?;
             session.call(
                 channel,
-                LinkCall::Bindings { destination: wanted.destination.clone(), is_queue: wanted.is_queue },
+                LinkCall::Bindings {
+                    destination: wanted.destination.clone(),
+                    is_queue: wanted.kind == NodeKind::Queue,
+                },
             );
             return Ok(Operation::GetBindings(wanted));
         }
@@ -158,6 +211,7 @@ pub(crate) fn begin(request: &Sections, channel: u16, session: &mut Session) -> 
 }
 
 pub(crate) struct Response {
+    /// An HTTP status code, which is sent as the `subject`.
     status: &'static str,
     /// An encoded value.
     body: Vec<u8>,
@@ -177,6 +231,7 @@ impl From<Refusal> for Response {
 }
 
 impl Response {
+    /// The response as a message, whose `correlation-id` is the request's `message-id`.
     pub fn encode(&self, request: &[u8]) -> Vec<u8> {
         let [id] = Sections::of_request(request).unwrap_or_default().properties.fields();
         let properties = [Out::Null, Out::Null, Out::Null, Out::Text(self.status), Out::Null, Out::Raw(id.raw)];
@@ -205,6 +260,7 @@ fn queue_body(name: &ShortStr, vhost: &str, facts: &QueueFacts, messages: u32, c
 }
 
 impl Operation {
+    /// `replies` are those to the calls of [`begin`], up to the first that has failed.
     pub fn response(self, replies: &[Reply], result: Result<(), Refusal>, vhost: &str) -> Response {
         let (status, body) = match (self, replies, result) {
             // The counts of another connection's exclusive queue cannot be had.

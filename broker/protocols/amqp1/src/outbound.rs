@@ -1,6 +1,14 @@
 //! Links on which the client receives: credit and drains (§2.6.7), transfers, and the client's outcomes (§3.4).
+//!
+//! ```text
+//!  engine ─► Parked ─link credit─► Leaving ─the lane's window, frame by frame─► Unsettled ─disposition─► engine
+//! ```
+//!
+//! The client's credit is passed on to the queue, so few deliveries are parked. But the queue may be on another member,
+//! and deliveries can be on their way when the client lowers its credit.
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
 use holdfast_session::dialect::Session;
@@ -9,15 +17,16 @@ use holdfast_session::{Outcome, Refusal};
 
 use crate::codec::{Kind, Out, Value};
 use crate::connection::Amqp1;
-use crate::fault::{over_limit, required};
+use crate::fault::{Fault, invalid, over_limit, required};
 use crate::links::Attach;
 use crate::requests::MOST_REQUESTS;
 use crate::transactions::TransactionId;
-use crate::transport::{Place, Transport, Unsettled};
+use crate::transport::{Lane, LinkNumbers, Transport, Unsettled};
 
 /// Room in a frame for its header and `transfer`.
 const TRANSFER_BYTES: usize = 48;
 
+/// Where the messages of a link come from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Feed {
     Queue,
@@ -31,6 +40,7 @@ pub(crate) enum Feed {
 /// What the engine knows of the client's last `flow`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Grant {
+    /// The engine has yet to get the new credit.
     Untold,
     Told,
     /// With `is_outdated`, the result says nothing about what the client wants now.
@@ -41,6 +51,7 @@ enum Grant {
     Drained,
 }
 
+/// An encoded message that waits for credit, or for the lane's window.
 #[derive(Debug)]
 struct Parked {
     /// A response has none.
@@ -51,37 +62,51 @@ struct Parked {
 /// A delivery that has used its credit.
 #[derive(Debug)]
 struct Leaving {
+    /// Its `delivery-id`, which also serves as its `delivery-tag`.
     id: u32,
     parked: Parked,
     sent_bytes: usize,
 }
 
+/// The broker's end of a link on which the client receives.
 #[derive(Debug)]
 pub(crate) struct Outbound {
-    pub place: Place,
+    pub numbers: LinkNumbers,
     /// `None` unless the link is attached.
     pub feed: Option<Feed>,
+    /// The client has asked for the link's state with `echo`.
     pub owes_flow: bool,
+    /// At most once: a message is acknowledged to its queue when its last frame is written.
     is_presettled: bool,
+    /// For deliveries that the client settles without an outcome (§3.5.3).
     default_outcome: Option<Outcome>,
+    /// The client's `max-message-size`.
     most_bytes: Option<u64>,
+    /// `delivery-count`: the credit that deliveries and drains have used. It wraps around.
     count: u32,
+    /// `link-credit`: how many more deliveries may begin.
     credit: u32,
+    /// The client wants what is available now, and the rest of its credit used up.
     drains: bool,
     grant: Grant,
     /// All deliveries from the engine.
     received: u64,
+    /// How many of its lane's unsettled deliveries are this link's.
     pub unsettled: usize,
     parked: VecDeque<Parked>,
     leaving: Option<Leaving>,
+    /// It is in its lane's list of links that wait for the window.
     is_stalled: bool,
 }
 
+/// `None` for a state that is no outcome, such as `received`. `Requeue` counts as a failed delivery, and `Return` does
+/// not.
 fn outcome_of(state: Value) -> Option<Outcome> {
     let [has_failed, is_undeliverable] = state.fields().map(Value::is_true);
     match state.kind()? {
         Kind::Accepted => Some(Outcome::Ack),
         Kind::Rejected => Some(Outcome::Reject),
+        // A queue cannot keep a message from one consumer, so `undeliverable-here` dead-letters it.
         Kind::Modified if is_undeliverable => Some(Outcome::Reject),
         Kind::Modified if has_failed => Some(Outcome::Requeue),
         Kind::Modified | Kind::Released => Some(Outcome::Return),
@@ -89,11 +114,22 @@ fn outcome_of(state: Value) -> Option<Outcome> {
     }
 }
 
+/// The delivery ids from `first` to `last`. They are serial numbers (RFC 1982), so they may wrap around.
+fn id_ranges(first: u32, last: u32) -> Result<[Option<RangeInclusive<u32>>; 2], Refusal> {
+    if first <= last {
+        Ok([Some(first..=last), None])
+    } else if last.wrapping_sub(first).cast_signed() >= 0 {
+        Ok([Some(first..=u32::MAX), Some(0..=last)])
+    } else {
+        Err(invalid(format!("a disposition ends at {last}, before its first delivery {first}")))
+    }
+}
+
 impl Outbound {
-    pub fn new(place: Place, attach: Attach) -> Self {
+    pub fn new(numbers: LinkNumbers, attach: Attach) -> Self {
         let [.., default_outcome] = attach.source.fields::<9>();
         Self {
-            place,
+            numbers,
             feed: None,
             owes_flow: false,
             is_presettled: attach.settle_mode.uint() == Some(1),
@@ -135,6 +171,7 @@ impl Outbound {
             if let Grant::Draining { .. } = self.grant { Grant::Draining { is_outdated: true } } else { Grant::Untold };
     }
 
+    /// The engine has ended a drain, so no delivery is on its way any more.
     pub fn drained(&mut self, transport: &mut Transport, session: &mut Session) {
         self.grant =
             if self.grant == (Grant::Draining { is_outdated: false }) { Grant::Drained } else { Grant::Untold };
@@ -144,6 +181,7 @@ impl Outbound {
         self.go_on(transport, session);
     }
 
+    /// Takes a delivery with its tag, or a management response without one. An error ends the link.
     pub fn push(
         &mut self,
         tag: Option<u64>,
@@ -155,6 +193,7 @@ impl Outbound {
             let text = format!("a message has {} bytes: raise the link's max-message-size of {most}", payload.len());
             return Err(Refusal::new(ReplyCode::ContentTooLarge, text));
         }
+        // Credit limits what a queue delivers, but not how many responses a client asks for.
         if tag.is_none()
             && (self.parked.len() >= MOST_REQUESTS as usize
                 || (transport.parked_bytes > 8 << 20 && !self.parked.is_empty()))
@@ -170,25 +209,39 @@ impl Outbound {
 
     /// Does all that credit and window allow.
     pub fn go_on(&mut self, transport: &mut Transport, session: &mut Session) {
+        if self.feed.is_none() {
+            return;
+        }
+        self.pass_credit_on(session);
+        while !self.is_stalled && self.send_frame(transport, session).is_some() {}
+        // A `flow` must not count a delivery whose last frame the client has yet to get.
+        if self.leaving.is_none() {
+            self.send_due_flow(transport, session);
+        }
+    }
+
+    /// Tells the engine how many deliveries the link can take, unless it knows, or a drain is under way.
+    fn pass_credit_on(&mut self, session: &mut Session) {
         match self.feed {
-            None => return,
+            // No queue could have more, so a drain ends at once.
             Some(Feed::Responses { .. }) => self.grant = Grant::Drained,
             // The surplus goes back only after a drain, since deliveries that are still on their way would overtake it.
             Some(_) if self.has_surplus() && !matches!(self.grant, Grant::Draining { .. }) => {
-                session.grant(self.place.channel, Credit { total: self.received, drains: true });
+                session.grant(self.numbers.channel, Credit { total: self.received, drains: true });
                 self.grant = Grant::Draining { is_outdated: true };
             }
             Some(_) if self.grant == Grant::Untold => {
+                // Parked deliveries will use a part of the credit.
                 let total = self.received + u64::from(self.credit).saturating_sub(self.parked.len() as u64);
-                session.grant(self.place.channel, Credit { total, drains: self.drains });
+                session.grant(self.numbers.channel, Credit { total, drains: self.drains });
                 self.grant = if self.drains { Grant::Draining { is_outdated: false } } else { Grant::Told };
             }
-            Some(_) => {}
+            _ => {}
         }
-        while !self.is_stalled && self.send_frame(transport, session).is_some() {}
-        if self.leaving.is_some() {
-            return;
-        }
+    }
+
+    /// Ends a drain by advancing `delivery-count` over the unused credit (§2.6.7), or responds to an `echo`.
+    fn send_due_flow(&mut self, transport: &mut Transport, session: &mut Session) {
         let is_drained = self.drains && (self.credit == 0 || (self.grant == Grant::Drained && self.parked.is_empty()));
         if is_drained {
             (self.count, self.credit, self.drains) = (self.count.wrapping_add(self.credit), 0, false);
@@ -196,22 +249,37 @@ impl Outbound {
         // An echo in the middle of a drain would look like its end.
         if is_drained || (self.owes_flow && !self.drains) {
             self.owes_flow = false;
-            let [handle, count, credit] = [self.place.handle, self.count, self.credit].map(Out::Uint);
-            transport.send_flow(self.place.lane, &[handle, count, credit, Out::Null, Out::Bool(is_drained)], session);
+            let [handle, count, credit] = [self.numbers.handle, self.count, self.credit].map(Out::Uint);
+            transport.send_flow(self.numbers.lane, &[handle, count, credit, Out::Null, Out::Bool(is_drained)], session);
         }
     }
 
+    /// Returns the parked deliveries from this position on. The client never saw them, so they have not failed.
     fn give_back(&mut self, from: usize, transport: &mut Transport, session: &mut Session) {
         for Parked { tag, payload } in self.parked.drain(from..) {
             transport.parked_bytes -= payload.len();
-            tag.into_iter().for_each(|tag| session.settle(self.place.channel, tag, Outcome::Return));
+            tag.into_iter().for_each(|tag| session.settle(self.numbers.channel, tag, Outcome::Return));
         }
+    }
+
+    /// Gives the next parked message a delivery id, and uses one credit for it.
+    fn begin_delivery(&mut self, lane: &mut Lane) -> Option<Leaving> {
+        let parked = self.parked.pop_front()?;
+        let id = lane.next_delivery;
+        lane.next_delivery = id.wrapping_add(1);
+        self.count = self.count.wrapping_add(1);
+        self.credit -= 1;
+        if let Some(tag) = parked.tag.filter(|_| !self.is_presettled) {
+            lane.unsettled.insert(id, Unsettled { channel: self.numbers.channel, tag });
+            self.unsettled += 1;
+        }
+        Some(Leaving { id, parked, sent_bytes: 0 })
     }
 
     /// `None` if no frame can leave.
     fn send_frame(&mut self, transport: &mut Transport, session: &mut Session) -> Option<()> {
         let has_work = self.leaving.is_some() || (self.credit > 0 && !self.parked.is_empty());
-        let Place { lane, handle, channel } = self.place;
+        let LinkNumbers { lane, handle, channel } = self.numbers;
         let state = transport.lanes.get_mut(&lane).filter(|_| has_work && session.takes_deliveries())?;
         if state.window == 0 {
             self.is_stalled = true;
@@ -219,23 +287,19 @@ impl Outbound {
             state.stalled.insert(if self.leaving.is_some() { 0 } else { state.stalled.len() }, channel);
             return None;
         }
-        (state.window, state.next_outgoing) = (state.window - 1, state.next_outgoing.wrapping_add(1));
+        state.window -= 1;
+        state.next_outgoing = state.next_outgoing.wrapping_add(1);
         if self.leaving.is_none() {
-            let (id, parked) = (state.next_delivery, self.parked.pop_front()?);
-            (state.next_delivery, self.count, self.credit) =
-                (id.wrapping_add(1), self.count.wrapping_add(1), self.credit - 1);
-            if let Some(tag) = parked.tag.filter(|_| !self.is_presettled) {
-                state.unsettled.insert(id, Unsettled { channel, tag });
-                self.unsettled += 1;
-            }
-            self.leaving = Some(Leaving { id, parked, sent_bytes: 0 });
+            self.leaving = self.begin_delivery(state);
         }
         let Leaving { id, parked: Parked { tag, payload }, sent_bytes } = self.leaving.as_mut()?;
         let piece =
             payload[*sent_bytes..].chunks(transport.most_frame_bytes - TRANSFER_BYTES).next().unwrap_or_default();
         *sent_bytes += piece.len();
-        let (name, is_settled, has_more) =
-            (id.to_be_bytes(), self.is_presettled || tag.is_none(), *sent_bytes < payload.len());
+        let name = id.to_be_bytes();
+        let is_settled = self.is_presettled || tag.is_none();
+        let has_more = *sent_bytes < payload.len();
+        // `handle`, `delivery-id`, `delivery-tag`, `message-format`, `settled`, `more` (§2.7.5).
         let fields = [
             Out::Uint(handle),
             Out::Uint(*id),
@@ -256,16 +320,16 @@ impl Outbound {
     }
 
     /// After a failure, the channel may not know its deliveries any more.
-    pub fn end(mut self, is_orderly: bool, transport: &mut Transport, session: &mut Session) {
-        if is_orderly {
+    pub fn end(mut self, fault: Option<&Fault>, transport: &mut Transport, session: &mut Session) {
+        if fault.is_none() {
             self.give_back(0, transport, session);
         }
         let kept = self.parked.iter().chain(self.leaving.as_ref().map(|it| &it.parked));
         transport.parked_bytes -= kept.map(|it| it.payload.len()).sum::<usize>();
-        let Some(state) = transport.lanes.get_mut(&self.place.lane) else { return };
-        state.stalled.retain(|channel| *channel != self.place.channel);
+        let Some(state) = transport.lanes.get_mut(&self.numbers.lane) else { return };
+        state.stalled.retain(|channel| *channel != self.numbers.channel);
         if self.unsettled > 0 {
-            state.unsettled.retain(|_, it| it.channel != self.place.channel);
+            state.unsettled.retain(|_, it| it.channel != self.numbers.channel);
         }
     }
 }
@@ -284,24 +348,20 @@ impl Amqp1 {
         Ok(())
     }
 
+    /// Applies the client's outcome to a range of deliveries, which may belong to several links of the lane (§2.7.6).
     pub(crate) fn disposition(&mut self, lane: u16, disposition: Value, session: &mut Session) -> Result<(), Refusal> {
         let [is_receiver, first, last, settled, state] = disposition.fields();
         let transaction = TransactionId::in_state(state);
         let outcome = outcome_of(if transaction.is_some() { state.fields::<2>()[1] } else { state });
         let unsettled = &mut self.transport.lane(lane)?.unsettled;
+        // The broker settles the client's own messages first, so what a sender says about them changes nothing.
         if !is_receiver.is_true() || (outcome.is_none() && !settled.is_true()) {
             return Ok(());
         }
         let first = required("first", first.uint())?;
         let last = last.uint().unwrap_or(first);
-        // Ids wrap around. A range may span billions of them, so only those that are unsettled are visited.
-        let ranges = if first <= last { [Some(first..=last), None] } else { [Some(first..=u32::MAX), Some(0..=last)] };
-        if last < first && last.wrapping_sub(first).cast_signed() < 0 {
-            return Err(crate::fault::invalid(format!(
-                "a disposition ends at {last}, before its first delivery {first}"
-            )));
-        }
-        for range in ranges.into_iter().flatten() {
+        // A range may span billions of ids, so only those that are unsettled are visited.
+        for range in id_ranges(first, last)?.into_iter().flatten() {
             for (_, delivery) in unsettled.extract_if(range, |_, _| true) {
                 let Some(link) = self.outbound.get_mut(&delivery.channel) else { continue };
                 link.unsettled -= 1;
@@ -312,6 +372,7 @@ impl Amqp1 {
                 }
             }
         }
+        // The client settles second, and waits for the broker to settle first.
         if !settled.is_true() {
             let fields = [Out::Bool(false), Out::Uint(first), Out::Uint(last), Out::Bool(true), Out::Raw(state.raw)];
             self.transport.send(lane, Kind::Disposition, &fields, session);

@@ -13,19 +13,21 @@ use crate::inbound::{Delivery, Target};
 use crate::management::{self, Operation, Response};
 use crate::message::Sections;
 use crate::outbound::Feed;
-use crate::transport::{ACCEPTED, Place};
+use crate::transport::{ACCEPTED, LinkNumbers};
 
 /// The credit of such a link.
 pub(crate) const MOST_REQUESTS: u32 = 64;
 pub(crate) const MOST_REQUEST_BYTES: u64 = 128 << 10;
 
+/// The unfinished requests of one link.
 #[derive(Debug)]
 pub(crate) struct Requests {
-    pub place: Place,
+    pub numbers: LinkNumbers,
     /// The first one is under way.
     waiting: VecDeque<Delivery>,
     /// `None` for a coordinator.
     operation: Option<Operation>,
+    /// The replies so far to the calls of the first request.
     pub replies: Vec<Reply>,
 }
 
@@ -39,11 +41,14 @@ impl Requests {
 pub(crate) enum Ending {
     /// An encoded delivery state.
     State(Vec<u8>),
+    /// The request is accepted, and this goes out on the paired link, even if it reports an error.
     Response(Response),
+    /// The request is rejected.
     Failed(Fault),
 }
 
 impl Amqp1 {
+    /// Queues a request, and begins it if it is the link's only one. Requests are held here, so credit is enforced.
     pub(crate) fn request(
         &mut self,
         channel: u16,
@@ -59,8 +64,9 @@ impl Amqp1 {
         let payload = delivery.payload.strip_prefix(b"\0\x53\x77\x40").unwrap_or(&delivery.payload);
         // The copy does not keep the receive buffer in memory.
         delivery.payload = Bytes::copy_from_slice(payload);
-        let new =
-            || Box::new(Requests { place: link.place, waiting: VecDeque::new(), operation: None, replies: Vec::new() });
+        let new = || {
+            Box::new(Requests { numbers: link.numbers, waiting: VecDeque::new(), operation: None, replies: Vec::new() })
+        };
         self.requests.entry(channel).or_insert_with(new).waiting.push_back(delivery);
         if link.open == 1 {
             let ending = self.begin_request(channel, session);
@@ -74,6 +80,7 @@ impl Amqp1 {
         let requests = self.requests.get_mut(&channel)?;
         requests.replies.clear();
         let sections = match Sections::of_request(&requests.waiting.front()?.payload) {
+            // Unlike the body of a message, that of a request is read, so its depth must be checked.
             Ok(sections) if sections.first.is_sound(MOST_DEPTH) => sections,
             _ => return Some(Ending::Failed(invalid("the request is malformed, or nested too deeply").into())),
         };
@@ -85,6 +92,7 @@ impl Amqp1 {
         begun.map(|operation| requests.operation = Some(operation)).err().map(|it| Ending::Response(it.into()))
     }
 
+    /// All calls of the current request have succeeded, or one has failed. A commit may still have to settle.
     pub(crate) fn calls_ended(&mut self, channel: u16, result: Result<(), Refusal>, session: &mut Session) {
         let Some(requests) = self.requests.get_mut(&channel) else { return };
         let ending = match requests.operation.take() {
@@ -94,6 +102,7 @@ impl Amqp1 {
         self.go_on_with_requests(channel, ending, session);
     }
 
+    /// The event names no channel, so it ends every renewal that is under way.
     pub(crate) fn token_renewed(&mut self, session: &mut Session) {
         let renewing = self.requests.iter().filter(|(_, it)| matches!(it.operation, Some(Operation::RenewToken)));
         for channel in renewing.map(|(channel, _)| *channel).collect::<Vec<_>>() {
@@ -108,22 +117,23 @@ impl Amqp1 {
         }
     }
 
+    /// Reports how the first request has ended, and carries out the next ones until one must wait for the engine.
     fn go_on_with_requests(&mut self, channel: u16, mut next: Option<Ending>, session: &mut Session) {
         while let Some(ending) = next
             && let (Some(requests), Some(link)) = (self.requests.get_mut(&channel), self.inbound.get_mut(&channel))
             && let Some(request) = requests.waiting.pop_front()
         {
-            let place = link.place;
+            let numbers = link.numbers;
             link.open -= 1;
             if requests.waiting.is_empty() {
                 self.requests.remove(&channel);
             }
             match ending {
-                Ending::State(state) => self.transport.dispose(place.lane, request.id, Out::Raw(&state), session),
-                Ending::Failed(fault) => self.reject(place, request.id, fault, session),
+                Ending::State(state) => self.transport.dispose(numbers.lane, request.id, Out::Raw(&state), session),
+                Ending::Failed(fault) => self.reject(numbers, request.id, fault, session),
                 Ending::Response(response) => {
-                    self.transport.dispose(place.lane, request.id, ACCEPTED, session);
-                    if let Err(refusal) = self.respond(place, response.encode(&request.payload), session) {
+                    self.transport.dispose(numbers.lane, request.id, ACCEPTED, session);
+                    if let Err(refusal) = self.respond(numbers, response.encode(&request.payload), session) {
                         self.end_link(channel, Some(refusal.into()), session);
                     }
                 }
@@ -133,12 +143,13 @@ impl Amqp1 {
         self.refill(channel, session);
     }
 
-    fn respond(&mut self, place: Place, response: Vec<u8>, session: &mut Session) -> Result<(), Refusal> {
-        let Some(Target::Management { pair }) = self.inbound.get(&place.channel).map(|it| &it.target) else {
+    /// Sends a response on the other link of the pair: the receiver of the same name in the same lane.
+    fn respond(&mut self, numbers: LinkNumbers, response: Vec<u8>, session: &mut Session) -> Result<(), Refusal> {
+        let Some(Target::Management { pair }) = self.inbound.get(&numbers.channel).map(|it| &it.target) else {
             return Ok(());
         };
         let feed = Some(Feed::Responses { pair: pair.clone() });
-        let link = self.outbound.values_mut().find(|it| it.place.lane == place.lane && it.feed == feed);
+        let link = self.outbound.values_mut().find(|it| it.numbers.lane == numbers.lane && it.feed == feed);
         let link =
             link.ok_or_else(|| unexpected("attach a receiver of the same name to /management for the responses"))?;
         link.push(None, response, &mut self.transport, session)

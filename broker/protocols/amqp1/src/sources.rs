@@ -2,7 +2,7 @@
 
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ReplyCode, ShortStr};
 use holdfast_session::dialect::Session;
-use holdfast_session::dialect::links::{Bound, LinkCall};
+use holdfast_session::dialect::links::{Bound, LinkCall, QueueFacts};
 use holdfast_session::{Refusal, Reply};
 
 use crate::address::{Address, MANAGEMENT, encoded, of_queue, short};
@@ -12,6 +12,7 @@ use crate::links::{Attach, Owned, declare_temporary, delete_queue, is_topic};
 use crate::message::field_of;
 use crate::outbound::Feed;
 
+/// A source while its link is being attached.
 #[derive(Debug)]
 pub(crate) enum Source {
     /// The first calls find or declare the queue.
@@ -20,18 +21,26 @@ pub(crate) enum Source {
     Ready(Ready),
 }
 
+/// What the client wants to consume from.
 #[derive(Debug)]
 pub(crate) enum Wanted {
     Queue(ShortStr),
+    /// A queue for this link alone: a dynamic node, or with a binding a plain subscription to a topic.
     Temporary(Option<Bound>),
-    Subscription {
-        queue: ShortStr,
-        topic: Bound,
-        is_durable: bool,
-        is_shared: bool,
-    },
+    Subscription(Subscription),
     /// A durable subscription by its name alone, which is how JMS unsubscribes.
     Known(ShortStr),
+}
+
+/// A named subscription of JMS, which is durable, shared, or both.
+#[derive(Debug)]
+pub(crate) struct Subscription {
+    queue: ShortStr,
+    topic: Bound,
+    /// Otherwise its queue is deleted with its last consumer.
+    is_durable: bool,
+    /// Otherwise its consumer is exclusive.
+    is_shared: bool,
 }
 
 #[derive(Debug)]
@@ -49,6 +58,7 @@ pub(crate) fn consumer_tag(channel: u16) -> ShortStr {
 fn subscription_queue(link: &str, container: &str, is_durable: bool) -> Result<ShortStr, Refusal> {
     let (name, suffix) = link.split_once('|').unwrap_or((link, ""));
     let client = if suffix.starts_with("global") { "" } else { container };
+    // The colon separates the parts, so two clients must not get the same name by using one.
     let client = client.replace('%', "%25").replace(':', "%3A");
     short(&format!("jms-{}:{client}:{name}", if is_durable { "durable" } else { "shared" }))
 }
@@ -56,6 +66,7 @@ fn subscription_queue(link: &str, container: &str, is_durable: bool) -> Result<S
 /// The arguments of a stream's consumer. Any other filter is refused, since the client would get unwanted messages.
 fn stream_arguments(filters: Value) -> Result<Vec<(&'static str, FieldValue)>, Refusal> {
     let argument = |(key, filter): (Value, Value)| {
+        // The descriptor says what a filter is, and the key is only a label (§3.5.8). It counts if there is no symbol.
         let name = filter.descriptor().text().or(key.text()).unwrap_or_default();
         let argument = match name {
             "rabbitmq:stream-offset-spec" => "x-stream-offset",
@@ -85,6 +96,7 @@ impl Source {
     /// Makes no call if it fails.
     pub fn prepare(attach: Attach, container: &str, channel: u16, session: &mut Session) -> Result<Self, Refusal> {
         let [address, durable, expiry, _, dynamic, _, _, filters, _, _, capabilities] = attach.source.fields();
+        // Unsupported filters are refused before anything is declared.
         stream_arguments(filters)?;
         let (is_durable, is_shared) = (durable.uint() > Some(0) && expiry.has("never"), capabilities.has("shared"));
         let wanted = match address.text() {
@@ -106,7 +118,7 @@ impl Source {
                     let topic = Bound { source: name, key: pattern_of(key), arguments: FieldTable::default() };
                     if is_durable || is_shared {
                         let queue = subscription_queue(attach.name, container, is_durable)?;
-                        Wanted::Subscription { queue, topic, is_durable, is_shared }
+                        Wanted::Subscription(Subscription { queue, topic, is_durable, is_shared })
                     } else {
                         Wanted::Temporary(Some(topic))
                     }
@@ -116,7 +128,7 @@ impl Source {
         match &wanted {
             Wanted::Temporary(_) => declare_temporary(channel, session),
             Wanted::Queue(queue) => session.call(channel, LinkCall::Describe(queue.clone())),
-            Wanted::Subscription { queue, .. } | Wanted::Known(queue) => {
+            Wanted::Subscription(Subscription { queue, .. }) | Wanted::Known(queue) => {
                 session.call(channel, LinkCall::Describe(queue.clone()));
                 session.call(channel, LinkCall::Bindings { destination: queue.clone(), is_queue: true });
             }
@@ -130,8 +142,34 @@ fn bind(queue: &ShortStr, topic: &Bound, channel: u16, session: &mut Session) {
     session.send(channel, Method::QueueBind { queue: queue.clone(), exchange, routing_key, no_wait: false, arguments });
 }
 
+impl Subscription {
+    /// Makes sure of its queue and its binding. `facts` and `bound` are what exists under its name.
+    fn establish(&self, facts: Option<&QueueFacts>, bound: &[Bound], channel: u16, session: &mut Session) {
+        // In JMS, another topic under the same name makes a new subscription.
+        let is_replaced = !bound.is_empty() && !bound.contains(&self.topic);
+        if is_replaced {
+            delete_queue(channel, self.queue.clone(), true, session);
+        }
+        // A queue that ends with its last consumer may have gone since it was described.
+        if is_replaced || facts.is_none() || !self.is_durable {
+            let declare = Method::QueueDeclare {
+                queue: self.queue.clone(),
+                passive: false,
+                durable: true,
+                exclusive: false,
+                auto_delete: !self.is_durable,
+                no_wait: false,
+                arguments: FieldTable::default(),
+            };
+            session.send(channel, declare);
+        }
+        bind(&self.queue, &self.topic, channel, session);
+    }
+}
+
 impl Wanted {
     /// `replies` are those to the calls of [`Source::prepare`].
+    /// It sets `owned` as soon as the link has a queue of its own, so that a later failure can delete that.
     pub fn consume(
         &self,
         attach: Attach,
@@ -147,6 +185,7 @@ impl Wanted {
                 if facts.kind == "stream" {
                     feed = Feed::Stream;
                 } else if mode.has("copy") {
+                    // The client expects the messages to stay in the queue (§3.5.2), and a consumer would remove them.
                     return Err(unsupported("queue browsers", "look at messages in the console, or use a stream"));
                 }
                 queue
@@ -156,30 +195,10 @@ impl Wanted {
                 topic.iter().for_each(|topic| bind(queue, topic, channel, session));
                 queue
             }
-            (Self::Subscription { queue, topic, is_durable, .. }, [Reply::Queue(facts), Reply::Bindings(bound)]) => {
-                // In JMS, another topic under the same name makes a new subscription.
-                let is_replaced = !bound.is_empty() && !bound.contains(topic);
-                if is_replaced {
-                    delete_queue(channel, queue.clone(), true, session);
-                }
-                if is_replaced || facts.is_none() || !is_durable {
-                    let (queue, auto_delete, arguments) = (queue.clone(), !is_durable, FieldTable::default());
-                    session.send(
-                        channel,
-                        Method::QueueDeclare {
-                            queue,
-                            passive: false,
-                            durable: true,
-                            exclusive: false,
-                            auto_delete,
-                            no_wait: false,
-                            arguments,
-                        },
-                    );
-                }
-                bind(queue, topic, channel, session);
-                *owned = is_durable.then(|| Owned::Subscription(queue.clone()));
-                queue
+            (Self::Subscription(subscription), [Reply::Queue(facts), Reply::Bindings(bound)]) => {
+                subscription.establish(facts.as_deref(), bound, channel, session);
+                *owned = subscription.is_durable.then(|| Owned::Subscription(subscription.queue.clone()));
+                &subscription.queue
             }
             (Self::Known(queue), [Reply::Queue(Some(_)), Reply::Bindings(bound)]) => {
                 *owned = Some(Owned::Subscription(queue.clone()));
@@ -194,6 +213,7 @@ impl Wanted {
         let mut arguments = Vec::new();
         if feed == Feed::Stream {
             arguments = stream_arguments(filters)?;
+            // A stream's consumer must have a prefetch. The link's credit is the real limit.
             session.set_prefetch(channel, u16::MAX);
         } else if let Some(priority) =
             field_of(attach.properties.get("rabbitmq:priority")).filter(|it| *it != FieldValue::Void)
@@ -205,7 +225,7 @@ impl Wanted {
             consumer_tag: consumer_tag(channel),
             no_local: false,
             no_ack: false,
-            exclusive: matches!(self, Self::Subscription { is_shared: false, .. }),
+            exclusive: matches!(self, Self::Subscription(Subscription { is_shared: false, .. })),
             no_wait: false,
             arguments: FieldTable::from_entries(arguments).unwrap_or_default(),
         };

@@ -1,5 +1,11 @@
 //! Local transactions (part 4). A commit publishes through the coordinator's channel in `tx` mode. Once that is durable,
 //! it settles on the consumers' channels, and once that is durable too, the client is told.
+//!
+//! ```text
+//!  declare ─► open ─discharge─► publishing ─► settling ─► accepted
+//!               │                   └─a publish fails─► rolled back, rejected
+//!               └─discharge with `fail`─► rolled back, accepted
+//! ```
 
 use std::collections::BTreeMap;
 
@@ -15,6 +21,7 @@ use crate::inbound::Publication;
 use crate::requests::Ending;
 use crate::transport::{ACCEPTED, Unsettled, most_channels};
 
+/// Tells the client that its commit has become a rollback (§4.5.8).
 const ROLLBACK: &str = "amqp:transaction:rollback";
 
 /// From 1.
@@ -22,10 +29,12 @@ const ROLLBACK: &str = "amqp:transaction:rollback";
 pub(crate) struct TransactionId(u64);
 
 impl TransactionId {
+    /// An id that the broker cannot have given out becomes 0, which no transaction has.
     fn of(value: Value) -> Self {
         Self(value.binary().and_then(|it| it.try_into().ok()).map_or(0, u64::from_be_bytes))
     }
 
+    /// The transaction that the state of a `transfer` or a `disposition` names, if any.
     pub fn in_state(state: Value) -> Option<Self> {
         (state.kind() == Some(Kind::TransactionalState)).then(|| Self::of(state.fields::<1>()[0]))
     }
@@ -35,8 +44,10 @@ impl TransactionId {
     }
 }
 
+/// Its work is held here until the commit, so no queue knows of an open transaction.
 #[derive(Debug, Default)]
 struct Transaction {
+    /// The channel of the link that has declared it, and later of the one that commits it.
     coordinator: u16,
     publications: Vec<Publication>,
     /// The tags and outcomes of each channel.
@@ -49,6 +60,7 @@ struct Transaction {
 }
 
 impl Transaction {
+    /// Requeues the messages that it has consumed. They count as failed deliveries, so JMS sees them as redelivered.
     fn roll_back(&mut self, session: &mut Session) {
         for (channel, settlements) in std::mem::take(&mut self.settlements) {
             settlements.into_iter().for_each(|(tag, _)| session.settle(channel, tag, Outcome::Requeue));
@@ -60,6 +72,7 @@ impl Transaction {
     }
 }
 
+/// They belong to the connection, so one may span several lanes.
 #[derive(Debug, Default)]
 pub(crate) struct Transactions {
     last: TransactionId,
@@ -107,6 +120,8 @@ impl Transactions {
         Err(refusal.into())
     }
 
+    /// Keeps an outcome until the commit (§4.4.2). A `disposition` cannot be refused, so with an unknown transaction
+    /// the message is requeued.
     pub fn settle(
         &mut self,
         id: TransactionId,
@@ -129,6 +144,7 @@ impl Transactions {
     ) -> Result<Option<Ending>, Fault> {
         let [id, fails] = request.fields();
         match request.kind() {
+            // The only field of `declare` is `global-id`.
             Some(Kind::Declare) if !id.is_null() => Err(no_xa().into()),
             Some(Kind::Declare) if self.open.len() >= most_channels(session).into() => {
                 Err(over_limit(format!("a connection has at most {} open transactions", self.open.len())).into())
@@ -145,6 +161,7 @@ impl Transactions {
                     return Ok(self.commit(Transaction { coordinator, ..transaction }, session));
                 }
                 transaction.roll_back(session);
+                // A rollback that the client has asked for succeeds, whatever went wrong before.
                 transaction.doom.take_if(|_| fails.is_true());
                 Ok(Some(transaction.ending()))
             }
@@ -152,6 +169,7 @@ impl Transactions {
         }
     }
 
+    /// Publishes come first: a crash before the settlements then repeats a message, and loses none.
     fn commit(&mut self, mut transaction: Transaction, session: &mut Session) -> Option<Ending> {
         let (channel, publications) = (transaction.coordinator, std::mem::take(&mut transaction.publications));
         self.committing.insert(channel, transaction);
@@ -165,6 +183,7 @@ impl Transactions {
         None
     }
 
+    /// A publish of this coordinator's commit has no route.
     pub fn returned(&mut self, coordinator: u16) {
         if let Some(transaction) = self.committing.get_mut(&coordinator) {
             transaction.doom =
@@ -172,6 +191,7 @@ impl Transactions {
         }
     }
 
+    /// The second half of a commit, once its publishes have a result. `None` while settlements are under way.
     pub fn published(
         &mut self,
         coordinator: u16,
@@ -186,6 +206,7 @@ impl Transactions {
         }
         for (channel, settlements) in &mut transaction.settlements {
             settlements.drain(..).for_each(|(tag, outcome)| session.settle(*channel, tag, outcome));
+            // Settlements get no response. This call does, once they are durable.
             session.set_prefetch(*channel, 0);
         }
         self.committing.insert(coordinator, Transaction { is_settling: true, ..transaction });
@@ -203,6 +224,8 @@ impl Transactions {
         self.committing.extract_if(.., is_done).map(|(coordinator, it)| (coordinator, it.ending())).collect()
     }
 
+    /// A coordinator's transactions roll back with it (§4.2). A consumer's deliveries return to their queue, so the
+    /// transactions that have settled one cannot commit any more.
     pub fn link_ended(&mut self, channel: u16, session: &mut Session) {
         for (_, mut transaction) in self.open.extract_if(.., |_, it| it.coordinator == channel) {
             self.bytes -= transaction.bytes;

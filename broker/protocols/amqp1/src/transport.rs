@@ -13,11 +13,14 @@ use crate::fault::{over_limit, required, unexpected};
 const WINDOW: u32 = i32::MAX as u32;
 pub(crate) const ACCEPTED: Out = Out::Composite(Kind::Accepted, &[]);
 
-/// The numbers of a link.
+/// The numbers by which the client and the session know a link.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Place {
+pub(crate) struct LinkNumbers {
+    /// The number of its lane, which frames carry in their header.
     pub lane: u16,
+    /// The client's number for it within that lane (§2.6.2).
     pub handle: u32,
+    /// Its channel of the broker's session. The client never sees it.
     pub channel: u16,
 }
 
@@ -28,16 +31,20 @@ pub(crate) struct Unsettled {
     pub tag: u64,
 }
 
+/// A lane's flow control counts frames (§2.5.6), while the credit of its links counts messages.
 #[derive(Debug, Default)]
 pub(crate) struct Lane {
     /// The channel of each handle.
     pub channels: BTreeMap<u32, u16>,
+    /// `next-incoming-id`: the number of the client's next `transfer` frame.
     pub next_incoming: u32,
+    /// `next-outgoing-id`: that of the broker's next one.
     pub next_outgoing: u32,
     /// How many more transfer frames the client accepts.
     pub window: u32,
     /// The channels that wait for the window, in turn.
     pub stalled: VecDeque<u16>,
+    /// The next `delivery-id`. All links of the lane share the sequence.
     pub next_delivery: u32,
     /// By delivery id.
     pub unsettled: BTreeMap<u32, Unsettled>,
@@ -56,10 +63,12 @@ struct Accepted {
 #[derive(Debug, Default)]
 pub(crate) struct Transport {
     pub lanes: BTreeMap<u16, Lane>,
+    /// The smaller of both sides' `max-frame-size`.
     pub most_frame_bytes: usize,
     /// Bytes of deliveries that wait for a window or for credit.
     pub parked_bytes: usize,
     accepted: Option<Accepted>,
+    /// The buffer in which frames are encoded, kept to save an allocation for each.
     scratch: Vec<u8>,
 }
 
@@ -69,6 +78,7 @@ pub(crate) fn most_channels(session: &Session) -> u16 {
 }
 
 impl Transport {
+    /// A lane on which the client may send frames.
     pub fn lane(&mut self, lane: u16) -> Result<&mut Lane, Refusal> {
         let open = self.lanes.get_mut(&lane).filter(|it| !it.is_ending);
         open.ok_or_else(|| unexpected(format!("no session has begun on channel {lane}")))
@@ -80,6 +90,7 @@ impl Transport {
         channel.ok_or_else(|| unexpected(format!("no link is attached with handle {handle}")))
     }
 
+    /// Responds at once, since the engine knows nothing of lanes.
     pub fn begin(&mut self, lane: u16, begin: Value, session: &mut Session) -> Result<(), Refusal> {
         let ([_, next, window], most) = (begin.fields(), most_channels(session));
         if lane > most {
@@ -90,11 +101,13 @@ impl Transport {
         if self.lanes.insert(lane, Lane { next_incoming, window, ..Lane::default() }).is_some() {
             return Err(unexpected(format!("a session has begun on channel {lane} already")));
         }
+        // `remote-channel`, `next-outgoing-id`, `incoming-window`, `outgoing-window`, `handle-max` (§2.7.2).
         let fields = [Out::Ushort(lane), Out::Uint(0), Out::Uint(WINDOW), Out::Uint(WINDOW), Out::Uint(most.into())];
         self.send(lane, Kind::Begin, &fields, session);
         Ok(())
     }
 
+    /// Responds to the client's `end`, if the lane's last link is gone.
     pub fn finish_ending(&mut self, lane: u16, session: &mut Session) {
         if self.lanes.get(&lane).is_some_and(|it| it.is_ending && it.channels.is_empty()) {
             self.lanes.remove(&lane);
@@ -102,6 +115,7 @@ impl Transport {
         }
     }
 
+    /// Pending acceptances leave first, so that a `detach` or `close` never overtakes them.
     pub fn send(&mut self, lane: u16, kind: Kind, fields: &[Out], session: &mut Session) {
         self.flush(session);
         write_frame(lane, kind, fields, 0, &mut self.scratch);
@@ -110,6 +124,7 @@ impl Transport {
         self.scratch.shrink_to(256);
     }
 
+    /// The payload is written by itself, which saves copying it into the frame's buffer.
     pub fn send_transfer(&mut self, lane: u16, fields: &[Out], payload: &[u8], mut write: impl FnMut(&[u8])) {
         write_frame(lane, Kind::Transfer, fields, payload.len(), &mut self.scratch);
         write(&self.scratch);
@@ -144,6 +159,7 @@ impl Transport {
         }
     }
 
+    /// Sends the `disposition` for the deliveries that were accepted since the last one.
     pub fn flush(&mut self, session: &mut Session) {
         if let Some(Accepted { lane, first, last }) = self.accepted.take() {
             let fields = [Out::Bool(true), Out::Uint(first), Out::Uint(last), Out::Bool(true), ACCEPTED];

@@ -1,4 +1,11 @@
 //! The requests that Holdfast knows, their versions, and their headers.
+//!
+//! ```text
+//! request:   │ size (4) │ API key (2) │ version (2) │ correlation id (4) │ client id │ tags │ body │
+//! response:  │ size (4) │ correlation id (4) │ tags │ body │
+//! ```
+//!
+//! Only flexible versions have tags. A new request needs a row in `apis!`, and its fields in [`crate::messages`].
 
 use bytes::Bytes;
 use holdfast_queue::codec::Pieces;
@@ -7,6 +14,7 @@ use crate::Code;
 use crate::codec::{Format, Malformed, Reader, Wire, Writer};
 use crate::messages::*;
 
+/// In place of the first flexible version, for a request that has none.
 const NEVER: i16 = i16::MAX;
 const PRODUCE: i16 = 0;
 const SASL_HANDSHAKE: i16 = 17;
@@ -20,6 +28,7 @@ struct Api {
     flexible_from: i16,
 }
 
+/// Makes [`Request`], [`Response`] and the list for ApiVersions from one table, so that they cannot disagree.
 macro_rules! apis {
     ($($key:literal $name:ident [$lowest:literal, $highest:literal, $flexible:expr] $request:ident $response:ident)*) => {
         const APIS: &[Api] =
@@ -95,11 +104,14 @@ fn api(key: i16) -> Option<&'static Api> {
     APIS.iter().find(|api| api.range.key == key)
 }
 
+/// A request's header. A response names neither its kind nor its version, so it is encoded and decoded with this.
 #[derive(Clone, Debug, Default)]
 pub struct Header {
     pub key: i16,
     pub version: i16,
+    /// The client's number for the request, which the response repeats.
     pub correlation: i32,
+    /// Its `client.id`. The client chooses it freely, so it proves nothing.
     pub client: String,
     /// The number of elements in the request's arrays, once it is decoded.
     pub elements: usize,
@@ -141,9 +153,11 @@ impl Request {
     /// # Errors
     /// The request is malformed or not supported.
     pub fn decode(frame: Bytes) -> Result<(Header, Request), BadRequest> {
+        // The client id has the old encoding even in flexible versions.
         let (size, input) = (frame.len(), &mut Reader::new(frame, Format::default()));
         let (key, version) = (Wire::read(input)?, Wire::read(input)?);
         let header = Header { key, version, correlation: Wire::read(input)?, client: Wire::read(input)?, elements: 0 };
+        // A client sends ApiVersions before it knows what is supported, so every version gets a response (KIP-511).
         if key != API_VERSIONS && !header.is_supported() {
             return Err(BadRequest::Unsupported { key, version });
         }
@@ -170,6 +184,7 @@ impl Request {
     /// The frame with its size.
     pub fn encode(&self, header: &Header) -> Bytes {
         let mut out = Writer::default();
+        // Room for the size.
         0_i32.write(&mut out);
         header.key.write(&mut out);
         header.version.write(&mut out);
@@ -188,6 +203,7 @@ impl Response {
         let mut out = Writer::new(to.format());
         0_i32.write(&mut out);
         to.correlation.write(&mut out);
+        // The header of ApiVersions never has tags, so that a client can read it whatever version it has asked for.
         if to.key != API_VERSIONS {
             out.no_tags();
         }

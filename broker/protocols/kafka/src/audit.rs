@@ -14,7 +14,9 @@ const DELETE_OFFSETS: &str = "offset.delete";
 #[derive(Debug, PartialEq, Eq)]
 pub struct Event {
     pub action: &'static str,
+    /// The name of a topic, or the id of a group.
     pub object: String,
+    /// What the client was told. [`Code::NONE`] is a change that was made.
     pub code: Code,
     pub detail: String,
 }
@@ -26,12 +28,14 @@ impl Event {
 }
 
 impl Code {
+    /// Whether a permission was missing.
     pub fn is_denial(self) -> bool {
         matches!(self, Code::TOPIC_AUTHORIZATION_FAILED | Code::GROUP_AUTHORIZATION_FAILED)
     }
 }
 
 impl Request {
+    /// A dry run changes nothing, so only its denials are recorded.
     fn only_validates(&self) -> bool {
         match self {
             Request::CreateTopics(it) => it.validate_only,
@@ -63,6 +67,7 @@ pub fn of_access(request: &Request, access: &Access) -> Vec<Event> {
         _ => "consume",
     };
     let groups = access.denied_groups.iter().map(|id| Event::new(GROUP_ACCESS, id, Code::GROUP_AUTHORIZATION_FAILED));
+    // If every group is denied, the request never gets to its topics.
     let has_a_group = groups_of(request).into_iter().flatten().any(|id| !access.denied_groups.contains(id));
     let topics = access.denied_topics.iter().filter(|_| has_a_group);
     groups.chain(topics.map(|name| Event::new(action, name, Code::TOPIC_AUTHORIZATION_FAILED))).collect()
@@ -71,6 +76,7 @@ pub fn of_access(request: &Request, access: &Access) -> Vec<Event> {
 /// As [`of_response`], with what only the request tells.
 pub fn of_call(request: &Request, response: &Response) -> Vec<Event> {
     match (request, response) {
+        // Before version 4, the response does not repeat the group's id.
         (Request::FindCoordinator(asked), Response::FindCoordinator(found)) if asked.keys.is_empty() => {
             denial(GROUP_ACCESS, &asked.key, found.code).into_iter().collect()
         }
@@ -83,6 +89,7 @@ pub fn of_call(request: &Request, response: &Response) -> Vec<Event> {
 fn deleted_offsets(group: &str, response: &OffsetDeleteResponse) -> Vec<Event> {
     match response.code {
         Code::NONE => {}
+        // `of_access` has recorded it.
         Code::GROUP_AUTHORIZATION_FAILED => return Vec::new(),
         code => return vec![Event::new(DELETE_OFFSETS, group, code)],
     }
@@ -109,6 +116,7 @@ pub fn of_response(response: &Response) -> Vec<Event> {
             all.found.iter().filter_map(|it| denial(GROUP_ACCESS, &it.key, it.code)).collect()
         }
         Response::CreateTopics(all) => {
+            // Many applications try to create their topics at every start.
             let new = all.topics.iter().filter(|it| it.code != Code::TOPIC_ALREADY_EXISTS);
             new.map(|it| Event::new(CREATE, &it.name, it.code)).collect()
         }

@@ -1,4 +1,11 @@
 //! Kafka's encoding of values. *Flexible* versions of a message have compact lengths and tagged fields, which are skipped.
+//!
+//! | value | older versions | flexible versions (KIP-482) |
+//! |---|---|---|
+//! | number | big-endian | the same |
+//! | length of a string | 2 bytes; -1 is null | a varint of the length plus 1; 0 is null |
+//! | length of bytes or an array | 4 bytes; -1 is null | as that of a string |
+//! | end of a structure | nothing | a count of tagged fields, each with its tag and size |
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,21 +21,31 @@ const MOST_STRING_BYTES: usize = i16::MAX as usize;
 /// Smaller pieces of records are copied.
 const SHARED_BYTES: usize = 4 << 10;
 
+/// What is wrong with the input, as a clause for the log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub &'static str);
 
 const TRUNCATED: Malformed = Malformed("it ends in the middle of a value");
 
+/// Decides which fields a structure has, and how lengths are encoded.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Format {
     pub version: i16,
     pub is_flexible: bool,
 }
 
+/// The size of a length in the versions that are not flexible.
+#[derive(Clone, Copy, Debug)]
+pub enum Width {
+    Int16,
+    Int32,
+}
+
 pub struct Reader {
     pub format: Format,
     bytes: Bytes,
+    /// One budget for all arrays of the input, so that nesting cannot multiply it.
     elements_left: usize,
 }
 
@@ -46,6 +63,7 @@ impl Reader {
         self.bytes.is_empty()
     }
 
+    /// How many elements were read. Only for a reader from [`Reader::new`].
     pub(crate) fn elements(&self) -> usize {
         MOST_ELEMENTS.saturating_sub(self.elements_left)
     }
@@ -54,6 +72,7 @@ impl Reader {
         if count <= self.bytes.len() { Ok(self.bytes.split_to(count)) } else { Err(TRUNCATED) }
     }
 
+    /// Unsigned, with seven bits in each of at most five bytes. The varints within records are signed.
     fn varint(&mut self) -> Result<usize, Malformed> {
         let mut value = 0;
         for shift in (0..35).step_by(7) {
@@ -67,20 +86,22 @@ impl Reader {
     }
 
     /// `None` stands for null.
-    fn length(&mut self, is_short: bool) -> Result<Option<usize>, Malformed> {
-        Ok(match self.format.is_flexible {
-            true => self.varint()?.checked_sub(1),
-            false if is_short => i16::read(self)?.try_into().ok(),
-            false => i32::read(self)?.try_into().ok(),
+    fn length(&mut self, width: Width) -> Result<Option<usize>, Malformed> {
+        Ok(match width {
+            _ if self.format.is_flexible => self.varint()?.checked_sub(1),
+            Width::Int16 => i16::read(self)?.try_into().ok(),
+            Width::Int32 => i32::read(self)?.try_into().ok(),
         })
     }
 
+    /// Takes `elements` from the budget, before any of them is read.
     fn count(&mut self, elements: usize) -> Result<usize, Malformed> {
         let left = self.elements_left.checked_sub(elements);
         self.elements_left = left.ok_or(Malformed("it has more than 100,000 elements"))?;
         Ok(elements)
     }
 
+    /// Ends a structure. Tagged fields are optional by definition, so a reader may ignore them.
     pub(crate) fn skip_tags(&mut self) -> Result<(), Malformed> {
         let tags = if self.format.is_flexible { self.varint()? } else { 0 };
         for _ in 0..self.count(tags)? {
@@ -91,6 +112,7 @@ impl Reader {
     }
 }
 
+/// Encodes into one buffer, except for large batches, which go from the log to the socket without a copy.
 #[derive(Default)]
 pub struct Writer {
     pub format: Format,
@@ -104,14 +126,15 @@ impl Writer {
         Writer { format, ..Writer::default() }
     }
 
-    fn length(&mut self, length: Option<usize>, is_short: bool) {
-        match self.format.is_flexible {
-            true => put_varint(length.map_or(0, |length| length as u64 + 1), &mut self.buffer),
-            false if is_short => length.map_or(-1, |length| length as i16).write(self),
-            false => length.map_or(-1, |length| length as i32).write(self),
+    fn length(&mut self, length: Option<usize>, width: Width) {
+        match width {
+            _ if self.format.is_flexible => put_varint(length.map_or(0, |length| length as u64 + 1), &mut self.buffer),
+            Width::Int16 => length.map_or(-1, |length| length as i16).write(self),
+            Width::Int32 => length.map_or(-1, |length| length as i32).write(self),
         }
     }
 
+    /// Ends a structure.
     pub(crate) fn no_tags(&mut self) {
         self.buffer.extend(self.format.is_flexible.then_some(0));
     }
@@ -128,6 +151,7 @@ impl Writer {
     }
 }
 
+/// A value with an encoding in every [`Format`].
 pub trait Wire: Sized {
     /// # Errors
     /// The input does not start with such a value.
@@ -175,16 +199,17 @@ impl Wire for Code {
 
 /// A value that follows its length, and can be null. Null counts as empty where the protocol does not allow it.
 pub trait Counted: Default {
-    const IS_SHORT: bool = false;
+    const WIDTH: Width = Width::Int32;
     /// # Errors
     /// As [`Wire::read`].
     fn read_content(length: usize, input: &mut Reader) -> Result<Self, Malformed>;
+    /// Writes the length, and then the content.
     fn write_counted(&self, out: &mut Writer);
 }
 
 impl<T: Counted> Wire for T {
     fn read(input: &mut Reader) -> Result<Self, Malformed> {
-        T::read_content(input.length(T::IS_SHORT)?.unwrap_or(0), input)
+        T::read_content(input.length(T::WIDTH)?.unwrap_or(0), input)
     }
 
     fn write(&self, out: &mut Writer) {
@@ -194,19 +219,19 @@ impl<T: Counted> Wire for T {
 
 impl<T: Counted> Wire for Option<T> {
     fn read(input: &mut Reader) -> Result<Self, Malformed> {
-        input.length(T::IS_SHORT)?.map(|length| T::read_content(length, input)).transpose()
+        input.length(T::WIDTH)?.map(|length| T::read_content(length, input)).transpose()
     }
 
     fn write(&self, out: &mut Writer) {
         match self {
             Some(value) => value.write_counted(out),
-            None => out.length(None, T::IS_SHORT),
+            None => out.length(None, T::WIDTH),
         }
     }
 }
 
 impl Counted for String {
-    const IS_SHORT: bool = true;
+    const WIDTH: Width = Width::Int16;
 
     fn read_content(length: usize, input: &mut Reader) -> Result<Self, Malformed> {
         if length > MOST_STRING_BYTES {
@@ -216,8 +241,9 @@ impl Counted for String {
     }
 
     fn write_counted(&self, out: &mut Writer) {
+        // An error's text may quote a long string of the request, and must still fit its length field.
         let text = &self[..self.floor_char_boundary(MOST_STRING_BYTES)];
-        out.length(Some(text.len()), true);
+        out.length(Some(text.len()), Self::WIDTH);
         out.buffer.extend_from_slice(text.as_bytes());
     }
 }
@@ -229,7 +255,7 @@ impl Counted for Bytes {
     }
 
     fn write_counted(&self, out: &mut Writer) {
-        out.length(Some(self.len()), false);
+        out.length(Some(self.len()), Self::WIDTH);
         out.buffer.extend_from_slice(self);
     }
 }
@@ -253,6 +279,7 @@ impl Counted for Batches {
             input.count(1)?;
             let mut head = &rest[..];
             let (offset, size) = (head.try_get_u64().unwrap_or(0), head.try_get_u32().unwrap_or(0));
+            // A batch's size leaves out the 12 bytes of these two fields.
             batches.push(Placed { offset, batch: rest.split_to(rest.len().min(12 + size as usize)) });
         }
         Ok(Batches(batches))
@@ -260,7 +287,7 @@ impl Counted for Batches {
 
     /// The offset and the leader's epoch lie outside the batch's checksum.
     fn write_counted(&self, out: &mut Writer) {
-        out.length(Some(self.0.iter().map(|one| one.batch.len().max(16)).sum()), false);
+        out.length(Some(self.0.iter().map(|one| one.batch.len().max(16)).sum()), Self::WIDTH);
         for Placed { offset, batch } in &self.0 {
             let rest = batch.slice(batch.len().min(16)..);
             offset.write(out);
@@ -276,6 +303,7 @@ impl Counted for Batches {
 
 impl<T: Wire> Counted for Vec<T> {
     fn read_content(length: usize, input: &mut Reader) -> Result<Self, Malformed> {
+        // No capacity is reserved, since the length is only the client's claim.
         let mut all = Vec::new();
         for _ in 0..input.count(length)? {
             all.push(T::read(input)?);
@@ -284,7 +312,7 @@ impl<T: Wire> Counted for Vec<T> {
     }
 
     fn write_counted(&self, out: &mut Writer) {
-        out.length(Some(self.len()), false);
+        out.length(Some(self.len()), Self::WIDTH);
         for value in self {
             value.write(out);
         }
@@ -298,7 +326,7 @@ impl<T: Wire + Ord> Counted for BTreeSet<T> {
     }
 
     fn write_counted(&self, out: &mut Writer) {
-        out.length(Some(self.len()), false);
+        out.length(Some(self.len()), Self::WIDTH);
         self.iter().for_each(|value| value.write(out));
     }
 }
@@ -315,7 +343,7 @@ impl<T: Wire> Counted for BTreeMap<String, T> {
     }
 
     fn write_counted(&self, out: &mut Writer) {
-        out.length(Some(self.len()), false);
+        out.length(Some(self.len()), Self::WIDTH);
         for (name, value) in self {
             name.write(out);
             value.write(out);

@@ -1,5 +1,7 @@
 //! The error codes that Holdfast sends, by Kafka's names.
 
+/// The code decides whether a client retries, joins its group again, or gives up. So it is chosen for that effect where
+/// Holdfast's reason has no name in Kafka.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Code(pub i16);
 

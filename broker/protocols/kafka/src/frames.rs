@@ -4,13 +4,17 @@ use std::collections::VecDeque;
 
 use bytes::{Buf, Bytes};
 
+/// The default of Kafka's `socket.request.max.bytes`.
 pub const MOST_BYTES: usize = 100 << 20;
+/// Enough for a SASL message with a large token.
 pub const MOST_BYTES_BEFORE_LOGIN: usize = 68 << 10;
 /// Smaller pieces are joined, so that a client that sends single bytes costs no more memory than others.
 const SMALL_BYTES: usize = 1 << 10;
 
+/// Each frame follows its size in four bytes. The caller enforces the limits, since it knows the state of the login.
 #[derive(Debug, Default)]
 pub struct Frames {
+    /// The input as it has arrived.
     pieces: VecDeque<Bytes>,
     bytes: usize,
 }
@@ -55,6 +59,7 @@ impl Frames {
         Some(frame)
     }
 
+    /// Takes up to `most` bytes of the first piece.
     fn take(&mut self, most: usize) -> Option<Bytes> {
         let first = self.pieces.front_mut()?;
         if first.len() > most { Some(first.split_to(most)) } else { self.pieces.pop_front() }

@@ -1,5 +1,40 @@
 //! Kafka's protocol, without sockets, files, clocks or randomness.
 //!
+//! # State machines
+//!
+//! Kafka's clients read by offset and settle nothing, so this is no dialect of the session. The engine owns each
+//! connection and its login, and passes every request through the parts of this crate:
+//!
+//! ```text
+//!  bytes ─► Frames ─► Request::decode ─┬─ login ───► sasl ──────────────────────────┬─► Response::encode ─► bytes
+//!                                      ├─ topics ──► View::respond ◄─► metadata ────┤
+//!                                      ├─ Produce ─► ProduceRequest::check ─► stream┤
+//!                                      ├─ Fetch ───► stream ────────────────────────┤
+//!                                      └─ groups ──► Coordinator ─► stored records ─┘
+//! ```
+//!
+//! | state | handle | poll | the caller must |
+//! |---|---|---|---|
+//! | [`frames::Frames`] | `push` | `pop` | check `next_size` against the limit |
+//! | [`topics::Changes`] | `View::respond`, `replied` | `pending` | carry out the commands, and respond again |
+//! | [`groups::Coordinator`] | `handle`, `tick` | `output` | store the changes before it sends the responses |
+//! | [`cleaner::Pass`] | `take` | `step` | go on only when a proposal is applied |
+//!
+//! `groups/classic.rs` and `groups/consumer.rs` draw the states of a group.
+//!
+//! # Mapping to queues
+//!
+//! | Kafka | broker |
+//! |---|---|
+//! | cluster | a virtual host, shown as one broker |
+//! | topic | a super stream, or a single stream |
+//! | partition, offset | a stream, and its offset |
+//! | record batch | one stored message that covers several offsets |
+//! | record | for AMQP consumers, a message whose routing key is the record's key |
+//! | consumer groups, committed offsets | replicated records of the virtual host |
+//! | ACLs | the configure, write and read permissions, on the names of topics and groups |
+//!
+//! # Files
 //! | module | holds |
 //! |---|---|
 //! | `codec`, `messages`, `api`, `frames` | the wire format: values, each message's fields, versions and headers, frames |

@@ -11,7 +11,9 @@ pub enum Mechanism {
     OAuthBearer,
 }
 
+/// It has no `Debug`, so that the secret cannot get into a log.
 pub struct Credentials {
+    /// Kafka has no virtual hosts. A client names one as `vhost:user`, or in the SASL extension `vhost`.
     pub vhost: Option<String>,
     /// Empty with OAUTHBEARER.
     pub user: String,
@@ -34,6 +36,7 @@ impl Mechanism {
         let text = std::str::from_utf8(message).ok()?;
         let (vhost, user, secret) = match self {
             Mechanism::Plain => {
+                // `authzid NUL authcid NUL password` (RFC 4616, section 2).
                 let (acts_as, rest) = text.split_once('\0')?;
                 let (name, password) = rest.split_once('\0').filter(|it| acts_as.is_empty() || acts_as == it.0)?;
                 match name.split_once(':').filter(|_| !name.starts_with(SERVICE_ACCOUNT)) {
@@ -42,6 +45,7 @@ impl Mechanism {
                 }
             }
             Mechanism::OAuthBearer => {
+                // A GS2 header, then `key=value` pairs, each after a byte 1 (RFC 7628, section 3.1).
                 let value = |key: &str| text.split('\u{1}').skip(1).find_map(|pair| pair.strip_prefix(key));
                 let (_, token) = value("auth=")?.split_once(' ').filter(|it| it.0.eq_ignore_ascii_case("bearer"))?;
                 (value("vhost="), "", token.trim())

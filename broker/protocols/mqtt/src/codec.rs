@@ -1,5 +1,9 @@
 //! Reads and writes packets. Those of versions 3.1 and 3.1.1 are converted, so that the rest knows only version 5.
 //! Sizes are checked first, since the library reserves whatever a packet announces.
+//!
+//! ```text
+//! │ type (4 bits), flags (4 bits) │ remaining length (1 to 4 bytes) │ variable header │ payload │
+//! ```
 
 use bytes::BytesMut;
 use holdfast_session::dialect::MOST_HEADER_BYTES;
@@ -19,6 +23,7 @@ const QOS_BITS: u8 = 0b110;
 /// Mosquitto's bridges add this to the protocol levels 3 and 4.
 const BRIDGE_BIT: u8 = 0x80;
 
+/// Holds no input: an incomplete packet stays in the connection's buffer.
 #[derive(Debug, Default)]
 pub(crate) struct Codec {
     /// 3 for MQTT 3.1, 4 for 3.1.1, or 5. It is 0 before `CONNECT`.
@@ -27,11 +32,19 @@ pub(crate) struct Codec {
     pub is_bridge: bool,
 }
 
-/// A variable byte integer and its size, or `None` if it is incomplete.
-pub(crate) fn varint(bytes: &[u8]) -> Result<Option<(usize, usize)>, Fault> {
+/// A variable byte integer (§1.5.5): seven bits in each byte, the lowest first.
+pub(crate) struct Varint {
+    pub value: usize,
+    /// The size of its encoding.
+    pub bytes: usize,
+}
+
+/// `None` if it is incomplete.
+pub(crate) fn varint(bytes: &[u8]) -> Result<Option<Varint>, Fault> {
     match bytes.iter().take(4).position(|byte| byte & 0x80 == 0) {
         Some(last) => {
-            Ok(Some((bytes[..=last].iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f)), last + 1)))
+            let value = bytes[..=last].iter().rfold(0, |sum, byte| sum << 7 | usize::from(byte & 0x7f));
+            Ok(Some(Varint { value, bytes: last + 1 }))
         }
         None if bytes.len() < 4 => Ok(None),
         None => Err(Reason::Malformed.because("a length has more than four bytes")),
@@ -46,43 +59,60 @@ pub(crate) fn after_string(bytes: &[u8]) -> &[u8] {
         .unwrap_or_default()
 }
 
+/// Checks the size of the properties of a `PUBLISH` in version 5, and makes them readable for the library.
+fn prepare_publish(flags: u8, content: &mut [u8]) -> Result<(), Fault> {
+    // Only QoS 1 and 2 have a packet id between the topic and the properties (§3.3.2.2).
+    let id_bytes = if flags & QOS_BITS == 0 { 0 } else { 2 };
+    let properties = after_string(content).get(id_bytes..).unwrap_or_default();
+    if varint(properties)?.is_some_and(|length| length.value > MOST_HEADER_BYTES) {
+        return Err(crate::message::large_properties());
+    }
+    let at = content.len() - properties.len();
+    fix_message(&mut content[at..]);
+    Ok(())
+}
+
 impl Codec {
     pub(crate) fn is_v5(&self) -> bool {
         self.level == 5
     }
 
+    /// Learns the version from `CONNECT` (§3.1.2.2), and makes the packet readable for the library.
+    fn prepare_connect(&mut self, content: &mut [u8]) -> Result<(), Fault> {
+        self.level = after_string(content).first().copied().unwrap_or_default();
+        if matches!(self.level ^ BRIDGE_BIT, 3 | 4) {
+            self.level ^= BRIDGE_BIT;
+            self.is_bridge = true;
+            let level_at = content.len() - after_string(content).len();
+            content[level_at] = self.level;
+        }
+        if !(3..=5).contains(&self.level) {
+            return Err(Reason::UnsupportedVersion.because("the supported versions are 3.1, 3.1.1 and 5"));
+        }
+        if self.is_v5() {
+            fix_connect(content);
+        }
+        Ok(())
+    }
+
+    /// Takes the next packet from `input`, or returns `None` until it is complete.
     pub(crate) fn decode(&mut self, input: &mut BytesMut, most_publish_bytes: u64) -> Result<Option<Packet>, Fault> {
         let Some(&first) = input.first() else { return Ok(None) };
         let kind = first >> 4;
+        // §3.1. The first byte is enough to turn away a client of another protocol.
         if (kind == CONNECT) != (self.level == 0) {
             return Err(Reason::ProtocolError.because("an MQTT connection begins with exactly one CONNECT"));
         }
-        let Some((length, length_bytes)) = varint(&input[1..])? else { return Ok(None) };
+        let Some(Varint { value: length, bytes: length_bytes }) = varint(&input[1..])? else { return Ok(None) };
         let most = if kind == PUBLISH { most_publish_bytes } else { MOST_CONTROL_BYTES };
         if length as u64 > most {
             return Err(Reason::TooLarge.because(format!("a packet has {length} bytes, and the limit is {most}")));
         }
         let Some(content) = input[1 + length_bytes..].get_mut(..length) else { return Ok(None) };
         if kind == CONNECT {
-            self.level = after_string(content).first().copied().unwrap_or_default();
-            if matches!(self.level ^ BRIDGE_BIT, 3 | 4) {
-                (self.level, self.is_bridge) = (self.level ^ BRIDGE_BIT, true);
-                let level_at = length - after_string(content).len();
-                content[level_at] = self.level;
-            }
-            if !(3..=5).contains(&self.level) {
-                return Err(Reason::UnsupportedVersion.because("the supported versions are 3.1, 3.1.1 and 5"));
-            }
-            if self.is_v5() {
-                fix_connect(content);
-            }
+            self.prepare_connect(content)?;
         } else if kind == PUBLISH && self.is_v5() {
-            let properties = after_string(content).get(if first & QOS_BITS == 0 { 0 } else { 2 }..).unwrap_or_default();
-            if varint(properties)?.is_some_and(|(bytes, _)| bytes > MOST_HEADER_BYTES) {
-                return Err(crate::message::large_properties());
-            }
-            let at = length - properties.len();
-            fix_message(&mut content[at..]);
+            prepare_publish(first, content)?;
         }
         let mut whole = input.split_to(1 + length_bytes + length);
         let decoded = match self.is_v5() {
@@ -110,6 +140,7 @@ impl Codec {
     }
 }
 
+/// `None` for a packet that only servers send.
 fn from_v3(packet: v3::Packet) -> Option<Packet> {
     Some(match packet {
         v3::Packet::Connect(connect) => connect_from_v3(*connect).into(),
@@ -155,6 +186,7 @@ fn connect_from_v3(connect: v3::Connect) -> v5::Connect {
     };
     v5::Connect {
         clean_start: connect.clean_session,
+        // Version 5 splits Clean Session into two fields. The highest interval means "never" (§3.1.2.11.2).
         session_expiry_interval_secs: if connect.clean_session { 0 } else { u32::MAX },
         keep_alive: connect.keep_alive,
         last_will: connect.last_will.map(will),
@@ -165,6 +197,7 @@ fn connect_from_v3(connect: v3::Connect) -> v5::Connect {
     }
 }
 
+/// Drops properties and reason codes. Before version 5 a server sends no `DISCONNECT`, and just closes the socket.
 fn to_v3(packet: Packet) -> Option<v3::Packet> {
     Some(match packet {
         Packet::ConnectAck(ack) => {
@@ -174,6 +207,7 @@ fn to_v3(packet: Packet) -> Option<v3::Packet> {
                 ConnectAckReason::ClientIdentifierNotValid => v3::ConnectAckReason::IdentifierRejected,
                 ConnectAckReason::BadUserNameOrPassword => v3::ConnectAckReason::BadUserNameOrPassword,
                 ConnectAckReason::NotAuthorized => v3::ConnectAckReason::NotAuthorized,
+                // These close the connection without a `CONNACK` (MQTT 3.1.1, section 3.1.4).
                 ConnectAckReason::MalformedPacket | ConnectAckReason::ProtocolError => return None,
                 _ => v3::ConnectAckReason::ServiceUnavailable,
             };
@@ -185,6 +219,7 @@ fn to_v3(packet: Packet) -> Option<v3::Packet> {
         Packet::PublishRelease(ack) => v3::Packet::PublishRelease { packet_id: ack.packet_id },
         Packet::PublishComplete(ack) => v3::Packet::PublishComplete { packet_id: ack.packet_id },
         Packet::SubscribeAck(ack) => {
+            // The codes 0 to 2 are the granted QoS. All failures share one code.
             let granted = ack.status.into_iter().map(|status| QoS::try_from(status as u8));
             let status =
                 granted.map(|qos| qos.map_or(v3::SubscribeReturnCode::Failure, v3::SubscribeReturnCode::Success));

@@ -14,20 +14,26 @@ use rmqtt_codec::v5::Packet;
 
 use crate::codec::Codec;
 use crate::delivering::Deliveries;
-use crate::gate::Gate;
+use crate::gate::{Gate, Traffic};
 use crate::login::Terms;
 use crate::publishing::{Publishes, Receipt};
 use crate::reason::{Fault, Reason};
 use crate::subscriptions::{Subscription, Subscriptions, Wish};
 use crate::sys::Sys;
 
+// A channel carries out its calls in order, so each kind of work that must not wait for the others has its own.
+
 pub(crate) const PUBLISH_CHANNEL: u16 = 1;
+/// Claims the client id, and declares and binds the session's queue.
 pub(crate) const CONTROL_CHANNEL: u16 = 2;
 /// Consumes from the session's queue.
 pub(crate) const QUEUE_CHANNEL: u16 = 3;
+/// Reads retained messages for new subscriptions.
 pub(crate) const RETAINED_CHANNEL: u16 = 4;
+/// Stores the client's retained messages.
 pub(crate) const RETAINING_CHANNEL: u16 = 5;
 pub(crate) const SYS_CHANNEL: u16 = 6;
+/// Each shared subscription has a channel from this one on.
 pub(crate) const FIRST_SHARED_CHANNEL: u16 = 7;
 
 /// The settings of a listener.
@@ -39,27 +45,35 @@ pub struct Limits {
     pub most_backlog_bytes: u64,
 }
 
+/// It only moves forward, and decides which packet reports an error.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Stage {
+    /// Waits for `CONNECT`, and then for the check of its credentials.
     #[default]
     LoggingIn,
+    /// Takes the client id from any other connection (§3.1.4), and resumes the session.
     Claiming,
     Connected,
     /// The client has sent `DISCONNECT`.
     Leaving,
 }
 
+/// One step of a packet's work. It begins when the calls of the one before it have ended.
 #[derive(Debug)]
 pub(crate) enum Task {
+    /// Sends a method on this channel.
     Call(u16, Method),
     Ask(MqttCall),
     ConsumeOwnQueue,
+    /// Sends `CONNACK`.
     Accept {
         is_resumed: bool,
     },
+    /// Checks one filter, and puts the tasks that it needs at the front.
     Subscribe(Wish),
     /// Consumes from the queue of a shared subscription.
     Join(String),
+    /// The last task of a filter: its bindings exist.
     Subscribed(Wish, Subscription),
     SubAck(NonZeroU16),
     Respond(Packet),
@@ -67,12 +81,14 @@ pub(crate) enum Task {
     Publish(Box<Publish>),
     /// Waits for the results of all earlier publishes.
     Drain,
+    /// Sends `PUBREC` again. It follows `Drain`, so the result of the first publish is known.
     AcknowledgeRepeat(NonZeroU16),
     /// A bad packet ends the connection only after the messages before it are routed.
     Fail(Fault),
     Close,
 }
 
+/// The state of one connection. Pass it to the session's `Connection::speak`.
 #[derive(Debug, Default)]
 pub struct Mqtt {
     pub(crate) codec: Codec,
@@ -81,7 +97,9 @@ pub struct Mqtt {
     pub(crate) tasks: VecDeque<Task>,
     /// The channel for whose calls the next task waits.
     pub(crate) awaited: Option<u16>,
+    /// The name of the session's queue, which the engine tells when the client id is claimed.
     pub(crate) queue: ShortStr,
+    /// Whether this connection consumes from it. A client that only publishes usually needs no queue.
     pub(crate) has_queue: bool,
     pub(crate) publishes: Publishes,
     pub(crate) subscriptions: Subscriptions,
@@ -105,9 +123,10 @@ impl Mqtt {
         self.clock_offset_ms.wrapping_add(session.now_us() / 1000)
     }
 
+    /// Sends a packet once the packet ids that were recorded before it are durable.
     pub(crate) fn respond(&mut self, packet: Packet, session: &mut Session) {
         if let Some(bytes) = self.codec.encode(packet) {
-            self.gate.push(bytes, false, session);
+            self.gate.push(bytes, Traffic::Response, session);
         }
     }
 
@@ -118,10 +137,12 @@ impl Mqtt {
         }
     }
 
+    /// Puts tasks before those that wait, keeping their order.
     pub(crate) fn do_first(&mut self, tasks: Vec<Task>) {
         tasks.into_iter().rev().for_each(|task| self.tasks.push_front(task));
     }
 
+    /// Handles a packet at once if it needs no response of the engine, and otherwise adds its tasks.
     fn packet(&mut self, packet: Packet, session: &mut Session) -> Result<(), Fault> {
         match packet {
             Packet::Connect(connect) => self.connect(*connect, session)?,
@@ -132,6 +153,7 @@ impl Mqtt {
             Packet::PublishComplete(ack) => self.delivery_completed(ack.packet_id),
             Packet::Subscribe(subscribe) => self.subscribe_all(subscribe)?,
             Packet::Unsubscribe(unsubscribe) => self.unsubscribe(&unsubscribe, session),
+            // A ping promises nothing about stored state, so it skips the gate.
             Packet::PingRequest => self.write(Packet::PingResponse, session),
             Packet::Disconnect(disconnect) => self.disconnect(&disconnect)?,
             other => {
@@ -163,22 +185,30 @@ impl Mqtt {
         Ok(())
     }
 
-    fn advance(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Fault> {
-        self.awaited.take_if(|channel| !session.is_waiting(*channel));
-        self.advance_line(session)?;
-        let must_wait = match self.tasks.front() {
+    /// Whether the next task, or else the next packet, must wait for earlier publishes and packets.
+    fn must_wait(&self) -> bool {
+        match self.tasks.front() {
+            // A task must not overtake messages that the client has sent before its packet.
             Some(_) if !self.publishes.line.is_empty() => true,
             Some(Task::Fail(_)) => false,
             Some(Task::Drain) => !self.publishes.publisher.is_idle(),
             Some(Task::Close) => !self.gate.is_idle(),
+            // Backpressure: the input stays unread.
             _ => self.publishes.publisher.is_full() || self.publishes.line.is_full() || self.gate.is_full(),
-        };
-        if must_wait || self.awaited.is_some() {
+        }
+    }
+
+    /// Performs the next task, or reads the next packet if there is none.
+    fn advance(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Fault> {
+        self.awaited.take_if(|channel| !session.is_waiting(*channel));
+        self.advance_line(session)?;
+        if self.must_wait() || self.awaited.is_some() {
             return Ok(Step::Waits);
         }
         if let Some(task) = self.tasks.pop_front() {
             return self.perform(task, session).map(|()| Step::Again);
         }
+        // Most connections are idle, and should not keep the memory of one large `SUBSCRIBE`.
         self.tasks.shrink_to(2);
         let Some(input) = input else { return Ok(Step::Waits) };
         let Some(packet) = self.codec.decode(input, session.config().message_max_bytes).transpose() else {
@@ -215,6 +245,7 @@ impl Mqtt {
         }
     }
 
+    /// The session's errors have no room for a reason code, so it is kept here until [`Event::Failed`].
     fn refusal(&mut self, Fault { reason, text }: Fault) -> Refusal {
         self.reason.get_or_insert(reason);
         Refusal::new(ReplyCode::CommandInvalid, text)
@@ -248,6 +279,7 @@ impl Dialect for Mqtt {
             }
             Event::Heartbeat => self.sys.interval_passed(),
             Event::Mqtt(reply) => self.replied(reply, session),
+            // A server cannot end one subscription, so the client must reconnect to learn what is left of its session.
             Event::Cancelled { .. } if self.stage != Stage::Leaving => {
                 return Err(Refusal::new(ReplyCode::ConnectionForced, "the queue of a subscription is gone"));
             }
@@ -260,6 +292,7 @@ impl Dialect for Mqtt {
 
     fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
         let step = self.advance(input, session).map_err(|fault| self.refusal(fault))?;
+        // Only after all readable input, so that one batch has the packet ids of many packets.
         if step != Step::Again {
             self.deliver(session);
             self.gate.start_batch(session);
@@ -268,6 +301,7 @@ impl Dialect for Mqtt {
     }
 
     fn has_pending_writes(&self) -> bool {
+        // The confirm of a publish with QoS 2 will record a further step.
         let owes_ids =
             self.gate.is_durable && !self.publishes.exchanges.is_empty() && !self.publishes.publisher.is_idle();
         let has_work = !self.tasks.is_empty() || !self.publishes.line.is_empty();

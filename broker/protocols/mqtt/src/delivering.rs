@@ -14,11 +14,14 @@ use holdfast_session::mqtt::{MqttCall, PacketId, Storage};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
 use crate::connection::{Mqtt, QUEUE_CHANNEL, RETAINED_CHANNEL, Stage};
+use crate::gate::Traffic;
 use crate::message::{Stored, from_message};
 use crate::subscriptions::Options;
 use crate::topic::{matches, pattern_of, shared};
 
+/// The most unacknowledged deliveries, whatever the client's Receive Maximum is.
 pub(crate) const MOST_IN_FLIGHT: u16 = 128;
+/// Reason codes from this one on are failures (§2.4).
 const FIRST_FAILURE: u8 = 0x80;
 /// A session uses one of 128 ranges of packet ids.
 const IDS_IN_RANGE: u16 = 512;
@@ -32,16 +35,22 @@ struct Source {
     position: Option<QueuePosition>,
 }
 
+/// The packet that the client owes for a delivery (§4.3).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Awaits {
+    /// `PUBACK`, with QoS 1.
     Ack,
+    /// `PUBREC`, the first response with QoS 2.
     Receipt,
+    /// `PUBCOMP`, the response to `PUBREL`.
     Completion,
 }
 
+/// A delivery that holds a packet id, and a slot of the client's Receive Maximum (§4.9).
 #[derive(Debug)]
 struct Flight {
     awaits: Awaits,
+    /// `None` if no queue waits for its acknowledgement.
     source: Option<Source>,
 }
 
@@ -56,8 +65,10 @@ struct Search {
 
 #[derive(Debug, Default)]
 pub(crate) struct Deliveries {
+    /// From queues, and not yet sent. The prefetch of their consumers limits them.
     live: VecDeque<(Source, Message)>,
     search: Option<Search>,
+    /// The filters whose retained messages are read after the current search.
     to_search: VecDeque<String>,
     /// The size of the live and retained messages that wait.
     pub bytes: usize,
@@ -76,6 +87,7 @@ fn first_id_of(Storage { queue, incarnation, nonce }: Storage) -> u16 {
     (quarter as u16 * 32 + range as u16) * IDS_IN_RANGE
 }
 
+/// Removes a message from its queue.
 fn settle(source: Option<Source>, session: &mut Session) {
     if let Some(Source { channel, tag, .. }) = source {
         session.send(channel, Method::BasicAck { delivery_tag: tag, multiple: false });
@@ -95,6 +107,7 @@ impl Deliveries {
         self.live.push_back((Source { channel, tag, redelivered, position }, message));
     }
 
+    /// The channel closes, which requeues its messages. Their packet ids stay in use until the client responds.
     pub(crate) fn forget_channel(&mut self, channel: u16) {
         let gone = self.live.iter().filter(|(source, _)| source.channel == channel);
         self.bytes -= gone.map(|(_, message)| message.size_bytes()).sum::<usize>();
@@ -104,6 +117,7 @@ impl Deliveries {
         }
     }
 
+    /// A filter waits only once, however often the client subscribes to it.
     pub(crate) fn want_retained(&mut self, filter: String) {
         self.forget_retained(&filter);
         self.to_search.push_back(filter);
@@ -113,6 +127,7 @@ impl Deliveries {
         self.to_search.retain(|other| other != filter);
     }
 
+    /// Takes a page of the current search. The next is asked for when this one is sent, which bounds the memory.
     pub(crate) fn retained_found(&mut self, messages: Vec<Message>, more_after: ShortStr) {
         let Some(search) = &mut self.search else { return };
         self.bytes += messages.iter().map(Message::size_bytes).sum::<usize>();
@@ -142,6 +157,7 @@ impl Deliveries {
         None
     }
 
+    /// The next unused packet id, from the session's own range if possible. 0 is no valid id (§2.2.1).
     fn free_id(&self) -> Option<NonZeroU16> {
         let next = |count| (1..=count).map(|step| self.last_id.wrapping_add(step));
         let own =
@@ -150,6 +166,7 @@ impl Deliveries {
         ids.find(|id| !self.in_flight.contains_key(id) && self.resumed.values().all(|used| used != id))
     }
 
+    /// Ends a flight if it awaits this packet. Any other acknowledgement is ignored.
     fn land(&mut self, id: NonZeroU16, awaits: Awaits) -> Option<Flight> {
         self.in_flight.get(&id).filter(|flight| flight.awaits == awaits)?;
         self.in_flight.remove(&id)
@@ -157,7 +174,9 @@ impl Deliveries {
 }
 
 impl Mqtt {
+    /// Sends as many messages as the client's Receive Maximum allows.
     pub(crate) fn deliver(&mut self, session: &mut Session) {
+        // During a `SUBSCRIBE`, a binding exists before its filter is known here. Its messages would be dropped.
         if self.stage != Stage::Connected || self.subscriptions.results.is_some() {
             return;
         }
@@ -171,6 +190,7 @@ impl Mqtt {
             self.deliveries.bytes -= message.size_bytes();
             let sent = from_message(message, self.codec.is_v5(), self.wall_ms(session))
                 .and_then(|stored| self.send(stored, source, id, session));
+            // The client will not acknowledge these.
             if sent.is_none_or(|qos| qos == QoS::AtMostOnce) {
                 settle(source, session);
             }
@@ -203,7 +223,9 @@ impl Mqtt {
             Some(Source { channel, .. }) => self.subscriptions.shared.get(&channel),
         };
         Vec::from_iter(
-            only.and_then(|filter| fits(shared(filter).map_or(filter.as_str(), |it| it.1), all.get(filter)?.options)),
+            only.and_then(|filter| {
+                fits(shared(filter).map_or(filter.as_str(), |it| it.filter), all.get(filter)?.options)
+            }),
         )
     }
 
@@ -219,15 +241,19 @@ impl Mqtt {
         let Stored { mut publish, .. } = stored;
         let place = source.filter(|source| source.channel == QUEUE_CHANNEL).and_then(|source| source.position);
         let resumed = place.and_then(|place| self.deliveries.resumed.get(&place).copied());
+        // Overlapping subscriptions get one copy, with their highest QoS and all their identifiers (§3.3.4).
         let granted = || matching.iter().map(|options| options.qos).max_by_key(QoS::value);
         let (qos, id) = match resumed {
+            // A repeat keeps its packet id (§4.4), even if the subscription has ended since.
             Some(id) => (QoS::ExactlyOnce, id),
             None => (publish.qos.less_value(granted()?), free_id),
         };
         (publish.qos, publish.packet_id) = (qos, (qos != QoS::AtMostOnce).then_some(id));
         publish.dup = resumed.is_some() || (qos == QoS::AtLeastOnce && source.is_some_and(|source| source.redelivered));
+        // A live message loses its flag, unless Retain As Published is set (§3.3.1.3).
         publish.retain = source.is_none() || (publish.retain && matching.iter().any(|it| it.retain_as_published));
         publish.properties.get_or_insert_default().subscription_ids = matching.iter().filter_map(|it| it.id).collect();
+        // A message above the client's Maximum Packet Size is dropped as if it had been sent (§3.1.2.11.4).
         let packet = self.codec.encode(publish.into()).filter(|packet| packet.len() <= self.terms.most_packet_bytes)?;
         if qos != QoS::AtMostOnce {
             let awaits = if qos == QoS::AtLeastOnce { Awaits::Ack } else { Awaits::Receipt };
@@ -237,7 +263,7 @@ impl Mqtt {
         if qos == QoS::ExactlyOnce && place.and_then(|place| self.deliveries.resumed.remove(&place)).is_none() {
             self.gate.record(Some(PacketId::Sent(id.get(), place)));
         }
-        self.gate.push(packet, true, session);
+        self.gate.push(packet, Traffic::Delivery, session);
         Some(qos)
     }
 
@@ -245,13 +271,16 @@ impl Mqtt {
         settle(self.deliveries.land(id, Awaits::Ack).and_then(|flight| flight.source), session);
     }
 
+    /// `PUBREC`: the client owns the message now, and must never get it again (§4.3.3).
     pub(crate) fn delivery_received(&mut self, ack: &PublishAck, session: &mut Session) {
         let packet_id = ack.packet_id;
         if let Some(flight) = self.deliveries.land(packet_id, Awaits::Receipt) {
             settle(flight.source, session);
+            // Holds `PUBREL` back until the removal is durable.
             self.gate.record(None);
             self.deliveries.in_flight.insert(packet_id, Flight { awaits: Awaits::Completion, source: None });
         }
+        // A `PUBREC` with an error ends the exchange without `PUBREL`.
         if ack.reason_code as u8 >= FIRST_FAILURE {
             return self.delivery_completed(packet_id);
         }
@@ -267,12 +296,14 @@ impl Mqtt {
         self.respond(Packet::PublishRelease(PublishAck2 { packet_id, reason_code, ..PublishAck2::default() }), session);
     }
 
+    /// `PUBCOMP`: the packet id is free for another message (§4.3.3).
     pub(crate) fn delivery_completed(&mut self, id: NonZeroU16) {
         if self.deliveries.land(id, Awaits::Completion).is_some() {
             self.gate.record(Some(PacketId::Completed(id.get())));
         }
     }
 
+    /// Rebuilds the open QoS 2 exchanges of both directions from what the session's queue has stored.
     pub(crate) fn resume_exchanges(&mut self, storage: Storage, ids: Vec<PacketId>) {
         self.publishes.exchanges.session = Some(storage.queue);
         self.deliveries.first_id = Some(first_id_of(storage));
@@ -293,6 +324,7 @@ impl Mqtt {
         }
     }
 
+    /// A resumed session sends its unacknowledged `PUBREL` packets again (§4.4). Nothing else is in flight yet.
     pub(crate) fn repeat_releases(&mut self, session: &mut Session) {
         for id in self.deliveries.in_flight.keys().copied().collect::<Vec<_>>() {
             self.send_release(id, session);

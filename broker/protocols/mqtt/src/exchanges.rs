@@ -1,5 +1,10 @@
 //! The open QoS 2 exchanges of messages from the client. A persistent session stores an exchange before its message goes
 //! to any queue. So a later connection repeats the message under the same [`ExchangeId`], which the queues recognise.
+//!
+//! ```text
+//!  PUBLISH ─► store Opened ─► publish ─► confirm ─► store Received ─► PUBREC
+//!  PUBREL ──► store Released ─► PUBCOMP
+//! ```
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,6 +15,7 @@ use sha2::{Digest, Sha256};
 use crate::gate::Gate;
 use crate::publishing::RECEIVE_MAXIMUM;
 
+/// An exchange between `PUBLISH` and `PUBREL`.
 #[derive(Clone, Copy, Debug, Default)]
 struct Open {
     /// `None` if it was stored under machine version 10.
@@ -20,15 +26,26 @@ struct Open {
     is_seen: bool,
 }
 
+/// An exchange of this run whose result is being stored.
+#[derive(Debug)]
+struct Ending {
+    /// The batch of the gate that has the result.
+    batch: u64,
+    number: u64,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct Exchanges {
+    /// By packet id.
     open: BTreeMap<u16, Open>,
     /// `None` unless the session has a durable queue.
     pub session: Option<u64>,
+    /// Tells this connection's exchanges from those of the session's other connections.
     pub run: u64,
     next_number: u64,
-    /// The numbers of this run's exchanges whose results are being stored, each after its batch of the gate.
-    ending: VecDeque<(u64, u64)>,
+    /// In the order of their numbers.
+    ending: VecDeque<Ending>,
+    /// This run's exchanges below this number are never published again, so queues may forget them.
     done_below: u64,
     /// Whether the client has completed a new exchange. It has then repeated all that it still knows.
     has_caught_up: bool,
@@ -43,6 +60,7 @@ fn digest_of(publish: &Publish) -> u64 {
     }
     let mut hash = Sha256::new_with_prefix([u8::from(publish.retain)]);
     for part in parts {
+        // The lengths keep bytes from moving between parts unnoticed.
         hash.update((part.len() as u64).to_be_bytes());
         hash.update(part);
     }
@@ -54,6 +72,7 @@ impl Exchanges {
         self.open.is_empty()
     }
 
+    /// A repeat takes no further room, so a client at the limit can still finish its exchanges.
     pub(crate) fn has_room_for(&self, id: u16) -> bool {
         self.open.len() < usize::from(RECEIVE_MAXIMUM.get()) || self.open.contains_key(&id)
     }
@@ -83,6 +102,7 @@ impl Exchanges {
                 self.open.insert(id, Open { is_seen: true, ..known });
                 return known.opening.filter(|_| !known.is_stored && !known.is_seen).map(|it| it.exchange);
             }
+            // A new message under an old id: the client has given up the old exchange.
             gate.record(Some(PacketId::Released(id)));
         }
         let opening = Opening { exchange: ExchangeId { run: self.run, number: self.next_number }, digest };
@@ -92,6 +112,7 @@ impl Exchanges {
         Some(opening.exchange)
     }
 
+    /// What lets queues drop a repeat. A clean session needs none, since no later connection continues its exchanges.
     pub(crate) fn mark(&self, exchange: ExchangeId) -> Option<Mark> {
         let done_below = if exchange.run == self.run { self.done_below } else { 0 };
         Some(Mark { session: self.session?, exchange, done_below })
@@ -104,16 +125,17 @@ impl Exchanges {
                 open.is_stored = true;
                 gate.record(Some(PacketId::Received(id)));
             }
+            // After a `PUBREC` with an error, the id is free without a `PUBREL` (§4.3.3).
             Some(_) => _ = self.release(id, gate),
             None => gate.record(None),
         }
         if exchange.run == self.run && gate.is_durable {
-            self.ending.push_back((gate.last_batch(), exchange.number));
+            self.ending.push_back(Ending { batch: gate.last_batch(), number: exchange.number });
         }
     }
 
     pub(crate) fn batch_stored(&mut self, gate: &Gate) {
-        while let Some((_, number)) = self.ending.pop_front_if(|(batch, _)| gate.has_stored(*batch)) {
+        while let Some(Ending { number, .. }) = self.ending.pop_front_if(|it| gate.has_stored(it.batch)) {
             self.done_below = number + 1;
         }
     }

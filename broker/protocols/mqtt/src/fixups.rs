@@ -4,14 +4,15 @@ use crate::codec::{after_string, varint};
 
 /// Splits a list of properties, without its length, from what follows.
 fn split_properties(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, length_bytes) = varint(bytes).ok()??;
-    bytes[length_bytes..].split_at_checked(length)
+    let length = varint(bytes).ok()??;
+    bytes[length.bytes..].split_at_checked(length.value)
 }
 
 /// A client without an id has no session, so it may as well ask for a clean start.
 pub(crate) fn fix_connect(content: &mut [u8]) {
     const CLEAN_START: u8 = 2;
     const HAS_WILL: u8 = 4;
+    // The protocol's name, level, flags, Keep Alive and properties (§3.1.2), then the client id and the will (§3.1.3).
     let Some((&[_level, flags, _, _], rest)) = after_string(content).split_first_chunk() else { return };
     let Some((_, payload)) = split_properties(rest) else { return };
     let (flags_at, will_at) = (content.len() - rest.len() - 3, content.len() - after_string(payload).len());
@@ -30,6 +31,7 @@ pub(crate) fn fix_message(bytes: &mut [u8]) {
     }
 }
 
+/// How many bytes follow a Message Expiry Interval of 0, if there is one. It must skip every property of a message.
 fn bytes_after_zero_expiry(bytes: &[u8]) -> Option<usize> {
     let (mut properties, after) = split_properties(bytes)?;
     loop {

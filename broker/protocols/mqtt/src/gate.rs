@@ -11,21 +11,32 @@ use crate::connection::QUEUE_CHANNEL;
 
 const MOST_WAITING: usize = 8192;
 
+/// A client that leaves responses unread is not read either. Unread deliveries do not stop its input.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Traffic {
+    Response,
+    Delivery,
+}
+
 #[derive(Debug)]
 struct Waiting {
+    /// The batch that must be stored before it leaves.
     batch: u64,
     packet: BytesMut,
-    is_delivery: bool,
+    traffic: Traffic,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Gate {
     /// False unless the session has a durable queue.
     pub is_durable: bool,
+    /// The steps that were recorded since the last batch started.
     next_batch: Option<Vec<PacketId>>,
+    /// Batches are numbered from 1, so batch 0 always counts as stored.
     started: u64,
     stored: u64,
     waiting: VecDeque<Waiting>,
+    /// The size of the packets that wait.
     pub bytes: usize,
 }
 
@@ -46,12 +57,15 @@ impl Gate {
         batch <= self.stored
     }
 
-    pub(crate) fn push(&mut self, packet: BytesMut, is_delivery: bool, session: &mut Session) {
+    /// Writes the packet at once if nothing is left to store.
+    pub(crate) fn push(&mut self, packet: BytesMut, traffic: Traffic, session: &mut Session) {
         self.bytes += packet.len();
-        self.waiting.push_back(Waiting { batch: self.last_batch(), packet, is_delivery });
+        self.waiting.push_back(Waiting { batch: self.last_batch(), packet, traffic });
         self.write(session);
     }
 
+    /// Group commit: one batch is under way at a time. It uses the consumer's channel, so its reply also proves that
+    /// the acknowledgements before it are durable.
     pub(crate) fn start_batch(&mut self, session: &mut Session) {
         if let Some(batch) = self.next_batch.take_if(|_| self.started == self.stored) {
             self.started += 1;
@@ -65,9 +79,12 @@ impl Gate {
     }
 
     fn write(&mut self, session: &mut Session) {
-        while let Some(Waiting { packet, is_delivery, .. }) = self.waiting.pop_front_if(|it| it.batch <= self.stored) {
+        while let Some(Waiting { packet, traffic, .. }) = self.waiting.pop_front_if(|it| it.batch <= self.stored) {
             self.bytes -= packet.len();
-            if is_delivery { session.write_delivery(&packet) } else { session.write(&packet) }
+            match traffic {
+                Traffic::Response => session.write(&packet),
+                Traffic::Delivery => session.write_delivery(&packet),
+            }
         }
     }
 

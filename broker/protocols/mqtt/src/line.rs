@@ -11,8 +11,10 @@ use crate::connection::{Mqtt, RETAINING_CHANNEL};
 use crate::publishing::Receipt;
 use crate::reason::Fault;
 
+/// No further packet is read while this much waits.
 const MOST_BYTES: usize = 256 << 10;
 
+/// What happens next to a message in the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Needs {
     Retaining,
@@ -69,6 +71,7 @@ impl Line {
 }
 
 impl Mqtt {
+    /// Routes messages from the front of the line, until one must wait.
     pub(crate) fn advance_line(&mut self, session: &mut Session) -> Result<(), Fault> {
         while let Some(first) = self.publishes.line.waiting.front().filter(|it| self.gate.has_stored(it.batch)) {
             let must_wait = match first.needs {
@@ -77,6 +80,7 @@ impl Mqtt {
                     true
                 }
                 Needs::Routing => self.publishes.publisher.is_full(),
+                // Acknowledgements keep the order of the publishes (§4.6).
                 Needs::Refusal => !self.publishes.publisher.is_idle(),
             };
             if must_wait {
@@ -91,6 +95,7 @@ impl Mqtt {
         Ok(())
     }
 
+    /// Retains all messages that are ready with one call. Its results go to [`Line::retained`].
     fn retain_waiting(&self, session: &mut Session) {
         if session.is_waiting(RETAINING_CHANNEL) {
             return;

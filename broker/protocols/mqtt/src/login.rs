@@ -28,15 +28,21 @@ const REASON_PACKET_BYTES: usize = 300;
 /// What `CONNECT` has settled.
 #[derive(Debug, Default)]
 pub(crate) struct Terms {
+    /// The id for a client that has sent none, until `CONNACK` tells it (§3.1.3.1).
     assigned_id: Option<String>,
+    /// Marks the client's own messages for No Local, without showing its id to other consumers.
     pub id_digest: i64,
+    /// The Session Expiry Interval, within the listener's limit. With 0, the session ends with the connection.
     pub expiry_s: u32,
     /// How many messages with QoS 1 or 2 the client takes at a time.
     pub window: u16,
+    /// The client's Maximum Packet Size.
     pub most_packet_bytes: usize,
+    /// One and a half times its Keep Alive (§3.1.2.10), or 0 for no limit.
     pub lost_after_us: u64,
 }
 
+/// A will is checked and converted now, since the engine publishes it when this connection is gone.
 fn will_of(will: LastWill) -> Result<Will, Fault> {
     let LastWill { qos, retain, topic, message: payload, .. } = will;
     let properties = PublishProperties {
@@ -66,6 +72,7 @@ impl Mqtt {
     pub(crate) fn connect(&mut self, connect: Connect, session: &mut Session) -> Result<(), Fault> {
         let assigned_id = connect.client_id.is_empty().then(|| format!("auto-{:016x}", session.config().tag_seed));
         let id = assigned_id.clone().unwrap_or_else(|| connect.client_id.to_string());
+        // Before the checks, since a refusal must respect the client's Maximum Packet Size too.
         self.terms = Terms {
             assigned_id,
             id_digest: Sha256::digest(&id).iter().take(8).fold(0, |digest, byte| digest << 8 | i64::from(*byte)),
@@ -83,6 +90,7 @@ impl Mqtt {
             return Err(Reason::InvalidClientId
                 .because(format!("a client id has at most {MOST_CLIENT_ID_BYTES} bytes, without control characters")));
         }
+        // No step runs during the login, so only an authenticated client gets to claim its id.
         self.tasks.push_back(Task::Ask(MqttCall::Claim(mqtt::Connect {
             client_id: ShortStr::truncated(&id),
             clean_start: connect.clean_start,
@@ -100,8 +108,10 @@ impl Mqtt {
         Ok(session.log_in(Login { user: Some(user), password: connect.password.as_deref(), vhost, properties })?)
     }
 
+    /// Sends `CONNACK` with the broker's limits (§3.2.2.3).
     pub(crate) fn accept(&mut self, is_resumed: bool, session: &mut Session) {
         let ack = ConnectAck {
+            // MQTT 3.1 has no such flag.
             session_present: is_resumed && self.codec.level > 3,
             session_expiry_interval_secs: Some(self.terms.expiry_s),
             receive_max: RECEIVE_MAXIMUM,
@@ -117,15 +127,18 @@ impl Mqtt {
 
     pub(crate) fn disconnect(&mut self, disconnect: &Disconnect) -> Result<(), Fault> {
         let expiry_s = disconnect.session_expiry_interval_secs.map(|seconds| seconds.min(self.limits.most_expiry_s));
+        // §3.14.2.2.2.
         if self.terms.expiry_s == 0 && expiry_s > Some(0) {
             return Err(Reason::ProtocolError.because("DISCONNECT cannot make a session persistent"));
         }
+        // Only reason code 0 discards the will (§3.14.4).
         let keeps_will = disconnect.reason_code != DisconnectReasonCode::NormalDisconnection;
         self.stage = Stage::Leaving;
         self.tasks.extend([Task::Ask(MqttCall::Release { keeps_will, expiry_s }), Task::Drain, Task::Close]);
         Ok(())
     }
 
+    /// Reports an error in `CONNACK`, or in `DISCONNECT` once the connection is accepted (§4.13).
     pub(crate) fn write_error(&self, reason: Reason, refusal: Refusal, session: &mut Session) {
         let has_room = self.terms.most_packet_bytes >= REASON_PACKET_BYTES;
         let reason_string = Some(refusal.text).filter(|text| has_room && is_clean(text)).map(Into::into);
@@ -136,6 +149,7 @@ impl Mqtt {
                 return self.write(Disconnect { reason_code, reason_string, ..Disconnect::default() }.into(), session);
             }
             (Stage::LoggingIn, ReplyCode::AccessRefused) => Reason::BadCredentials,
+            // `CONNACK` has no code for a takeover or an administrator's action.
             (_, ReplyCode::ConnectionForced) => Reason::Unavailable,
             _ => reason,
         };

@@ -13,15 +13,22 @@ use rmqtt_codec::v5::{PublishProperties, QoS, UserProperties};
 use crate::reason::{Fault, Reason};
 use crate::topic::{is_brokers, is_clean, is_topic, swap};
 
+/// Left out for QoS 1, so that the usual message needs no headers.
 const QOS: &str = "x-mqtt-publish-qos";
 const RETAIN: &str = "x-mqtt-retain";
+/// The Payload Format Indicator.
 const IS_UTF8: &str = "x-mqtt-utf8";
+/// See [`Stored::sender`].
 const SENDER: &str = "x-mqtt-sender";
+/// Milliseconds since 1970. The property `expiration` alone does not tell how much time is left.
 const EXPIRES_AT: &str = "x-mqtt-expires-at";
+/// Only for a Content Type that is too long for the property.
 const CONTENT_TYPE: &str = "x-mqtt-content-type";
 /// Names and values in turn. Only present if the other headers do not give the same list.
 const USER_PROPERTIES: &str = "x-mqtt-user-properties";
+/// As a routing key, so that an AMQP consumer can reply to it.
 const RESPONSE_TOPIC: &str = "x-reply-to-topic";
+/// Only for Correlation Data that is binary, or too long for `correlation_id`.
 const CORRELATION: &str = "x-correlation-id";
 /// Ten years, the longest TTL of a queue's message.
 const MOST_EXPIRY_S: u32 = 10 * 365 * 24 * 3600;
@@ -85,6 +92,8 @@ fn is_reserved(name: &str) -> bool {
         || ["CC", "BCC", "x-delivery-count", RESPONSE_TOPIC, CORRELATION].contains(&name)
 }
 
+/// User properties may repeat a name, and must keep their order (§3.3.2.3.7). A table cannot promise that, so the whole
+/// list is stored too where needed. `CC` and `BCC` never become headers, since they would add routes.
 fn headers_of(properties: &UserProperties) -> Vec<(&str, FieldValue)> {
     let mut taken = BTreeSet::new();
     let all = properties.iter().map(|(name, value)| (&**name, FieldValue::text(value)));
@@ -107,6 +116,7 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
     let (text, number) = (|name| headers.get(name)?.to_plain_text(), |name| headers.get(name)?.as_i64());
     let is_set = |name| headers.get(name) == Some(FieldValue::Bool(true));
     let properties = with_properties.then(|| {
+        // The subscriber gets the interval less the time that the message has waited (§3.3.2.3.3).
         let left_ms = number(EXPIRES_AT).map(|at_ms| at_ms.cast_unsigned().saturating_sub(now_ms));
         let left_ms: Option<u64> = view.expiration.and_then(|ttl_ms| left_ms.or(ttl_ms.as_str().parse().ok()));
         let content_type = text(CONTENT_TYPE).or(view.content_type.map(|text| text.to_string()));
@@ -121,6 +131,7 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
                 .and_then(|ms| NonZeroU32::new(ms.div_ceil(1000).clamp(1, MOST_EXPIRY_S.into()) as u32)),
             content_type: content_type.filter(|text| is_clean(text)).map(Into::into),
             user_properties: user_properties_of(&headers),
+            // A client may disconnect if the indicator is wrong (§3.3.2.3.2).
             is_utf8_payload: (is_string || is_set(IS_UTF8)) && std::str::from_utf8(&body).is_ok(),
             response_topic: text(RESPONSE_TOPIC).map(|key| swap(&key)).filter(|topic| is_topic(topic)).map(Into::into),
             ..PublishProperties::default()
@@ -142,6 +153,7 @@ pub(crate) fn from_message(message: Message, with_properties: bool, now_ms: u64)
 /// The text of an AMQP 1.0 body that is one string, such as that of a `TextMessage` in JMS.
 fn amqp1_string(body: &Bytes) -> Option<Bytes> {
     match &body[..] {
+        // An `amqp-value` section with a string whose length has one byte or four.
         [0, 0x53, 0x77, 0xa1, _, text @ ..] | [0, 0x53, 0x77, 0xb1, _, _, _, _, text @ ..] => {
             Some(body.slice_ref(text))
         }
@@ -153,6 +165,7 @@ pub(crate) fn qos_of(number: i64) -> Option<QoS> {
     u8::try_from(number).ok()?.try_into().ok()
 }
 
+/// The publisher's own list if it was stored, or else the headers that can be shown as text.
 fn user_properties_of(headers: &FieldTable) -> UserProperties {
     let pairs: Vec<(String, String)> = match headers.get(USER_PROPERTIES) {
         Some(FieldValue::Array(list)) => {

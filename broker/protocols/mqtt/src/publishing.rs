@@ -14,12 +14,15 @@ use crate::line::{Line, Needs, Waiting};
 use crate::message::to_message;
 use crate::reason::{Fault, Reason};
 
+/// Announced in `CONNACK`. It is enforced only for QoS 2, whose state the client could otherwise grow without end.
 pub(crate) const RECEIVE_MAXIMUM: NonZeroU16 = NonZeroU16::new(8192).unwrap();
+/// The Topic Alias Maximum. Only the client's messages use aliases.
 pub(crate) const MOST_ALIASES: u16 = 16;
 
 /// How a publish is acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Receipt {
+    /// QoS 0.
     None,
     PubAck(NonZeroU16),
     PubRec(NonZeroU16, ExchangeId),
@@ -29,9 +32,11 @@ pub(crate) enum Receipt {
 
 #[derive(Debug)]
 pub(crate) struct Publishes {
+    /// Routed messages that wait for their confirms. Those with QoS 0 count too, for backpressure.
     pub publisher: Publisher<Receipt>,
     pub exchanges: Exchanges,
     pub line: Line,
+    /// They last for the connection, not for the session.
     aliases: BTreeMap<NonZeroU16, String>,
 }
 
@@ -56,6 +61,7 @@ impl Publishes {
         self.publisher.publish(message, routing, receipt, session);
     }
 
+    /// An alias with a topic defines it, and one with an empty topic uses it (§3.3.2.3.4).
     fn resolve_alias(&mut self, publish: &mut Publish) -> Result<(), Fault> {
         let Some(alias) = publish.properties.as_ref().and_then(|properties| properties.topic_alias) else {
             return Ok(());
@@ -72,6 +78,7 @@ impl Publishes {
 
 impl Mqtt {
     pub(crate) fn publish(&mut self, mut publish: Publish, session: &mut Session) -> Result<(), Fault> {
+        // A persistent session keeps packet ids in its queue, even if it has no subscription.
         if publish.qos == QoS::ExactlyOnce && self.terms.expiry_s > 0 && !self.has_queue {
             self.tasks.extend(self.tasks_for_own_queue());
             self.tasks.push_back(Task::Publish(publish.into()));
@@ -96,6 +103,7 @@ impl Mqtt {
         let needs = if publish.retain { Needs::Retaining } else { Needs::Routing };
         let sender = self.subscriptions.uses_no_local.then_some(self.terms.id_digest);
         let message = to_message(publish, sender, Some(self.wall_ms(session)))?;
+        // The usual message has nothing to wait for, and skips the line.
         if needs == Needs::Routing && self.gate.has_stored(batch) && self.publishes.line.is_empty() {
             self.publishes.route(message, receipt, session);
         } else {
@@ -104,6 +112,7 @@ impl Mqtt {
         Ok(())
     }
 
+    /// Sends `PUBACK` or `PUBREC` for the result of a publish.
     pub(crate) fn acknowledge(
         &mut self,
         receipt: Receipt,
@@ -116,6 +125,7 @@ impl Mqtt {
             // A repeated publish has the result of the first one.
             Receipt::Repeat(id) => (id, self.publishes.exchanges.is_stored(id.get())),
         };
+        // Before version 5 an acknowledgement cannot say no. The connection closes, and acknowledges nothing later.
         if !is_stored && !self.codec.is_v5() {
             self.publishes = Publishes::default();
             return Err(Reason::QuotaExceeded

@@ -28,6 +28,7 @@ pub(crate) enum Reason {
 #[derive(Debug)]
 pub(crate) struct Fault {
     pub reason: Reason,
+    /// For the log, and for the Reason String of version 5.
     pub text: String,
 }
 
@@ -36,6 +37,7 @@ impl Reason {
         Fault { reason: self, text: text.into() }
     }
 
+    /// The nearest code for an error of the session or the engine.
     pub(crate) fn of(refusal: &Refusal) -> Self {
         match refusal.code {
             ReplyCode::AccessRefused | ReplyCode::NotAllowed => Self::NotAuthorized,

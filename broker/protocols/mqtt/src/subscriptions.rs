@@ -16,24 +16,31 @@ use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANN
 use crate::delivering::MOST_IN_FLIGHT;
 use crate::message::qos_of;
 use crate::reason::{Fault, Reason};
-use crate::topic::{filter_of, is_filter, pattern_of, shared};
+use crate::topic::{Shared, filter_of, is_filter, pattern_of, shared};
 
 const MOST_SUBSCRIPTIONS: usize = 1000;
+/// No session owns a group's queue, so it expires when it has had no consumer for this long.
 const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
 /// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
 const DURABLE_PREFETCH: u16 = 1024;
+/// Small, so that a slow member holds few of its group's messages.
 const SHARED_PREFETCH: u16 = 32;
+/// The largest variable byte integer (§3.8.2.1.2).
 const MOST_SUBSCRIPTION_ID: u32 = (1 << 28) - 1;
 /// RabbitMQ's argument of a binding.
 const OPTIONS: &str = "x-mqtt-subscription-opts";
 /// The argument with the filter, if that has a literal `*`.
 const FILTER: &str = "x-mqtt-filter";
 
+/// The Subscription Options that last beyond the `SUBSCRIBE` (§3.8.3.1).
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) struct Options {
+    /// The highest QoS with which messages are sent.
     pub qos: QoS,
+    /// The client does not get its own messages.
     pub no_local: bool,
     pub retain_as_published: bool,
+    /// The Subscription Identifier, which each matching message carries.
     pub id: Option<NonZeroU32>,
 }
 
@@ -49,6 +56,7 @@ impl Options {
         table(filter.contains('*').then(|| (FILTER, FieldValue::text(filter))).into_iter().chain([options]))
     }
 
+    /// The reverse of [`Options::arguments`]. A binding that was made over AMQP or HTTP may have any arguments.
     fn of(arguments: &FieldTable) -> Self {
         let get =
             |name| if let FieldValue::Table(options) = arguments.get(OPTIONS)? { options.get(name) } else { None };
@@ -84,6 +92,7 @@ pub(crate) struct Subscriptions {
     pub shared: BTreeMap<u16, String>,
     /// The results so far, while a `SUBSCRIBE` is carried out.
     pub results: Option<Vec<SubscribeAckReason>>,
+    /// Once it is set, the client's messages name their sender.
     pub uses_no_local: bool,
 }
 
@@ -118,7 +127,7 @@ fn consume(queue: ShortStr, exclusive: bool) -> Method {
 
 /// The queue and the filter of a shared subscription.
 fn shared_queue(filter: &str) -> Option<(ShortStr, &str)> {
-    let (group, filter) = shared(filter)?;
+    let Shared { group, filter } = shared(filter)?;
     Some((ShortStr::new(format!("mqtt-shared-{group}/{filter}")).ok()?, filter))
 }
 
@@ -133,12 +142,14 @@ impl Mqtt {
         }
     }
 
+    /// The consumer is exclusive, so two connections never share a session's messages during a takeover.
     pub(crate) fn consume_own_queue(&mut self, session: &mut Session) {
         (self.has_queue, self.awaited) = (true, Some(QUEUE_CHANNEL));
         session.set_prefetch(QUEUE_CHANNEL, if self.gate.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
         session.send(QUEUE_CHANNEL, consume(self.queue.clone(), true));
     }
 
+    /// Rebuilds the subscriptions from the bindings of the session's queue. No retained messages are sent for them.
     pub(crate) fn resume_subscriptions(&mut self, bindings: Vec<(ShortStr, FieldTable)>) {
         self.tasks.extend([Task::Ask(MqttCall::Resume), Task::ConsumeOwnQueue]);
         for (pattern, arguments) in bindings {
@@ -158,6 +169,7 @@ impl Mqtt {
         self.subscriptions.uses_no_local |= options.no_local;
     }
 
+    /// Filters are subscribed one by one, since `SUBACK` has a result for each, in their order (§3.9.3).
     pub(crate) fn subscribe_all(&mut self, subscribe: Subscribe) -> Result<(), Fault> {
         for (filter, given) in subscribe.topic_filters {
             let is_shared = shared(&filter).is_some();
@@ -172,6 +184,7 @@ impl Mqtt {
                 retain_as_published: given.retain_as_published || self.codec.is_bridge,
                 id: subscribe.id,
             };
+            // A shared subscription gets no retained messages (§4.8.2).
             let retained = if is_shared { RetainHandling::NoAtSubscribe } else { given.retain_handling };
             self.tasks.push_back(Task::Subscribe(Wish { filter: filter.to_string(), options, retained }));
         }
@@ -184,6 +197,8 @@ impl Mqtt {
         self.subscriptions.results.get_or_insert_default().push(result);
     }
 
+    /// Plans the tasks for one filter. A known filter is replaced without losing messages (§3.8.4), so its new binding
+    /// is made before the old one is removed.
     pub(crate) fn subscribe(&mut self, wish: Wish) {
         let (filter, is_shared) = (&wish.filter, shared(&wish.filter).is_some());
         if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
@@ -210,11 +225,13 @@ impl Mqtt {
         self.do_first(tasks);
     }
 
+    /// The arguments are part of a binding's identity, so they must be exactly those that it was made with.
     fn unbind(&self, filter: &str, arguments: FieldTable) -> Task {
         let (exchange, routing_key) = (ShortStr::from_static(EXCHANGE), pattern_of(filter));
         Task::Call(CONTROL_CHANNEL, Method::QueueUnbind { queue: self.queue.clone(), exchange, routing_key, arguments })
     }
 
+    /// Declares and binds the queue of a shared subscription, and consumes from it, unless the client does so already.
     pub(crate) fn join(&mut self, filter: String, session: &mut Session) -> Result<(), Fault> {
         let is_new = self.subscriptions.shared.values().all(|joined| *joined != filter);
         let Some((queue, topics)) = shared_queue(&filter).filter(|_| is_new) else { return Ok(()) };
@@ -227,6 +244,7 @@ impl Mqtt {
         Ok(())
     }
 
+    /// Stops consuming for a shared subscription. The group's other members get what is unacknowledged.
     fn leave(&mut self, filter: &str, session: &mut Session) {
         for (channel, _) in self.subscriptions.shared.extract_if(.., |_, joined| joined == filter) {
             self.deliveries.forget_channel(channel);
@@ -234,6 +252,7 @@ impl Mqtt {
         }
     }
 
+    /// The filter begins to match. Retain Handling decides whether it gets retained messages (§3.3.1.3).
     pub(crate) fn subscribed(&mut self, Wish { filter, options, retained }: Wish, subscription: Subscription) {
         let is_new = self.subscriptions.by_filter.insert(filter.clone(), subscription).is_none();
         let wants_retained =
@@ -254,6 +273,7 @@ impl Mqtt {
         if self.subscriptions.results.is_none() || self.awaited != Some(channel) || channel == QUEUE_CHANNEL {
             return Err(refusal);
         }
+        // Skips the remaining tasks of this filter.
         while let Some(task) = self.tasks.pop_front() {
             let Task::Subscribed(wish, _) = task else { continue };
             if !self.subscriptions.by_filter.contains_key(&wish.filter) {
@@ -270,6 +290,7 @@ impl Mqtt {
         self.respond(SubscribeAck { packet_id, properties: Vec::new(), reason_string: None, status }.into(), session);
     }
 
+    /// Filters stop matching at once, and `UNSUBACK` waits until their bindings are gone.
     pub(crate) fn unsubscribe(&mut self, unsubscribe: &Unsubscribe, session: &mut Session) {
         let mut status = Vec::new();
         for filter in &unsubscribe.topic_filters {

@@ -8,6 +8,7 @@ use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS};
 
 use crate::connection::{Mqtt, SYS_CHANNEL};
+use crate::gate::Traffic;
 use crate::topic::matches;
 
 const VERSION: &str = "$SYS/broker/version";
@@ -21,6 +22,7 @@ pub(crate) struct Sys {
     due_us: Option<u64>,
     /// The topics that a new subscription gets as if they were retained.
     owed: BTreeSet<&'static str>,
+    /// The values at the last interval. Only changes are published.
     last: Option<Facts>,
 }
 
@@ -79,7 +81,7 @@ impl Mqtt {
                 self.codec.encode(publish.into()).filter(|it| it.len() <= self.terms.most_packet_bytes)
             {
                 // It counts as a response, so that a client that reads nothing cannot ask for more and more.
-                self.gate.push(packet, false, session);
+                self.gate.push(packet, Traffic::Response, session);
             }
         }
         self.sys.due_us.take_if(|_| !is_wanted);

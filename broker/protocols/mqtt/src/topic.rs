@@ -2,6 +2,7 @@
 
 use holdfast_amqp_codec::ShortStr;
 
+/// MQTT allows 65,535 bytes, but a routing key does not.
 const MOST_BYTES: usize = 255;
 
 /// Turns a topic into its routing key, and back.
@@ -22,6 +23,7 @@ pub(crate) fn is_clean(text: &str) -> bool {
     text.len() <= usize::from(u16::MAX) && !text.contains(is_banned)
 }
 
+/// A topic name is not empty, and has no wildcards (§4.7).
 pub(crate) fn is_topic(text: &str) -> bool {
     (1..=MOST_BYTES).contains(&text.len()) && !text.contains(['+', '#']) && is_clean(text)
 }
@@ -31,6 +33,7 @@ pub(crate) fn is_brokers(topic: &str) -> bool {
     topic.starts_with('$') && matches("$SYS/#", topic) && !matches("$SYS/broker/connection/+/state", topic)
 }
 
+/// `+` takes a whole level, and `#` the whole last level (§4.7.1).
 pub(crate) fn is_filter(text: &str) -> bool {
     let is_level = |level: &str| level == "+" || !level.contains(['+', '#']);
     let has_levels = text == "#" || text.strip_suffix("/#").unwrap_or(text).split('/').all(is_level);
@@ -40,9 +43,16 @@ pub(crate) fn is_filter(text: &str) -> bool {
     (1..=MOST_BYTES).contains(&text.len()) && has_levels && is_whole && !is_foreign && is_clean(text)
 }
 
-/// The group and the filter of a shared subscription.
-pub(crate) fn shared(filter: &str) -> Option<(&str, &str)> {
-    filter.strip_prefix("$share/")?.split_once('/').filter(|(group, rest)| is_topic(group) && !rest.is_empty())
+/// The parts of `$share/GROUP/FILTER` (§4.8.2).
+pub(crate) struct Shared<'a> {
+    pub group: &'a str,
+    pub filter: &'a str,
+}
+
+/// `None` unless it is a shared subscription with both parts.
+pub(crate) fn shared(filter: &str) -> Option<Shared<'_>> {
+    let (group, filter) = filter.strip_prefix("$share/")?.split_once('/')?;
+    (is_topic(group) && !filter.is_empty()).then_some(Shared { group, filter })
 }
 
 /// The binding key of a filter. It matches too much if the filter has a literal `*`, or begins with a wildcard.
@@ -50,16 +60,19 @@ pub(crate) fn pattern_of(filter: &str) -> ShortStr {
     ShortStr::truncated(&swap(filter).replace('+', "*"))
 }
 
+/// The reverse of [`pattern_of`], for a filter without a literal `*`.
 pub(crate) fn filter_of(pattern: &str) -> String {
     swap(pattern).replace('*', "+")
 }
 
 pub(crate) fn matches(filter: &str, topic: &str) -> bool {
+    // A leading wildcard does not match the server's own topics (§4.7.2).
     if topic.starts_with('$') && filter.starts_with(['+', '#']) {
         return false;
     }
     let mut levels = topic.split('/');
     for wanted in filter.split('/') {
+        // It includes the parent level: `a/#` matches `a` (§4.7.1.2).
         if wanted == "#" {
             return true;
         }

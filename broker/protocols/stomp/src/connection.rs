@@ -14,26 +14,37 @@ use crate::headers::short;
 use crate::sending::{Declared, Transaction};
 use crate::subscriptions::{Settlement, Subscription};
 
+/// Carries `SEND` outside transactions, in confirm mode.
 pub(crate) const PUBLISH_CHANNEL: u16 = 1;
+/// Carries commits, since a channel cannot be in confirm mode and in `tx` mode at once.
 pub(crate) const COMMIT_CHANNEL: u16 = 2;
 /// Each subscription has a channel, since `ack:client` is cumulative for that subscription alone.
 pub(crate) const FIRST_SUBSCRIPTION_CHANNEL: u16 = 3;
+/// Newest first: the highest version that both sides know is used (STOMP 1.2, "Protocol Negotiation").
 const VERSIONS: [(&str, Version); 3] = [("1.2", Version::V12), ("1.1", Version::V11), ("1.0", Version::V10)];
+/// Bounds how often an idle connection wakes its member.
 const LEAST_HEARTBEAT_MS: u32 = 1000;
+/// `CONNECT` needs no body, so a client that has not logged in gets little memory for one.
 const MOST_LOGIN_BODY_BYTES: u64 = 1024;
 
 /// How the current frame continues once its calls have ended.
 #[derive(Debug)]
 pub(crate) enum Then {
+    /// The frame's reply queue has a name now, so it can be published.
     Send(Frame),
+    /// The publishes of a commit are durable, so its acknowledgements may follow.
     Settle(Vec<Settlement>),
+    /// The consumer of a durable subscription has ended, so its queue can go.
     DeleteQueue(ShortStr),
+    /// After `DISCONNECT`. Its receipt is written once the session has closed.
     Close,
 }
 
+/// The state of one connection. Pass it to the session's `Connection::speak`.
 #[derive(Debug)]
 pub struct Stomp {
     parser: Parser,
+    /// 1.0 until `CONNECT` is read, which suits that frame: it has no escapes in any version.
     pub(crate) version: Version,
     /// The response to `CONNECT`, until the login has succeeded.
     connected: Option<Frame>,
@@ -43,13 +54,17 @@ pub struct Stomp {
     pub(crate) then: Option<Then>,
     /// The receipt that the current frame asks for.
     pub(crate) receipt: Option<ShortStr>,
+    /// The unconfirmed `SEND` frames, each with the receipt that it asks for.
     pub(crate) publisher: Publisher<Option<ShortStr>>,
     /// How this connection has declared its `/queue` destinations.
     pub(crate) declared: BTreeMap<String, Declared>,
+    /// The open transactions, by the client's id for them.
     pub(crate) transactions: BTreeMap<String, Transaction>,
+    /// Their size together, which is limited.
     pub(crate) transaction_bytes: usize,
     /// By channel.
     pub(crate) subscriptions: BTreeMap<u16, Subscription>,
+    /// The number of the newest subscription.
     pub(crate) last_subscription: u64,
 }
 
@@ -73,11 +88,31 @@ impl Default for Stomp {
     }
 }
 
+/// The client's header `heart-beat` (STOMP 1.2, "Heart-beating"). 0 turns a direction off.
+struct Heartbeats {
+    /// How often the client can send one.
+    sends_ms: u32,
+    /// How often it wants to get one.
+    wants_ms: u32,
+}
+
+impl Heartbeats {
+    /// Short intervals are raised. The client follows, since the longer of both sides' intervals applies.
+    fn parse(header: &str) -> Option<Self> {
+        let interval =
+            |text: &str| text.trim().parse().ok().map(|ms: u32| if ms == 0 { 0 } else { ms.max(LEAST_HEARTBEAT_MS) });
+        let (sends, wants) = header.split_once(',')?;
+        Some(Self { sends_ms: interval(sends)?, wants_ms: interval(wants)? })
+    }
+}
+
+/// Begins each message id, so that an `ACK` for a message of an earlier connection is recognised.
 pub(crate) fn session_name(session: &Session) -> String {
     format!("session-{:016x}", session.config().tag_seed)
 }
 
 impl Stomp {
+    /// Begins to carry out a frame. What must wait for the engine is left in `awaited` and `then`.
     fn frame(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
         if !self.is_logged_in {
             return self.connect(&frame, session);
@@ -99,20 +134,19 @@ impl Stomp {
         }
     }
 
+    /// Negotiates the version and the heartbeats, and starts the login.
     fn connect(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         if !matches!(frame.command.as_str(), "CONNECT" | "STOMP") {
             return Err(invalid("the first frame must be CONNECT"));
         }
+        // Clients of version 1.0 do not know this header.
         let accepted = frame.get("accept-version").unwrap_or("1.0");
         let common = VERSIONS.into_iter().find(|(name, _)| accepted.split(',').any(|it| it.trim() == *name));
         let (name, version) = common.ok_or_else(|| invalid("the supported versions are 1.0, 1.1 and 1.2"))?;
         self.version = version;
-        let interval =
-            |text: &str| text.trim().parse().ok().map(|ms: u32| if ms == 0 { 0 } else { ms.max(LEAST_HEARTBEAT_MS) });
-        let beats = frame.get("heart-beat").unwrap_or("0,0").split_once(',');
-        let beats = beats.and_then(|(sends, wants)| interval(sends).zip(interval(wants)));
-        let (sends_ms, wants_ms) =
-            beats.ok_or_else(|| invalid("heart-beat must be two numbers, such as 10000,10000"))?;
+        let Heartbeats { sends_ms, wants_ms } = Heartbeats::parse(frame.get("heart-beat").unwrap_or("0,0"))
+            .ok_or_else(|| invalid("heart-beat must be two numbers, such as 10000,10000"))?;
+        // A factor of two in each direction allows for delays in the network.
         session.set_heartbeats(u64::from(wants_ms) * 1000 / 2, u64::from(sends_ms) * 1000 * 2);
         self.connected = Some(
             Frame::new("CONNECTED")
@@ -129,12 +163,27 @@ impl Stomp {
         })
     }
 
+    /// Writes the receipts of the publishes whose results are known, in the order of their frames.
+    fn write_publish_receipts(&mut self, session: &mut Session) -> Result<(), Refusal> {
+        while let Some((receipt, is_stored)) = self.publisher.next_result() {
+            if !is_stored {
+                // A receipt covers all earlier frames, so none may follow.
+                (self.receipt, self.publisher) = (receipt, Publisher::new(PUBLISH_CHANNEL));
+                let text = "a queue has rejected the message: it is full, or has too few replicas in sync";
+                return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
+            }
+            self.write_receipt(receipt.as_ref(), session);
+        }
+        Ok(())
+    }
+
     fn write_receipt(&self, id: Option<&ShortStr>, session: &mut Session) {
         if let Some(id) = id {
             session.write(&Frame::new("RECEIPT").with("receipt-id", id).encode(self.version));
         }
     }
 
+    /// `receipt-id` tells the client which frame has failed, if that asked for a receipt (STOMP 1.2, "ERROR").
     fn write_error(&self, Refusal { code, text }: Refusal, session: &mut Session) {
         let mut error = Frame::new("ERROR")
             .with("message", code.name().to_lowercase())
@@ -161,6 +210,7 @@ impl Dialect for Stomp {
         &["v12.stomp", "v11.stomp", "v10.stomp"]
     }
 
+    /// Browsers' clients expect text messages, unless a body is binary.
     fn is_text(&self) -> bool {
         true
     }
@@ -170,20 +220,13 @@ impl Dialect for Stomp {
             Event::LoggedIn => {
                 self.is_logged_in = true;
                 if let Some(connected) = self.connected.take() {
+                    // `CONNECTED` has no escapes in any version (STOMP 1.2, "Value Encoding").
                     session.write(&connected.encode(Version::V10));
                 }
             }
             Event::Confirmed { tag, multiple, is_stored } => {
                 self.publisher.resolve(tag, multiple, is_stored);
-                while let Some((receipt, is_stored)) = self.publisher.next_result() {
-                    if !is_stored {
-                        // A receipt covers all earlier frames, so none may follow.
-                        (self.receipt, self.publisher) = (receipt, Publisher::new(PUBLISH_CHANNEL));
-                        let text = "a queue has rejected the message: it is full, or has too few replicas in sync";
-                        return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
-                    }
-                    self.write_receipt(receipt.as_ref(), session);
-                }
+                self.write_publish_receipts(session)?;
             }
             Event::Delivered { channel, tag, redelivered, message, .. } => {
                 self.deliver(channel, tag, redelivered, message, session)
@@ -193,12 +236,14 @@ impl Dialect for Stomp {
                     subscription.queue = queue;
                 }
             }
+            // STOMP has no frame that ends one subscription, so only an error can tell the client.
             Event::Cancelled { channel } => {
                 if let Some(Subscription { id, .. }) = self.subscriptions.get(&channel) {
                     return Err(Refusal::new(ReplyCode::NotFound, format!("the queue of subscription {id:?} is gone")));
                 }
             }
             Event::ChannelFailed { channel, refusal } => {
+                // Publishes overlap, so the error belongs to the oldest one without a result.
                 if let Some(receipt) = self.publisher.oldest().filter(|_| channel == PUBLISH_CHANNEL) {
                     self.receipt.clone_from(receipt);
                 }
@@ -225,6 +270,7 @@ impl Dialect for Stomp {
 
     fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
         self.awaited.retain(|channel| session.is_waiting(*channel));
+        // Receipts are cumulative (STOMP 1.2, "RECEIPT"), so this one must not overtake an earlier `SEND`.
         let needs_confirms = self.receipt.is_some() && !self.publisher.is_idle();
         if !self.awaited.is_empty() || needs_confirms || self.publisher.is_full() {
             return Ok(Step::Waits);
@@ -241,6 +287,7 @@ impl Dialect for Stomp {
             }
             Some(Then::Close) => session.close(),
             None => {
+                // The current frame is done.
                 let receipt = self.receipt.take();
                 self.write_receipt(receipt.as_ref(), session);
                 let Some(input) = input else { return Ok(Step::Waits) };
@@ -254,6 +301,7 @@ impl Dialect for Stomp {
         Ok(Step::Again)
     }
 
+    /// A commit must still settle, and a postponed `SEND` be published, if the client hangs up without waiting.
     fn has_pending_writes(&self) -> bool {
         self.then.is_some()
     }

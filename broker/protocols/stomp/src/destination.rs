@@ -10,23 +10,25 @@ use md5::{Digest, Md5};
 use crate::frame::invalid;
 use crate::headers::short;
 
+/// Valid only in `reply-to`. The rest of the name is private to the connection.
 pub(crate) const TEMP_QUEUE: &str = "/temp-queue/";
 const TOPICS: &str = "amq.topic";
 
+/// STOMP leaves the syntax of destinations to the server.
 #[derive(Debug)]
 pub(crate) enum Destination {
     /// A queue that is declared at its first use.
     Queue(ShortStr),
+    /// A queue that is never declared, so it may have any arguments.
     ExistingQueue(ShortStr),
-    Exchange {
-        name: ShortStr,
-        key: ShortStr,
-    },
+    /// `key` is the routing key of a `SEND`, or the binding key of a subscription.
+    Exchange { name: ShortStr, key: ShortStr },
 }
 
 impl Destination {
     pub(crate) fn parse(text: &str) -> Result<Self, Refusal> {
         let name = |part: &str| short("destination", &part.replace("%2F", "/"));
+        // The broker has written this name itself, without escapes, so it may contain slashes.
         if let Some(queue) = text.strip_prefix("/reply-queue/").filter(|queue| !queue.is_empty()) {
             return Ok(Self::ExistingQueue(short("destination", queue)?));
         }

@@ -1,4 +1,11 @@
 //! STOMP frames. The parser looks at each byte once, in whatever pieces the input arrives.
+//!
+//! ```text
+//! COMMAND EOL
+//! name:value EOL     any number of headers
+//! EOL                EOL is LF or CR LF
+//! body NUL           with content-length, the body may contain NUL
+//! ```
 
 use bytes::{Buf, Bytes, BytesMut};
 use holdfast_amqp_codec::ReplyCode;
@@ -6,8 +13,10 @@ use holdfast_session::Refusal;
 use holdfast_session::dialect::MOST_HEADER_BYTES;
 use memchr::{memchr, memchr2};
 
+/// Headers are searched linearly, so their number is limited as well as their size.
 const MOST_HEADERS: usize = 256;
 
+/// Versions differ in their escapes, and in the header by which `ACK` names a message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Version {
     #[default]
@@ -19,10 +28,12 @@ pub enum Version {
 #[derive(Debug, Default)]
 pub struct Frame {
     pub command: String,
+    /// In the order of the frame, without escapes.
     pub headers: Vec<(String, String)>,
     pub body: Bytes,
 }
 
+/// The error for a frame that breaks the protocol.
 pub(crate) fn invalid(text: impl Into<String>) -> Refusal {
     Refusal::new(ReplyCode::CommandInvalid, text)
 }
@@ -42,6 +53,7 @@ impl Frame {
         self.headers.iter().find(|(own, _)| own == name).map(|(_, value)| value.as_str())
     }
 
+    /// A header that the command requires.
     pub(crate) fn need(&self, name: &str) -> Result<&str, Refusal> {
         self.get(name).ok_or_else(|| invalid(format!("{} needs the header '{name}'", self.command)))
     }
@@ -57,12 +69,15 @@ impl Frame {
         self.get(name).map(parse).transpose()
     }
 
+    /// The caller adds `content-length` if the body may contain NUL. The line feed after the frame is optional in
+    /// STOMP.
     pub fn encode(&self, version: Version) -> Vec<u8> {
         let mut out = Vec::with_capacity(256 + self.body.len());
         out.extend(self.command.as_bytes());
         // NUL has no escape, and would end the frame.
         for (name, value) in self.headers.iter().filter(|(name, value)| !name.contains('\0') && !value.contains('\0')) {
             out.push(b'\n');
+            // A colon in a name would begin the value, so names are escaped even in version 1.0.
             escape(name, version.max(Version::V11), &mut out);
             out.push(b':');
             escape(value, version, &mut out);
@@ -87,6 +102,7 @@ fn escape(text: &str, version: Version, out: &mut Vec<u8>) {
     }
 }
 
+/// `None` for an undefined escape, which is a fatal error (STOMP 1.2, "Value Encoding").
 fn unescape(text: &str) -> Option<String> {
     let (mut plain, mut rest) = (String::with_capacity(text.len()), text);
     while let Some((before, after)) = rest.split_once('\\') {
@@ -105,7 +121,9 @@ fn unescape(text: &str) -> Option<String> {
 
 #[derive(Debug, Default)]
 pub struct Parser {
+    /// The command and the headers so far.
     frame: Frame,
+    /// Their size. They have left the input, but still count as the connection's memory.
     pub(crate) head_bytes: usize,
     is_in_body: bool,
     /// So many bytes at the start of the input are known not to end the line or the body.
@@ -113,12 +131,23 @@ pub struct Parser {
 }
 
 impl Parser {
+    /// Takes the next frame from `input`. After `None`, call it again with the same buffer once more has been appended.
+    /// Limits are checked before the frame is complete.
     pub fn next_frame(
         &mut self,
         input: &mut BytesMut,
         version: Version,
         most_body_bytes: u64,
     ) -> Result<Option<Frame>, Refusal> {
+        if !self.read_head(input, version)? {
+            return Ok(None);
+        }
+        let body = self.read_body(input, most_body_bytes)?;
+        Ok(body.map(|body| Frame { body, ..std::mem::take(self).frame }))
+    }
+
+    /// Takes the lines of the command and the headers. Returns whether they are complete.
+    fn read_head(&mut self, input: &mut BytesMut, version: Version) -> Result<bool, Refusal> {
         while !self.is_in_body {
             let end = memchr2(b'\n', 0, &input[self.scanned..]).map(|at| self.scanned + at);
             if self.head_bytes + end.unwrap_or(input.len()) > MOST_HEADER_BYTES
@@ -129,13 +158,19 @@ impl Parser {
                 )));
             }
             self.scanned = if end.is_some() { 0 } else { input.len() };
-            let Some(end) = end else { return Ok(None) };
+            let Some(end) = end else { return Ok(false) };
+            // A stray NUL between frames is skipped like a heartbeat.
             if input[end] == 0 && self.head_bytes + end > 0 {
                 return Err(invalid("this is not STOMP: a frame ends before the empty line after its headers"));
             }
             self.line(&input[..end], version)?;
             input.advance(end + 1);
         }
+        Ok(true)
+    }
+
+    /// Takes the body and its NUL, once both have arrived.
+    fn read_body(&mut self, input: &mut BytesMut, most_body_bytes: u64) -> Result<Option<Bytes>, Refusal> {
         let announced: Option<usize> = self.frame.parsed("content-length")?;
         let end = announced.or_else(|| memchr(0, &input[self.scanned..]).map(|at| self.scanned + at));
         if end.unwrap_or(input.len()) as u64 > most_body_bytes {
@@ -147,9 +182,10 @@ impl Parser {
         if input.get_u8() != 0 {
             return Err(invalid("the body is longer than its content-length, which counts bytes"));
         }
-        Ok(Some(Frame { body, ..std::mem::take(self).frame }))
+        Ok(Some(body))
     }
 
+    /// Takes the command, a header, or the empty line that ends the headers.
     fn line(&mut self, line: &[u8], version: Version) -> Result<(), Refusal> {
         let line = std::str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line));
         let line = line.map_err(|_| invalid("commands and headers must be UTF-8"))?;
@@ -168,6 +204,7 @@ impl Parser {
                 _ => unescape(text).ok_or_else(|| invalid(format!("the header {name:?} has an unknown escape"))),
             };
             let header = (decode(name)?, decode(value)?);
+            // Only the first value counts (STOMP 1.2, "Repeated Header Entries").
             if self.frame.get(&header.0).is_none() {
                 self.frame.headers.push(header);
             }

@@ -29,6 +29,7 @@ const RESERVED: [&str; 20] = [
     "type",
     "user-id",
 ];
+/// The queue arguments that are numbers. Headers have no types, so these must be known by name.
 const QUEUE_NUMBERS: [&str; 7] = [
     "x-expires",
     "x-max-length",
@@ -50,6 +51,7 @@ const SCHEDULING: [&str; 6] = [
     "_AMQ_SCHED_DELIVERY",
 ];
 
+/// The value of a header as a short string of AMQP. `header` is only for the error.
 pub(crate) fn short(header: &str, value: &str) -> Result<ShortStr, Refusal> {
     ShortStr::new(value.to_owned()).map_err(|_| invalid(format!("the header '{header}' is longer than 255 bytes")))
 }
@@ -58,6 +60,7 @@ fn table<'a>(entries: impl IntoIterator<Item = (&'a str, FieldValue)>) -> Result
     FieldTable::from_entries(entries).map_err(|_| invalid("the name of a header is longer than 255 bytes"))
 }
 
+/// The properties of a `SEND`. Headers that are not reserved become the message's headers, as strings.
 pub(crate) fn properties_of(frame: &Frame) -> Result<BasicProperties, Refusal> {
     if let Some(name) = SCHEDULING.into_iter().find(|name| !matches!(frame.get(name), None | Some("" | "0"))) {
         let advice = "send the header x-delay to an exchange of type x-delayed-message";
@@ -75,6 +78,7 @@ pub(crate) fn properties_of(frame: &Frame) -> Result<BasicProperties, Refusal> {
         correlation_id: text("correlation-id")?,
         reply_to: text("reply-to")?,
         expiration: text("expiration")?,
+        // `message-id` is taken: in STOMP it names a delivery.
         message_id: text("amqp-message-id")?,
         timestamp: frame.parsed("timestamp")?,
         kind: text("type")?,
@@ -111,6 +115,7 @@ pub(crate) fn headers_of(properties: &Properties) -> impl Iterator<Item = (Strin
     known.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).chain(own)
 }
 
+/// The arguments of a queue that a `SEND` or `SUBSCRIBE` declares. Unknown headers are ignored.
 pub(crate) fn queue_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
     let mut entries = Vec::new();
     for name in QUEUE_NUMBERS {
@@ -124,6 +129,7 @@ pub(crate) fn queue_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
     table(entries)
 }
 
+/// The consumer's priority, and where and what it reads in a stream.
 pub(crate) fn consumer_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
     let list = |text: &str| FieldValue::Array(FieldArray::from_values(text.split(',').map(FieldValue::text)));
     let entries = [

@@ -17,6 +17,7 @@ use crate::subscriptions::Settlement;
 /// A connection that uses more queues declares some of them again.
 const MOST_DECLARED: usize = 256;
 
+/// A `/queue` destination that this connection has used.
 #[derive(Debug)]
 pub(crate) struct Declared {
     declaration: Declaration,
@@ -24,12 +25,14 @@ pub(crate) struct Declared {
     checked_us: u64,
 }
 
+/// What the client has sent since `BEGIN`. It is held here, so `ABORT` has nothing to undo.
 #[derive(Debug, Default)]
 pub(crate) struct Transaction {
     messages: Vec<(Message, Routing)>,
     /// Its `/queue` destinations, which may expire before the commit.
     queues: BTreeMap<String, Declaration>,
     pub settlements: Vec<Settlement>,
+    /// Its part of the connection's `transaction_bytes`.
     bytes: usize,
 }
 
@@ -50,6 +53,7 @@ pub(crate) fn declare(Declaration { name, exclusive, auto_delete, arguments }: D
 }
 
 impl Stomp {
+    /// Runs twice for a frame that names a new `/temp-queue`, since the engine chooses that queue's name.
     pub(crate) fn send(&mut self, frame: Frame, session: &mut Session) -> Result<(), Refusal> {
         let (destination, mut properties) = (Destination::parse(frame.need("destination")?)?, properties_of(&frame)?);
         if let Some(id) = frame.get("reply-to").filter(|to| to.starts_with(TEMP_QUEUE)) {
@@ -62,6 +66,7 @@ impl Stomp {
         let (exchange, routing_key, routing) = match destination {
             Destination::Queue(queue) => {
                 self.ensure_queue(&queue, &frame, session)?;
+                // The queue may be deleted just after the check. The client must then get an error, not a receipt.
                 (ShortStr::EMPTY, queue, Routing::Mandatory)
             }
             Destination::ExistingQueue(queue) => (ShortStr::EMPTY, queue, Routing::Plain),
@@ -69,6 +74,7 @@ impl Stomp {
         };
         let message = Message { exchange, routing_key, properties: properties.encode(), body: frame.body.clone() };
         match frame.get("transaction") {
+            // The receipt goes with the publish, so the next frame need not wait for the confirm.
             None => self.publisher.publish(message, routing, self.receipt.take(), session),
             Some(id) => {
                 let transaction = self.grow_transaction(id, message.size_bytes(), session)?;
@@ -131,9 +137,11 @@ impl Stomp {
         if self.transactions.insert(id.to_owned(), Transaction::default()).is_some() {
             return Err(invalid(format!("the transaction {id:?} has begun already")));
         }
+        // Empty transactions count too, which limits their number.
         self.grow_transaction(id, id.len() + 2 * size_of::<(String, Transaction)>(), session).map(drop)
     }
 
+    /// Accounts for `bytes` that the caller is about to add to an open transaction.
     pub(crate) fn grow_transaction(
         &mut self,
         id: &str,
@@ -151,6 +159,7 @@ impl Stomp {
         Ok(transaction)
     }
 
+    /// Removes the transaction that a `COMMIT` or `ABORT` names. Its id may then be used again.
     pub(crate) fn end_transaction(&mut self, frame: &Frame) -> Result<Transaction, Refusal> {
         let id = frame.need("transaction")?;
         let transaction = self.transactions.remove(id).ok_or_else(|| unknown(id))?;
@@ -158,8 +167,10 @@ impl Stomp {
         Ok(transaction)
     }
 
+    /// Publishes come first: a crash before the acknowledgements then repeats a message, and loses none.
     pub(crate) fn commit(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let Transaction { messages, queues, settlements, .. } = self.end_transaction(frame)?;
+        // An acknowledgement that cannot succeed fails the commit before anything is published.
         settlements.iter().try_for_each(|settlement| self.subscription_of(settlement).map(drop))?;
         session.send(COMMIT_CHANNEL, Method::TxSelect {});
         for declaration in queues.into_values() {

@@ -12,10 +12,14 @@ use crate::frame::{Frame, Version, invalid};
 use crate::headers::{consumer_arguments, headers_of, queue_arguments, short};
 use crate::sending::declare;
 
+/// The header `ack` of `SUBSCRIBE`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum AckMode {
+    /// `auto`: a message is settled when it is sent.
     Auto,
+    /// `client`: an `ACK` or `NACK` also covers the subscription's earlier messages.
     Cumulative,
+    /// `client-individual`: it covers one message.
     Individual,
 }
 
@@ -23,6 +27,7 @@ enum AckMode {
 pub(crate) struct Subscription {
     /// The destination, if the client has sent no id.
     pub id: String,
+    /// Empty unless the subscription has declared its queue.
     pub queue: ShortStr,
     /// Tells it from earlier subscriptions on its channel.
     number: u64,
@@ -31,19 +36,31 @@ pub(crate) struct Subscription {
     owns_queue: bool,
 }
 
+/// An `ACK` or `NACK`. The message's id has all three numbers, so nothing is kept here for each delivery.
 #[derive(Debug)]
 pub(crate) struct Settlement {
     channel: u16,
+    /// See [`Subscription::number`].
     subscription: u64,
     tag: u64,
-    /// `None` for an `ACK`.
-    requeue: Option<bool>,
+    verdict: Verdict,
 }
 
+#[derive(Clone, Copy, Debug)]
+enum Verdict {
+    Ack,
+    /// Without `requeue`, the message is dead-lettered or dropped.
+    Nack {
+        requeue: bool,
+    },
+}
+
+/// RabbitMQ accepts both names for a subscription that outlives its connection.
 fn is_durable(frame: &Frame) -> Result<bool, Refusal> {
     Ok(frame.parsed("durable")? == Some(true) || frame.parsed("persistent")? == Some(true))
 }
 
+/// `id` is optional in version 1.0.
 fn id_of(frame: &Frame) -> Result<&str, Refusal> {
     frame.need("id").or_else(|missing| frame.get("destination").ok_or(missing))
 }
@@ -55,6 +72,7 @@ fn consume(queue: ShortStr, id: &str, mode: AckMode, arguments: FieldTable) -> M
 }
 
 impl Stomp {
+    /// Returns the new subscription's channel, for which the current frame then waits.
     fn add_subscription(
         &mut self,
         id: &str,
@@ -71,11 +89,13 @@ impl Stomp {
         Ok(channel)
     }
 
+    /// All calls are made at once. The channel carries them out in order, and drops the rest if one fails.
     pub(crate) fn subscribe(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let (destination, id) = (Destination::parse(frame.need("destination")?)?, id_of(frame)?);
         if id.starts_with(TEMP_QUEUE) || self.subscriptions.values().any(|other| other.id == id) {
             return Err(invalid(format!("the subscription id {id:?} is in use or reserved")));
         }
+        // Ignoring a selector would deliver messages that the client has excluded.
         if frame.get("selector").is_some_and(|selector| !selector.is_empty()) {
             return Err(invalid("selectors are not supported: filter by routing key"));
         }
@@ -102,6 +122,8 @@ impl Stomp {
         Ok(())
     }
 
+    /// Declares and binds the queue of a subscription to an exchange. The name of a durable one depends only on the key
+    /// and the id, so that a later connection finds it.
     fn bind_own_queue(
         &self,
         channel: u16,
@@ -163,10 +185,12 @@ impl Stomp {
         let Some((channel, subscription)) = found else { return Ok(()) };
         session.close_channel(channel);
         self.awaited.push(channel);
+        // As in RabbitMQ, the client deletes a durable subscription by repeating `durable` in `UNSUBSCRIBE`.
         self.then = (subscription.owns_queue && is_durable(frame)?).then_some(Then::DeleteQueue(subscription.queue));
         Ok(())
     }
 
+    /// Writes a `MESSAGE`. One for a subscription that has just ended returns to its queue with the channel.
     pub(crate) fn deliver(&self, channel: u16, tag: u64, redelivered: bool, message: Message, session: &mut Session) {
         let Some(subscription) = self.subscriptions.get(&channel) else { return };
         let id = format!("{}@@{channel}@@{}@@{tag}", session_name(session), subscription.number);
@@ -176,6 +200,7 @@ impl Stomp {
             .with("message-id", &id)
             .with("redelivered", redelivered)
             .with("content-length", message.body.len());
+        // Version 1.2 acknowledges by this header, and earlier versions by `message-id`.
         if self.version == Version::V12 && subscription.mode != AckMode::Auto {
             frame = frame.with("ack", id);
         }
@@ -183,13 +208,16 @@ impl Stomp {
         session.write_delivery(&Frame { body: message.body, ..frame }.encode(self.version));
     }
 
+    /// Takes an `ACK` or `NACK`. The id is `SESSION@@CHANNEL@@SUBSCRIPTION@@TAG`, as [`Stomp::deliver`] has written it.
     pub(crate) fn acknowledge(&mut self, frame: &Frame, session: &mut Session) -> Result<(), Refusal> {
         let id = frame.need(if self.version == Version::V12 { "id" } else { "message-id" })?;
-        let requeue = (frame.command == "NACK").then_some(frame.parsed("requeue")?.unwrap_or(true));
+        let requeue = frame.parsed("requeue")?.unwrap_or(true);
+        let verdict = if frame.command == "NACK" { Verdict::Nack { requeue } } else { Verdict::Ack };
         let parse = || {
             let mut parts = id.strip_prefix(&session_name(session))?.split("@@").skip(1);
             let (channel, subscription) = (parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
-            Some(Settlement { channel, subscription, tag: parts.next()?.parse().ok().filter(|tag| *tag > 0)?, requeue })
+            // To a channel, tag 0 would mean all deliveries.
+            Some(Settlement { channel, subscription, tag: parts.next()?.parse().ok().filter(|tag| *tag > 0)?, verdict })
         };
         let settlement = parse().ok_or_else(|| invalid(format!("{id:?} is not a message of this connection")))?;
         let Some(id) = frame.get("transaction") else { return self.settle(&[settlement], session) };
@@ -197,6 +225,7 @@ impl Stomp {
         Ok(())
     }
 
+    /// Channels are used again, and their tags start again, so a late `ACK` could otherwise settle another message.
     pub(crate) fn subscription_of(&self, settlement: &Settlement) -> Result<&Subscription, Refusal> {
         let found = self.subscriptions.get(&settlement.channel).filter(|it| it.number == settlement.subscription);
         found.ok_or_else(|| invalid("the message's subscription has ended, and the message has returned to its queue"))
@@ -207,14 +236,15 @@ impl Stomp {
         for settlement in settlements {
             let (delivery_tag, multiple) =
                 (settlement.tag, self.subscription_of(settlement)?.mode == AckMode::Cumulative);
-            let method = match settlement.requeue {
-                None => Method::BasicAck { delivery_tag, multiple },
-                Some(requeue) => Method::BasicNack { delivery_tag, multiple, requeue },
+            let method = match settlement.verdict {
+                Verdict::Ack => Method::BasicAck { delivery_tag, multiple },
+                Verdict::Nack { requeue } => Method::BasicNack { delivery_tag, multiple, requeue },
             };
             session.send(settlement.channel, method);
         }
         if self.receipt.is_some() {
             for channel in settlements.iter().map(|settlement| settlement.channel).collect::<BTreeSet<_>>() {
+                // Settlements get no response. This call does, and leaves the running consumer's prefetch alone.
                 session.set_prefetch(channel, 0);
                 self.awaited.push(channel);
             }

@@ -2,6 +2,7 @@
 
 macro_rules! kinds {
     ($($variant:ident $code:literal $name:literal)*) => {
+        /// Ordered by code, which is also the order of a message's sections.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
         #[repr(u8)]
         pub enum Kind { $($variant = $code,)* }
@@ -19,6 +20,7 @@ macro_rules! kinds {
 }
 
 kinds! {
+    // Performatives (§2.7), and the error that some of them carry.
     Open 0x10 "amqp:open:list"
     Begin 0x11 "amqp:begin:list"
     Attach 0x12 "amqp:attach:list"
@@ -29,20 +31,24 @@ kinds! {
     End 0x17 "amqp:end:list"
     Close 0x18 "amqp:close:list"
     Error 0x1d "amqp:error:list"
+    // Outcomes (§3.4), and the two ends of a link (§3.5).
     Accepted 0x24 "amqp:accepted:list"
     Rejected 0x25 "amqp:rejected:list"
     Released 0x26 "amqp:released:list"
     Modified 0x27 "amqp:modified:list"
     Source 0x28 "amqp:source:list"
     Target 0x29 "amqp:target:list"
+    // Transactions (§4.5).
     Coordinator 0x30 "amqp:coordinator:list"
     Declare 0x31 "amqp:declare:list"
     Discharge 0x32 "amqp:discharge:list"
     Declared 0x33 "amqp:declared:list"
     TransactionalState 0x34 "amqp:transactional-state:list"
+    // SASL frames (§5.3.3). No supported mechanism needs a challenge.
     SaslMechanisms 0x40 "amqp:sasl-mechanisms:list"
     SaslInit 0x41 "amqp:sasl-init:list"
     SaslOutcome 0x44 "amqp:sasl-outcome:list"
+    // Sections of a message (§3.2).
     Header 0x70 "amqp:header:list"
     DeliveryAnnotations 0x71 "amqp:delivery-annotations:map"
     MessageAnnotations 0x72 "amqp:message-annotations:map"

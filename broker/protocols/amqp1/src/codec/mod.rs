@@ -1,4 +1,11 @@
 //! The type system (part 1) and frames (§2.3). Reading allocates nothing: a [`Value`] is a view of the input.
+//!
+//! ```text
+//! frame:  │ size (4) │ data offset (1) │ type (1) │ channel (2) │ performative │ payload │
+//! value:  │ 0x00, descriptor (optional) │ format code (1) │ size (0, 1 or 4) │ content │
+//! ```
+//!
+//! `reading` and `writing` hold the two directions, and `kind` the descriptors.
 
 mod kind;
 mod reading;
@@ -9,6 +16,9 @@ pub(crate) use reading::Scalar;
 pub use reading::{Frame, MOST_DEPTH, Value};
 pub use writing::{Out, write_frame};
 
+/// Protocol id 3, version 1.0.0. It begins the SASL layer (§5.3.1).
 pub const SASL_HEADER: &[u8] = b"AMQP\x03\x01\x00\x00";
+/// Protocol id 0. It follows a successful SASL exchange (§2.2).
 pub const AMQP_HEADER: &[u8] = b"AMQP\x00\x01\x00\x00";
+/// A frame without a body is a heartbeat (§2.4.5).
 pub const EMPTY_FRAME: &[u8] = &[0, 0, 0, 8, 2, 0, 0, 0];

@@ -1,5 +1,12 @@
 //! Views of encoded values. The upper half of a format code gives a value's size, so skipping one costs the same
 //! whatever it contains.
+//!
+//! | format codes (§1.2) | what follows |
+//! |---|---|
+//! | `0x4_` to `0x9_` | 0, 1, 2, 4, 8 or 16 bytes |
+//! | `0xa_`, `0xb_` | a size of 1 or 4 bytes, then a binary, string or symbol |
+//! | `0xc_`, `0xd_` | a size and a count, then the values of a list or map |
+//! | `0xe_`, `0xf_` | a size, a count and one constructor, then the elements of an array |
 
 use super::Kind;
 
@@ -11,8 +18,10 @@ pub const MOST_DEPTH: usize = 32;
 pub struct Value<'a> {
     /// The whole encoding. An array's element lacks its constructor.
     pub raw: &'a [u8],
+    /// All before the format code. Empty unless the value is described.
     descriptor: &'a [u8],
     code: u8,
+    /// All after the format code and the size.
     content: &'a [u8],
 }
 
@@ -22,6 +31,7 @@ impl Default for Value<'_> {
     }
 }
 
+/// A primitive value (§1.6), in whichever of its encodings it came.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Scalar<'a> {
     Null,
@@ -36,6 +46,7 @@ pub(crate) enum Scalar<'a> {
     Long(i64),
     Float(f32),
     Double(f64),
+    /// Milliseconds since 1970.
     Timestamp(i64),
     Uuid(u128),
     Binary(&'a [u8]),
@@ -52,6 +63,7 @@ fn take_number(code: u8, input: &mut &[u8]) -> Option<usize> {
     input.split_off(..if code & 0x10 == 0 { 1 } else { 4 }).map(|bytes| big_endian(bytes) as usize)
 }
 
+/// `None` if the code is undefined, or the input ends too early.
 fn take_content<'a>(code: u8, input: &mut &'a [u8]) -> Option<&'a [u8]> {
     let size = match code {
         0x40..=0x45 => 0,
@@ -66,22 +78,31 @@ fn take_content<'a>(code: u8, input: &mut &'a [u8]) -> Option<&'a [u8]> {
     input.split_off(..size)
 }
 
-/// Takes the descriptors, and the format code.
-fn take_constructor<'a>(input: &mut &'a [u8]) -> Option<(&'a [u8], u8)> {
+/// What tells the type of a value (§1.2).
+#[derive(Clone, Copy)]
+struct Constructor<'a> {
+    descriptor: &'a [u8],
+    code: u8,
+}
+
+/// Descriptors can be chained. A loop reads them, so that a long chain cannot overflow the stack.
+fn take_constructor<'a>(input: &mut &'a [u8]) -> Option<Constructor<'a>> {
     let start = *input;
     loop {
         match *input.split_off_first()? {
             0 => take_content(*input.split_off_first()?, input)?,
-            code => return Some((&start[..start.len() - input.len() - 1], code)),
+            code => return Some(Constructor { descriptor: &start[..start.len() - input.len() - 1], code }),
         };
     }
 }
 
+/// The values in a list, map or array. It ends early at one that is malformed.
 #[derive(Default)]
 struct Items<'a> {
+    /// By the count that the peer claims. Nothing is allocated for it.
     left: usize,
     /// The constructor of an array's elements.
-    shared: Option<(&'a [u8], u8)>,
+    shared: Option<Constructor<'a>>,
     input: &'a [u8],
 }
 
@@ -90,7 +111,7 @@ impl<'a> Iterator for Items<'a> {
 
     fn next(&mut self) -> Option<Value<'a>> {
         let (left, start) = (self.left.checked_sub(1)?, self.input);
-        let (descriptor, code) = self.shared.or_else(|| take_constructor(&mut self.input))?;
+        let Constructor { descriptor, code } = self.shared.or_else(|| take_constructor(&mut self.input))?;
         let content = take_content(code, &mut self.input)?;
         self.left = left;
         Some(Value { raw: &start[..start.len() - self.input.len()], descriptor, code, content })
@@ -120,12 +141,13 @@ impl<'a> Value<'a> {
         }
     }
 
+    /// `None` unless it is a list, map or array with a readable count.
     fn contents(self) -> Option<Items<'a>> {
         let mut input = Some(self.content).filter(|_| self.code >= 0xc0)?;
         let count = take_number(self.code, &mut input)?;
         let shared = if self.code >= 0xe0 && !input.is_empty() { Some(take_constructor(&mut input)?) } else { None };
         // Ten bytes can be an array of four billion nulls.
-        let is_hollow = matches!(shared, Some((_, 0x40..=0x45))) && count > 16;
+        let is_hollow = matches!(shared, Some(Constructor { code: 0x40..=0x45, .. })) && count > 16;
         Some(Items { left: if is_hollow { 0 } else { count }, shared, input })
     }
 
@@ -140,6 +162,7 @@ impl<'a> Value<'a> {
         std::array::from_fn(|_| items.next().unwrap_or_default())
     }
 
+    /// The keys and values of a map, in their order.
     pub fn entries(self) -> impl Iterator<Item = (Value<'a>, Value<'a>)> {
         let mut items = self.contents().filter(|_| self.is_map()).unwrap_or_default();
         std::iter::from_fn(move || items.next().zip(items.next()))
@@ -155,6 +178,7 @@ impl<'a> Value<'a> {
         self.items().chain([self]).any(|it| it.text() == Some(symbol))
     }
 
+    /// The first descriptor, or null.
     pub fn descriptor(self) -> Value<'a> {
         self.descriptor.get(1..).and_then(|mut bytes| Value::take(&mut bytes)).unwrap_or_default()
     }
@@ -165,6 +189,7 @@ impl<'a> Value<'a> {
         rest.and_then(|mut bytes| Value::take(&mut bytes)).unwrap_or(self)
     }
 
+    /// `None` if it is not described, or the broker does not know its descriptor.
     pub fn kind(self) -> Option<Kind> {
         let descriptor = self.descriptor();
         descriptor.unsigned().map_or_else(|| Kind::named(descriptor.text()?), Kind::numbered)
@@ -186,10 +211,12 @@ impl<'a> Value<'a> {
         matches!(self.code, 0xc1 | 0xd1)
     }
 
+    /// Null counts as false, which is the default of the flags in performatives.
     pub fn is_true(self) -> bool {
         self.code == 0x41 || (self.code == 0x56 && self.content != [0])
     }
 
+    /// Accepts every unsigned type, whichever the standard prescribes for the field.
     pub fn unsigned(self) -> Option<u64> {
         matches!(self.code, 0x43 | 0x44 | 0x50 | 0x52 | 0x53 | 0x60 | 0x70 | 0x80).then(|| big_endian(self.content))
     }
@@ -239,11 +266,14 @@ impl<'a> Value<'a> {
     }
 }
 
+/// A view of an AMQP frame or a SASL frame (§2.3).
 #[derive(Clone, Copy, Debug)]
 pub struct Frame<'a> {
+    /// The client's number of a lane. It is no channel of the broker's session.
     pub channel: u16,
     /// Null in a heartbeat.
     pub performative: Value<'a>,
+    /// In a `transfer`, a message or a piece of one.
     pub payload: &'a [u8],
 }
 
@@ -255,6 +285,7 @@ impl<'a> Frame<'a> {
 
     /// `None` unless the bytes are one well-formed frame.
     pub fn parse(bytes: &'a [u8]) -> Option<Self> {
+        // The data offset counts words of four bytes, and includes the header's two. An extended header is skipped.
         let [_, _, _, _, offset @ 2..=255, 0 | 1, high, low] = *bytes.first_chunk()? else { return None };
         let mut payload = bytes.get(4 * usize::from(offset)..)?;
         let performative = match payload {

@@ -4,6 +4,7 @@ use holdfast_amqp_codec::FieldValue;
 
 use super::Kind;
 
+/// A value to encode. It borrows its parts, so a performative can be built on the stack.
 #[derive(Clone, Copy, Debug, Default)]
 pub enum Out<'a> {
     #[default]
@@ -24,6 +25,7 @@ pub enum Out<'a> {
     List(&'a [Out<'a>]),
     /// Keys and values in turn.
     Map(&'a [Out<'a>]),
+    /// A described list of fields, such as a performative (§1.4).
     Composite(Kind, &'a [Out<'a>]),
     Described(Kind, &'a Out<'a>),
     /// A value of AMQP 0-9-1, converted as RabbitMQ does.
@@ -46,7 +48,9 @@ fn variable(code: u8, bytes: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(bytes);
 }
 
+/// Always writes the long form, so that the size can be filled in afterwards without moving the content.
 fn compound(code: u8, count: usize, out: &mut Vec<u8>, fill: impl FnOnce(&mut Vec<u8>)) {
+    // The upper four bytes are the room for the size.
     fixed(code, &(count as u64).to_be_bytes(), out);
     let start = out.len() - 4;
     fill(out);
@@ -54,6 +58,7 @@ fn compound(code: u8, count: usize, out: &mut Vec<u8>, fill: impl FnOnce(&mut Ve
     out[start - 4..start].copy_from_slice(&size.to_be_bytes());
 }
 
+/// The elements of an array share one constructor, so each is written without its own.
 fn write_elements(elements: &[Out], out: &mut Vec<u8>) {
     out.push(match elements.first() {
         Some(Out::Symbol(_)) => 0xb3,
@@ -83,6 +88,7 @@ fn write_field(value: &FieldValue, out: &mut Vec<u8>) {
         FieldValue::F32(it) => fixed(0x72, &it.to_be_bytes(), out),
         FieldValue::F64(it) => fixed(0x82, &it.to_be_bytes(), out),
         FieldValue::LongStr(bytes) | FieldValue::Octets(bytes) => {
+            // A string of AMQP 1.0 must be UTF-8, and a long string of 0-9-1 need not be.
             value.as_text().map_or(Out::Binary(bytes), Out::Text).write(out)
         }
         FieldValue::Timestamp(seconds) => Out::Timestamp(seconds.saturating_mul(1000)).write(out),
@@ -129,6 +135,7 @@ impl Out<'_> {
             Out::List(all) => compound(0xd0, all.len(), out, |out| all.iter().for_each(|it| it.write(out))),
             Out::Map(all) => compound(0xd1, all.len(), out, |out| all.iter().for_each(|it| it.write(out))),
             Out::Composite(kind, fields) => {
+                // Trailing nulls may be left out (§1.4).
                 let used = fields.iter().rposition(|it| !it.is_null()).map_or(0, |last| last + 1);
                 Out::Described(kind, &Out::List(&fields[..used])).write(out);
             }

@@ -13,12 +13,15 @@ use crate::codec::{Kind, Out};
 const DELIVERY_COUNT: &str = "x-delivery-count";
 const DEATHS: &str = "x-death";
 
+/// A stored message whose properties and headers are decoded once.
 struct Stored<'a> {
     message: &'a Message,
     view: BasicProperties,
     headers: Vec<(ShortStr, FieldValue)>,
 }
 
+/// The payload of a delivery. The header and the annotations are the broker's to write. The bare message must not
+/// change on its way (§3.2), so it is the publisher's own bytes if it came over AMQP 1.0.
 pub(crate) fn encode(message: &Message, redelivered: bool) -> Vec<u8> {
     let view = message.properties.view().unwrap_or_default();
     let headers = view.headers.iter().flat_map(|table| table.iter()).collect();
@@ -38,6 +41,7 @@ fn text_of(property: Option<&ShortStr>) -> Option<&str> {
     property?.as_text()
 }
 
+/// An id that is a UUID is stored as its URN.
 fn uuid_of(text: &str) -> Option<u128> {
     let parts = text.strip_prefix("urn:uuid:")?.split('-');
     let is_uuid = parts.clone().map(str::len).eq([8, 4, 4, 4, 12]);
@@ -62,11 +66,19 @@ fn death_of(entry: FieldValue) -> Option<Vec<u8>> {
     Some(Out::Map(entries.as_flattened()).to_vec())
 }
 
+/// Whether a header must not become an annotation, since a field or one of the broker's annotations stands for it.
+fn is_told_elsewhere(name: &str) -> bool {
+    [ORIGIN_HEADER, DELIVERY_COUNT, DEATHS, MESSAGE_ID, CORRELATION_ID, REPLY_TOPIC].contains(&name)
+        || ["x-exchange", "x-routing-key", "x-opt-deaths"].contains(&name)
+        || name.starts_with("x-mqtt-")
+}
+
 impl Stored<'_> {
     fn header(&self, name: &str) -> Option<&FieldValue> {
         self.headers.iter().find(|(key, _)| *key == name).map(|(_, value)| value)
     }
 
+    /// Any publisher can set the `type`, so the body must really consist of body sections.
     fn has_encoded_body(&self) -> bool {
         let body = &self.message.body;
         text_of(self.view.kind.as_ref()) == Some(ENCODED)
@@ -78,6 +90,7 @@ impl Stored<'_> {
         let FieldValue::Octets(bytes) = self.header(ORIGIN_HEADER)? else { return None };
         let (origin, body) = (Sections::read(bytes)?, &self.message.body);
         let fits = match origin.data() {
+            // The short encoding of a binary has one byte for its size.
             Some(_) => body.len() < 256 || origin.first.constructor().ends_with(&[0xb0]),
             None => body.is_empty() || self.has_encoded_body(),
         };
@@ -87,6 +100,7 @@ impl Stored<'_> {
     fn write_header(&self, redelivered: bool, out: &mut Vec<u8>) {
         let ttl = text_of(self.view.expiration.as_ref()).and_then(|ms| ms.parse().ok());
         let count = self.header(DELIVERY_COUNT).filter(|_| redelivered).and_then(FieldValue::as_i64);
+        // `durable`, `priority`, `ttl`, `first-acquirer`, `delivery-count` (§3.2.1).
         let fields = [
             Out::Bool(self.view.delivery_mode == Some(2)),
             self.view.priority.map_or(Out::Null, Out::Ubyte),
@@ -97,6 +111,7 @@ impl Stored<'_> {
         Out::Composite(Kind::Header, &fields).write(out);
     }
 
+    /// Writes the message's route, the publisher's annotations, and then the other headers that begin with `x-`.
     fn write_annotations(&self, origin: Option<&Sections>, out: &mut Vec<u8>) {
         let mut map = vec![
             Out::Symbol("x-exchange"),
@@ -104,6 +119,7 @@ impl Stored<'_> {
             Out::Symbol("x-routing-key"),
             Out::Text(self.message.routing_key.as_str()),
         ];
+        // A map with a repeated key is invalid (§1.6.23).
         let mut taken = BTreeSet::new();
         if let Some(Sections { annotations, application, .. }) = origin {
             let own = annotations.entries().filter(|(key, _)| !key.text().is_some_and(is_brokers));
@@ -118,11 +134,8 @@ impl Stored<'_> {
         }
         for (name, value) in &self.headers {
             let name = if *name == "CC" { "x-cc" } else { name.as_str() };
-            let is_elsewhere = [ORIGIN_HEADER, DELIVERY_COUNT, DEATHS, MESSAGE_ID, CORRELATION_ID, REPLY_TOPIC]
-                .contains(&name)
-                || ["x-exchange", "x-routing-key", "x-opt-deaths"].contains(&name)
-                || name.starts_with("x-mqtt-");
-            if name.starts_with("x-") && name.is_ascii() && !is_elsewhere && taken.insert(name) {
+            // The keys of annotations are symbols, which are ASCII.
+            if name.starts_with("x-") && name.is_ascii() && !is_told_elsewhere(name) && taken.insert(name) {
                 map.extend([Out::Symbol(name), Out::Field(value)]);
             }
         }
@@ -137,6 +150,7 @@ impl Stored<'_> {
         Out::Described(Kind::MessageAnnotations, &Out::Map(&map)).write(out);
     }
 
+    /// Puts the stored body back between the publisher's own sections.
     fn write_original(&self, origin: &Sections, out: &mut Vec<u8>) {
         out.extend_from_slice(bytes_of(origin.properties));
         out.extend_from_slice(bytes_of(origin.application));
@@ -149,6 +163,7 @@ impl Stored<'_> {
         out.extend_from_slice(bytes_of(origin.footer));
     }
 
+    /// A message id or correlation id, from its property or else from the header `long`.
     fn id<'a>(&'a self, short: Option<&'a ShortStr>, long: &str) -> Out<'a> {
         match (short, self.header(long)) {
             (Some(id), _) => {
@@ -159,8 +174,16 @@ impl Stored<'_> {
         }
     }
 
+    /// The bare message for one that was published over another protocol.
     fn write_converted(&self, out: &mut Vec<u8>) {
-        let (view, body) = (&self.view, &self.message.body);
+        self.write_properties(out);
+        self.write_application_properties(out);
+        self.write_body(out);
+    }
+
+    /// §3.2.4. `to`, `subject` and `absolute-expiry-time` stay null, and `app_id` becomes `group-id`.
+    fn write_properties(&self, out: &mut Vec<u8>) {
+        let view = &self.view;
         let topic = self.header(REPLY_TOPIC).and_then(FieldValue::as_text);
         let reply_to = topic.map(|key| format!("/exchanges/{TOPICS}/{}", encoded(key.as_bytes())));
         let reply_to = reply_to.or(view.reply_to.as_ref().map(of_queue));
@@ -181,6 +204,10 @@ impl Stored<'_> {
         if !properties.iter().all(Out::is_null) {
             Out::Composite(Kind::Properties, &properties).write(out);
         }
+    }
+
+    /// The headers that are no annotations. Only simple types are allowed here (§3.2.5).
+    fn write_application_properties(&self, out: &mut Vec<u8>) {
         let (mut application, mut taken) = (Vec::new(), BTreeSet::new());
         for (name, value) in &self.headers {
             let is_simple = !matches!(value, FieldValue::Array(_) | FieldValue::Table(_) | FieldValue::Decimal { .. });
@@ -193,6 +220,11 @@ impl Stored<'_> {
         if !application.is_empty() {
             Out::Described(Kind::ApplicationProperties, &Out::Map(&application)).write(out);
         }
+    }
+
+    /// A data section, unless the body is encoded already, or an MQTT client has marked it as text.
+    fn write_body(&self, out: &mut Vec<u8>) {
+        let body = &self.message.body;
         match self.header("x-mqtt-utf8").and_then(|_| str::from_utf8(body).ok()) {
             _ if self.has_encoded_body() => out.extend_from_slice(body),
             Some(text) => Out::Described(Kind::Value, &Out::Text(text)).write(out),

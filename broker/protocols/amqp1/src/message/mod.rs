@@ -1,6 +1,14 @@
 //! Messages are stored in the form of AMQP 0-9-1, converted by RabbitMQ's tables. What that loses is in the header
 //! [`holdfast_session::origin`]: the message's own bytes from its annotations on, without the body. A single data
 //! section is there too, emptied, because it has several encodings.
+//!
+//! ```text
+//! │ header │ delivery annotations │ annotations │ properties │ application properties │ body │ footer │
+//!                                               └───────────── bare message ─────────────────┘
+//! ```
+//!
+//! `storing` and `delivering` hold the two directions. `scheduling` refuses delayed delivery, and `text` shows a body
+//! that is a string to other protocols.
 
 mod delivering;
 mod scheduling;
@@ -21,6 +29,7 @@ pub use text::{plain_text, text_properties};
 const ENCODED: &str = "amqp-1.0";
 /// MQTT's response topic.
 const REPLY_TOPIC: &str = "x-reply-to-topic";
+/// These two headers hold ids that are binary, or too long for their properties.
 const MESSAGE_ID: &str = "x-message-id";
 const CORRELATION_ID: &str = "x-correlation-id";
 
@@ -50,6 +59,15 @@ fn bytes_of(section: Value<'_>) -> &[u8] {
     if section.raw.len() > 1 { section.raw } else { &[] }
 }
 
+/// Whether a section has the type that §3.2 gives its kind.
+fn has_its_type(section: Value, kind: Kind) -> bool {
+    match kind {
+        Kind::Header | Kind::Properties | Kind::Sequence => section.is_list(),
+        Kind::Data => section.binary().is_some(),
+        _ => kind == Kind::Value || section.is_map(),
+    }
+}
+
 impl<'a> Sections<'a> {
     pub fn parse(message: &'a [u8]) -> Result<Self, Refusal> {
         Self::read(message).ok_or_else(|| {
@@ -69,25 +87,26 @@ impl<'a> Sections<'a> {
         Self::parse(if first.is_some() { rest } else { message })
     }
 
+    /// Splits a message into its sections, and checks all but the body, which the broker only passes on.
     fn read(message: &'a [u8]) -> Option<Self> {
         let (mut found, mut rest, mut last) = (Self::default(), message, None);
         while !rest.is_empty() {
             let section = Value::take(&mut rest)?;
             let kind = section.kind()?;
             let is_body = matches!(kind, Kind::Data | Kind::Sequence | Kind::Value);
+            // Only a body may repeat a section, and only as several data sections or several sequences.
             let is_in_order = match is_body && !found.body.is_empty() {
                 true => last == Some(kind) && kind != Kind::Value,
                 false => last < Some(kind),
             };
-            let has_its_type = match kind {
-                Kind::Header | Kind::Properties | Kind::Sequence => section.is_list(),
-                Kind::Data => section.binary().is_some(),
-                _ => kind == Kind::Value || section.is_map(),
-            };
             let is_readable = is_body || (section.raw.len() <= storing::MOST_BYTES && section.is_sound(MOST_DEPTH));
-            last = Some(Some(kind).filter(|_| is_in_order && is_readable && (has_its_type || section.is_null()))?);
+            if !(is_in_order && is_readable && (has_its_type(section, kind) || section.is_null())) {
+                return None;
+            }
+            last = Some(kind);
             match kind {
                 Kind::Header => found.header = section,
+                // They are meant for one hop (§3.2.2).
                 Kind::DeliveryAnnotations => {}
                 Kind::MessageAnnotations => found.annotations = section,
                 Kind::Properties => found.properties = section,

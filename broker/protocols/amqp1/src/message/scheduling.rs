@@ -7,6 +7,7 @@ use super::{Sections, field_of};
 use crate::codec::{Scalar, Value};
 use crate::fault::unsupported;
 
+/// Clients send times and delays as timestamps, numbers or strings.
 fn number_of(value: Value) -> Option<i64> {
     match value.scalar()? {
         Scalar::Timestamp(ms) => Some(ms),
@@ -15,6 +16,7 @@ fn number_of(value: Value) -> Option<i64> {
     }
 }
 
+/// A delay of 0, or a time that has passed, asks for nothing that a queue cannot do.
 fn postpones(name: &str, value: Value, now_ms: i64) -> bool {
     match name {
         "AMQ_SCHEDULED_DELAY"

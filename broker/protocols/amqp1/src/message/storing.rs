@@ -35,6 +35,7 @@ pub(crate) fn field_of(value: Value) -> Option<FieldValue> {
         Scalar::Ubyte(it) => FieldValue::U8(it),
         Scalar::Ushort(it) => FieldValue::U16(it),
         Scalar::Uint(it) => FieldValue::U32(it),
+        // Tables have no unsigned type of 64 bits.
         Scalar::Ulong(it) => FieldValue::I64(it.try_into().unwrap_or(i64::MAX)),
         Scalar::Byte(it) => FieldValue::I8(it),
         Scalar::Short(it) => FieldValue::I16(it),
@@ -49,6 +50,7 @@ pub(crate) fn field_of(value: Value) -> Option<FieldValue> {
     })
 }
 
+/// Skips entries that a table cannot hold. Consumers over AMQP 1.0 still get them, from the origin.
 fn fields_of(map: Value<'_>) -> impl Iterator<Item = (&str, FieldValue)> {
     map.entries().filter_map(|(key, value)| key.text().filter(|it| it.len() <= 255).zip(field_of(value)))
 }
@@ -57,6 +59,7 @@ pub(crate) fn table_of(map: Value) -> FieldTable {
     FieldTable::from_entries(fields_of(map)).unwrap_or_default()
 }
 
+/// A value as a property of AMQP 0-9-1, if it has a text form that fits.
 fn short(value: Value) -> Option<ShortStr> {
     match value.scalar()? {
         Scalar::Ulong(number) => ShortStr::new(number.to_string()).ok(),
@@ -66,10 +69,35 @@ fn short(value: Value) -> Option<ShortStr> {
     }
 }
 
+/// The headers of a stored message, while they are collected.
+type Headers<'a> = Vec<(&'a str, FieldValue)>;
+
+/// An id as a property. One that does not fit there is added as the header `name` instead.
+fn stored_id(id: Value, name: &'static str, headers: &mut Headers) -> Option<ShortStr> {
+    let property = short(id);
+    if property.is_none() && !id.is_null() {
+        headers.extend(field_of(id).map(|long| (name, long)));
+    }
+    property
+}
+
+/// Clients of AMQP 0-9-1 reply to a queue's bare name, and those of MQTT to the topic in a header.
+fn stored_reply_to(reply_to: Value, headers: &mut Headers) -> Option<ShortStr> {
+    match reply_to.text().and_then(|it| Address::parse(it, false).ok()) {
+        Some(Address::Queue { name, .. }) => Some(name),
+        Some(Address::Exchange { name, key: Some(key) }) if name == TOPICS => {
+            headers.push((REPLY_TOPIC, FieldValue::LongStr(key.into_bytes())));
+            short(reply_to)
+        }
+        _ => short(reply_to),
+    }
+}
+
 impl Sections<'_> {
     /// `None` if the stored form alone gives the same bytes again.
     fn origin(&self) -> Option<FieldValue> {
         let constructor = self.data().map_or(&[][..], |_| self.first.constructor());
+        // A size of 0 in the publisher's encoding keeps the origin a well-formed message.
         let size: &[u8] = match constructor.last() {
             None => &[],
             Some(0xa0) => &[0],
@@ -89,23 +117,12 @@ impl Sections<'_> {
         let [durable, priority, ttl] = self.header.fields();
         let [id, _, _, _, reply_to, correlation, content_type, encoding, _, created, group] = self.properties.fields();
         let mut headers: Vec<_> = self.origin().map(|origin| (ORIGIN_HEADER, origin)).into_iter().collect();
-        let mut id_of = |name, id: Value| {
-            short(id).or_else(|| {
-                headers.extend(field_of(id).filter(|_| !id.is_null()).map(|long| (name, long)));
-                None
-            })
-        };
-        let (message_id, correlation_id) = (id_of(MESSAGE_ID, id), id_of(CORRELATION_ID, correlation));
-        let reply_to = match reply_to.text().and_then(|it| Address::parse(it, false).ok()) {
-            Some(Address::Queue { name, .. }) => Some(name),
-            Some(Address::Exchange { name, key: Some(key) }) if name == TOPICS => {
-                headers.push((REPLY_TOPIC, FieldValue::LongStr(key.into_bytes())));
-                short(reply_to)
-            }
-            _ => short(reply_to),
-        };
+        let message_id = stored_id(id, MESSAGE_ID, &mut headers);
+        let correlation_id = stored_id(correlation, CORRELATION_ID, &mut headers);
+        let reply_to = stored_reply_to(reply_to, &mut headers);
         let annotations =
             fields_of(self.annotations).filter(|(name, _)| name.starts_with("x-") && *name != "x-basic-type");
+        // Only the annotation `x-cc` adds routing keys. An application property that is called `CC` does not.
         let annotations = annotations.map(|(name, value)| (if name == "x-cc" { "CC" } else { name }, value));
         let application = fields_of(self.application).filter(|(name, _)| !["CC", "BCC"].contains(name));
         headers.extend(annotations.chain(application).filter(|(name, _)| !is_brokers(name)));
@@ -135,6 +152,7 @@ impl Sections<'_> {
             let text = format!("a message's properties and annotations may take about {} KiB", MOST_BYTES >> 10);
             return Err(Refusal::new(ReplyCode::ContentTooLarge, text));
         }
+        // A single data section is stored as its content, which every protocol can read.
         Ok(Message { exchange, routing_key, properties, body: payload.slice_ref(data.unwrap_or(self.body)) })
     }
 }

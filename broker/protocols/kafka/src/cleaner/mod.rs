@@ -3,13 +3,19 @@
 //!
 //! A tombstone goes only `delete.retention.ms` after a *completed* pass covered it. All earlier values of its key are
 //! gone by then, so none can return.
+//!
+//! ```text
+//!  begin ─► mapping: Read each new chunk ─► rewriting: Read each chunk, Propose each run ─► End
+//! ```
+//!
+//! `survivors` builds what replaces a chunk.
 
 mod survivors;
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_queue::codec::Message;
+use holdfast_queue::codec::{DecodeError, Message};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::TopicSettings;
 #[cfg(feature = "mutants")]
@@ -24,9 +30,31 @@ use survivors::Survivors;
 
 /// About 32 MiB. A pass that has mapped more keys ends at that chunk.
 const MOST_KEYS: usize = 800_000;
+/// Small chunks are merged up to this size, so that compaction does not leave ever more of them.
 const RUN_BYTES: usize = 1 << 20;
 /// A chunk spans at most this part of the age limit, since retention drops whole chunks.
 const CHUNKS_PER_LIMIT: u64 = 16;
+
+/// Why a pass cannot go on. What it has compacted so far stays valid.
+#[derive(Debug, thiserror::Error)]
+pub enum PassError {
+    #[error(transparent)]
+    Undecodable(#[from] DecodeError),
+    #[error("a batch cannot be decompressed: {0}")]
+    Decompression(std::io::Error),
+    #[error("the messages from offset {first} on are incomplete")]
+    Incomplete { first: u64 },
+    #[error("the records from offset {first} on grow when they are compressed again")]
+    Growing { first: u64 },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    /// Learns the last offset of each key in the chunks that no pass has covered.
+    Mapping,
+    /// Drops the records that those replace.
+    Rewriting,
+}
 
 /// Consecutive chunks, and what survives of them.
 #[derive(Debug, Default)]
@@ -34,28 +62,35 @@ struct Run {
     chunks: Vec<ClosedChunk>,
     messages: Vec<StreamMessage>,
     bytes: usize,
+    /// Whether a record was dropped.
     has_changed: bool,
 }
 
+/// One compaction of one stream. Only its leader runs it; the replicas get the results as commands.
 #[derive(Debug)]
 pub struct Pass {
     queue: QueueId,
     topic: String,
     /// Has another key in each pass.
     hasher: SipHasher13,
+    /// By the hash of the key, so that long keys take no more memory than short ones.
     last_offsets: BTreeMap<u128, u64>,
-    is_mapping: bool,
+    phase: Phase,
     /// The next offset to read, and the one at which the pass ends.
     next: u64,
     end: u64,
     /// Tombstones below this offset go.
     horizon: u64,
+    /// The oldest tombstone that stays. It makes a later pass due, even without new records.
     first_tombstone: Option<u64>,
+    /// The longest time that one merged chunk may span.
     most_run_ms: u64,
     run: Run,
+    /// A finished run, which the next step proposes.
     ready: Option<Proposal>,
 }
 
+/// The replacement of a run of chunks by one.
 #[derive(Debug)]
 pub struct Proposal {
     pub command: QueueCommand,
@@ -63,11 +98,13 @@ pub struct Proposal {
     pub result: ClosedChunk,
 }
 
+/// What the caller must do next.
 pub enum Step {
     /// Pass the chunk's payloads to [`Pass::take`], on another thread.
     Read(ClosedChunk),
     /// Go on only once the command is applied.
     Propose(Proposal),
+    /// Propose this command, which records how far the stream is clean, and drop the pass.
     End(QueueCommand),
 }
 
@@ -77,8 +114,8 @@ pub fn must_close(stream: &Stream, settings: &TopicSettings, now_ms: u64) -> boo
     stream.open_since_ms().is_some_and(|since_ms| now_ms.saturating_sub(since_ms) >= most_ms)
 }
 
-fn unpack(message: &Message) -> Result<Unpacked, String> {
-    Unpacked::of(&message.body).map_err(|error| format!("a batch cannot be decompressed: {error}"))
+fn unpack(message: &Message) -> Result<Unpacked, PassError> {
+    Unpacked::of(&message.body).map_err(PassError::Decompression)
 }
 
 impl Pass {
@@ -93,8 +130,10 @@ impl Pass {
     ) -> Option<Pass> {
         let before = |name: &str| now_ms.saturating_sub(value_of(settings, name));
         let (clean_end, newest_ms) = (stream.cleaned().end_at(u64::MAX), before("min.compaction.lag.ms"));
+        // Kafka calls the part of a log dirty that no pass has covered.
         let dirty = || stream.closed_chunks(clean_end).take_while(|chunk| chunk.last_ms <= newest_ms);
         let horizon = stream.cleaned().end_at(before("delete.retention.ms"));
+        // A pass reads the whole stream, so it waits until enough is dirty, or a record has waited too long.
         let is_worth_it = |oldest: Payload| {
             let bytes = |chunk: ClosedChunk| f64::from(chunk.bytes);
             let clean: f64 = stream.closed_chunks(0).take_while(|chunk| chunk.end <= clean_end).map(bytes).sum();
@@ -109,7 +148,7 @@ impl Pass {
             topic: topic.to_owned(),
             hasher: SipHasher13::new_with_key(&salt.to_le_bytes()),
             last_offsets: BTreeMap::new(),
-            is_mapping: true,
+            phase: Phase::Mapping,
             next: clean_end,
             end: dirty().last().map_or(clean_end, |chunk| chunk.end),
             horizon,
@@ -120,6 +159,7 @@ impl Pass {
         })
     }
 
+    /// Asks for the same chunk until it is taken. The stream may change between steps, for example by retention.
     pub fn step(&mut self, stream: &Stream) -> Step {
         if let Some(proposal) = self.ready.take() {
             return Step::Propose(proposal);
@@ -127,7 +167,8 @@ impl Pass {
         if let Some(chunk) = stream.closed_chunks(self.next).next().filter(|chunk| chunk.first < self.end) {
             return Step::Read(chunk);
         }
-        if std::mem::take(&mut self.is_mapping) {
+        if self.phase == Phase::Mapping {
+            self.phase = Phase::Rewriting;
             self.next = 0;
             return self.step(stream);
         }
@@ -139,17 +180,18 @@ impl Pass {
     ///
     /// # Errors
     /// Says why the pass cannot go on.
-    pub fn take(&mut self, chunk: ClosedChunk, payloads: &[(Payload, Bytes)]) -> Result<(), String> {
+    pub fn take(&mut self, chunk: ClosedChunk, payloads: &[(Payload, Bytes)]) -> Result<(), PassError> {
         let mut messages = Vec::new();
         for (payload, entry) in payloads {
-            messages.extend(payload.messages(entry).map_err(|error| error.to_string())?);
+            messages.extend(payload.messages(entry)?);
         }
+        // Rewriting a chunk that was read only in part would lose the rest on every replica.
         let covered = messages.iter().try_fold(chunk.first, |at, one| (one.offset == at).then(|| one.end()));
         if covered != Some(chunk.end) {
-            return Err(format!("the messages from offset {} on are incomplete", chunk.first));
+            return Err(PassError::Incomplete { first: chunk.first });
         }
         self.next = chunk.end;
-        if !self.is_mapping {
+        if self.phase == Phase::Rewriting {
             return self.rewrite(chunk, messages);
         }
         messages.iter().try_for_each(|message| self.map(message))?;
@@ -159,7 +201,7 @@ impl Pass {
         Ok(())
     }
 
-    fn map(&mut self, StreamMessage { offset, message, .. }: &StreamMessage) -> Result<(), String> {
+    fn map(&mut self, StreamMessage { offset, message, .. }: &StreamMessage) -> Result<(), PassError> {
         let mut note = |key: Option<&[u8]>, offset: u64| {
             self.last_offsets.extend(key.map(|key| (self.hasher.hash(key).as_u128(), offset)));
         };
@@ -170,6 +212,7 @@ impl Pass {
         Ok(())
     }
 
+    /// Decides about one record, and notes the first tombstone that stays. Nothing replaces a record without a key.
     fn survives(&mut self, key: Option<&[u8]>, is_tombstone: bool, offset: u64) -> bool {
         let Some(key) = key else { return true };
         #[cfg(feature = "mutants")]
@@ -186,7 +229,8 @@ impl Pass {
         true
     }
 
-    fn rewrite(&mut self, chunk: ClosedChunk, messages: Vec<StreamMessage>) -> Result<(), String> {
+    /// Adds what survives of a chunk to the current run, or begins the next run with it.
+    fn rewrite(&mut self, chunk: ClosedChunk, messages: Vec<StreamMessage>) -> Result<(), PassError> {
         let (mut survivors, mut has_changed) = (Survivors::from(chunk.first), false);
         for one in messages {
             if one.message.batch().is_some() {
@@ -202,8 +246,9 @@ impl Pass {
                 has_changed |= !survives;
                 survivors.add_message(one, survives);
             }
+            // The producer may have compressed far better than this crate does, and the result must fit into a command.
             if survivors.bytes() > chunk.bytes as usize + 2 * MOST_BATCH_BYTES {
-                return Err(format!("the records from offset {} on grow when they are compressed again", chunk.first));
+                return Err(PassError::Growing { first: chunk.first });
             }
         }
         let messages = survivors.finish(chunk.end);
@@ -216,9 +261,11 @@ impl Pass {
         Ok(())
     }
 
+    /// `None` if the run neither drops a record nor merges chunks.
     fn end_run(&mut self) -> Option<Proposal> {
         let Run { chunks, messages, has_changed, .. } = std::mem::take(&mut self.run);
         let last = *chunks.last().filter(|_| has_changed || chunks.len() > 1)?;
+        // The checksum lets each replica verify that it replaces the chunks that were read.
         let (checksum, pack) = (chunks.iter().fold(0, |sum, chunk| chunk.added_to(sum)), Box::new(Pack::of(&messages)));
         let (bytes, crc) = (pack.contents.len() as u32, Some(crc32c::crc32c(&pack.contents)));
         let result = ClosedChunk { first: pack.first, bytes, crc, ..last };
@@ -242,6 +289,7 @@ impl Run {
         !self.has_changed && self.bytes > RUN_BYTES / 2
     }
 
+    /// Whether `next`, which is what survives of `chunk`, may be merged into this run.
     fn takes(&self, next: &Run, chunk: ClosedChunk, most_ms: u64) -> bool {
         let Some((oldest, last)) = self.messages.first().zip(self.chunks.last()) else { return true };
         last.end == chunk.first

@@ -17,6 +17,7 @@ pub(super) struct Survivors {
     bytes: usize,
     /// The end of `messages`, where the open batch begins.
     next: u64,
+    /// The batch into which surviving records are being merged.
     open: Builder,
     compression: Compression,
     /// That of the last message that was looked at.
@@ -32,6 +33,7 @@ impl Survivors {
         self.bytes
     }
 
+    /// Keeps or drops a message as a whole.
     pub(super) fn add_message(&mut self, one: StreamMessage, survives: bool) {
         if survives {
             self.cover_up_to(one.offset);
@@ -54,6 +56,7 @@ impl Survivors {
         }
         (self.compression, self.arrived_ms) = (compression, one.arrived_ms);
         for (record, _) in batch.records().zip(kept).filter(|(_, is_kept)| **is_kept) {
+            // Compaction never changes a record's offset, so the deltas of a merged batch have gaps.
             self.open.copy((one.offset + u64::from(record.offset_delta) - self.next) as i32, &record);
         }
     }
@@ -63,6 +66,7 @@ impl Survivors {
         self.messages
     }
 
+    /// A stream's messages must follow each other without a gap, so an empty batch stands for dropped offsets.
     fn cover_up_to(&mut self, end: u64) {
         self.close();
         if self.next < end {

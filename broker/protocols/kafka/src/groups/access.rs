@@ -17,6 +17,7 @@ use crate::topics::View;
 const MOST_PATTERN_BYTES: usize = 64 << 10;
 
 structures! {
+    /// What the gateway has found out for one request. The default denies nothing.
     Access {
         /// The client's address.
         host: String,
@@ -62,6 +63,7 @@ pub fn groups_of(request: &Request) -> Option<Vec<&String>> {
     })
 }
 
+/// The topics that need the read permission. Those of a classic member are checked when it fetches or commits.
 fn topics_of(request: &Request) -> Vec<&String> {
     match request {
         Request::OffsetCommit(it) => it.topics.iter().map(|topic| &topic.name).collect(),
@@ -75,6 +77,7 @@ fn topics_of(request: &Request) -> Vec<&String> {
     }
 }
 
+/// A subscription's pattern must match the whole name. `None` if it is invalid or too large.
 fn compile(pattern: &str) -> Option<Regex> {
     RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(MOST_PATTERN_BYTES).build().ok()
 }
@@ -83,6 +86,7 @@ impl Access {
     /// `last_pattern` is what [`super::Coordinator::pattern_of`] last said for this connection.
     pub fn of(request: &Request, view: &View<'_>, host: String, last_pattern: Option<&String>) -> Access {
         let mut groups = groups_of(request).unwrap_or_default();
+        // The configure permission on a group is enough to delete it or its offsets.
         if matches!(request, Request::DeleteGroups(_) | Request::OffsetDelete(_)) {
             groups.retain(|id| !view.may(Operation::Delete, id));
         }
@@ -91,10 +95,12 @@ impl Access {
         let topics: BTreeSet<&String> = topics_of(request).into_iter().filter(|_| !groups.is_empty()).collect();
         let denied_topics = topics.into_iter().filter(|name| !view.may_read(name)).cloned().collect();
         let mut access = Access { host, denied_groups, denied_topics, ..Access::default() };
+        // The request names no topics, and only the coordinator knows in which the group has offsets.
         if matches!(request, Request::DeleteGroups(_)) && !readable.is_empty() {
             access.guards.read_only_groups = readable;
             access.guards.readable_streams = view.readable_streams().into_iter().map(|stream| stream.0).collect();
         }
+        // A client sends its pattern only when that changes. Matching it at every heartbeat finds new topics.
         if let Request::ConsumerGroupHeartbeat(request) = request
             && let Some(pattern) = request.pattern.as_ref().or(last_pattern).filter(|pattern| !pattern.is_empty())
             && let Some(regex) = compile(pattern)
@@ -106,6 +112,7 @@ impl Access {
         access
     }
 
+    /// During a rolling upgrade the coordinator may be older, so it gets only what `version` knows.
     pub fn encode(&self, version: MachineVersion) -> Bytes {
         match version >= MachineVersion::GUARDED_GROUPS {
             true => [encode(self), encode(&self.guards)].concat().into(),

@@ -22,10 +22,12 @@ impl Wanted {
     }
 }
 
+/// Replaces each member's target. Every partition of a subscribed topic ends up in exactly one.
 pub(super) fn assign(assignor: &str, topics: &BTreeMap<String, Shape>, mut members: Vec<&mut Member>) {
     // Static members keep their order when they get new ids.
     members.sort_by(|one, other| one.wishes.instance.cmp(&other.wishes.instance));
     let mut wanted: BTreeMap<TopicId, Wanted> = BTreeMap::new();
+    // Starts with the old targets, as far as their partitions still exist and are still wanted.
     let mut owners: BTreeMap<Share, usize> = BTreeMap::new();
     for (at, member) in members.iter_mut().enumerate() {
         for &shape in member.wishes.names().filter_map(|name| topics.get(name)) {
@@ -44,6 +46,7 @@ pub(super) fn assign(assignor: &str, topics: &BTreeMap<String, Shape>, mut membe
     }
 }
 
+/// Cuts a topic into consecutive ranges, whoever had its partitions before.
 fn split(topic: &Wanted, owners: &mut BTreeMap<Share, usize>) {
     let owner = |share: Share| topic.by[share.index as usize * topic.by.len() / topic.shape.partitions as usize];
     owners.extend(topic.shares().map(|share| (share, owner(share))));
@@ -59,6 +62,7 @@ fn balance(wanted: &BTreeMap<TopicId, Wanted>, members: usize, owners: &mut BTre
     for share in wanted.values().flat_map(Wanted::shares).filter(|share| !owners.contains_key(share)) {
         poorest(&share, &held).into_iter().for_each(|at| held[at].push(share));
     }
+    // This ends, since each round either evens the counts out or removes a giver.
     let mut givers: BTreeSet<usize> = (0..members).collect();
     while let Some(from) = givers.iter().copied().max_by_key(|at| held[*at].len()) {
         let taker = |share: &Share| poorest(share, &held).filter(|to| held[*to].len() + 1 < held[from].len());

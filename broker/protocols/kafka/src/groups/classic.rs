@@ -1,5 +1,13 @@
 //! The classic group protocol. In a rebalance all members join again, the leader among them computes the assignments,
 //! and all fetch theirs with SyncGroup.
+//!
+//! ```text
+//!  empty ─JoinGroup─► Joining ─all have joined, or time is up─► Syncing ─the leader's SyncGroup─► stable
+//!                        ▲                                         │                                │
+//!                        └────────a member comes, goes, or changes its subscription─────────────────┘
+//! ```
+//!
+//! The responses to JoinGroup and SyncGroup are held back until their phase ends, which makes both a barrier.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -12,12 +20,15 @@ use crate::api::Response;
 use crate::codec::{Format, Reader, Wire, structures};
 use crate::messages::*;
 
+/// The defaults of Kafka's `group.min.session.timeout.ms` and `group.max.session.timeout.ms`.
 const SESSION_MS: RangeInclusive<i32> = 6_000..=1_800_000;
 /// An empty group waits this long after each new member, so that members that start together rebalance once.
 const FIRST_DELAY_MS: u64 = 3_000;
 const MOST_PROTOCOLS: usize = 32;
+/// About what a member takes besides the values that its client has chosen.
 const MEMBER_BYTES: usize = 1 << 10;
 
+/// The phase of a rebalance. At `until_ms` it goes on without the members that are late.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rebalance {
     /// Waits for all members to join, and in a group that was empty also for `not_before_ms`.
@@ -26,11 +37,24 @@ pub enum Rebalance {
     Syncing { until_ms: u64 },
 }
 
+/// Why a member that the group knows sends JoinGroup.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Return {
+    /// A static member has restarted, and gets a new id.
+    Restarted,
+    /// It has kept its id.
+    Rejoined,
+}
+
 structures! {
     Classic {
+        /// Grows with each rebalance, and fences members that have missed one.
         generation: i32,
+        /// The kind of application, such as `consumer` or `connect`. All members must agree on it.
         protocol_type: String,
+        /// The assignor that the members have voted for.
         protocol: String,
+        /// The id of the member that computes the assignments.
         leader: String,
         members: BTreeMap<String, Member>,
         /// The members have their assignments. Otherwise a new coordinator starts a rebalance.
@@ -39,17 +63,24 @@ structures! {
         rebalance: Option<Rebalance>,
         /// Ids that were given out, and until when their members may join.
         expected: BTreeMap<String, u64>,
+        /// Responses that the coordinator has yet to collect.
         answers: Vec<Answer>,
+        /// Whether the group's record must be stored again.
         has_changed: bool,
     }
 
     Member {
+        /// The `group.instance.id` of a static member, which can restart without a rebalance (KIP-345).
         instance: Option<String>,
         client: String,
         host: String,
+        /// It is removed after this long without a request.
         session_ms: u64,
+        /// How long it may take to join again. Consumers send their `max.poll.interval.ms`.
         rebalance_ms: u64,
+        /// The assignors that it supports, the preferred one first.
         protocols: Vec<Protocol>,
+        /// From the leader, and opaque to the coordinator.
         assignment: Bytes;
         unwritten
         seen_ms: u64,
@@ -72,6 +103,7 @@ impl Member {
             client: caller.header.client.clone(),
             host: caller.access.host.clone(),
             session_ms: request.session_ms as u64,
+            // Version 0 has no rebalance timeout.
             rebalance_ms: u64::try_from(request.rebalance_ms).unwrap_or(request.session_ms as u64),
             protocols: request.protocols.clone(),
             seen_ms: now_ms,
@@ -85,6 +117,7 @@ impl Member {
         MEMBER_BYTES + self.client.len() + self.instance.as_ref().map_or(0, String::len) + protocols
     }
 
+    /// Its subscription for an assignor. `None` if it does not support that one.
     pub(super) fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         self.protocols.iter().find(|it| it.name == protocol).map(|it| &it.metadata)
     }
@@ -99,6 +132,7 @@ impl Member {
         self.joining.or(self.syncing).is_some()
     }
 
+    /// Every request needs a response, since a connection's later responses wait behind it.
     fn fail_requests(&mut self, code: Code, answers: &mut Vec<Answer>) {
         let response = Response::JoinGroup(JoinGroupResponse { code, ..Default::default() });
         answers.extend(self.joining.take().map(|ticket| Answer { ticket, response }));
@@ -113,6 +147,7 @@ impl Classic {
             + self.expected.len() * MEMBER_BYTES
     }
 
+    /// Continues under a new coordinator. The requests that waited were lost, so an unfinished rebalance starts again.
     pub(super) fn resume(&mut self, now_ms: u64) {
         self.members.values_mut().for_each(|member| member.seen_ms = now_ms);
         if !self.is_stable && !self.members.is_empty() {
@@ -124,6 +159,7 @@ impl Classic {
         self.members.iter().find(|(_, member)| member.instance.as_ref() == Some(instance)).map(|(id, _)| id)
     }
 
+    /// Of two processes with one instance id, the one that has joined last is the member, and the other is fenced.
     fn identify(&mut self, id: &str, instance: Option<&String>) -> Result<&mut Member, Code> {
         match instance.map(|instance| self.id_of(instance)) {
             Some(None) => Err(Code::UNKNOWN_MEMBER_ID),
@@ -149,16 +185,18 @@ impl Classic {
         matches!(self.rebalance, Some(Rebalance::Joining { .. }))
     }
 
+    /// The error of a heartbeat is how a member learns that it must join again.
     pub(super) fn heartbeat(&mut self, request: &HeartbeatRequest, now_ms: u64) -> Result<(), Code> {
         self.renew(&request.member, request.instance.as_ref(), request.generation, now_ms)?;
         if self.is_joining() { Err(Code::REBALANCE_IN_PROGRESS) } else { Ok(()) }
     }
 
+    /// After `Ok`, the response appears in `answers`: at once, or when the phase of joining ends.
     pub(super) fn join(
         &mut self,
         caller: &Caller<'_>,
         request: JoinGroupRequest,
-        mut new: Member,
+        new: Member,
         now_ms: u64,
     ) -> Result<(), Code> {
         let JoinGroupRequest { member: mut id, instance, protocol_type, .. } = request;
@@ -169,31 +207,21 @@ impl Classic {
             false if instance.is_none() && self.expected.remove(&id).is_some() => None,
             false => self.identify(&id, instance.as_ref()).map(|_| Some(id.clone()))?,
         };
-        let others = || self.members.iter().filter(|(id, _)| Some(*id) != old_id.as_ref());
-        let is_shared = |protocol: &Protocol| others().all(|(_, other)| other.metadata(&protocol.name).is_some());
-        if !new.protocols.iter().any(is_shared) || (!self.members.is_empty() && protocol_type != self.protocol_type) {
+        if !self.is_compatible(&new, &protocol_type, old_id.as_ref()) {
             return Err(Code::INCONSISTENT_GROUP_PROTOCOL);
         }
         let mut response = None;
         if is_first_try {
             id = format!("{:.249}-{:032x}", instance.as_ref().unwrap_or(&new.client), caller.random);
         }
+        // The client must come back with its id, so that retries of a first join add no members (KIP-394).
         if is_first_try && instance.is_none() && version >= 4 {
             self.expected.insert(id.clone(), now_ms + new.session_ms);
             response =
                 Some(JoinGroupResponse { code: Code::MEMBER_ID_REQUIRED, member: id.clone(), ..Default::default() });
-        } else if let Some((old_id, mut old)) = old_id.and_then(|old_id| self.members.remove_entry(&old_id)) {
-            let code = if is_first_try { Code::FENCED_INSTANCE_ID } else { Code::REBALANCE_IN_PROGRESS };
-            old.fail_requests(code, &mut self.answers);
-            let (is_same, has_same_topics) = (old.protocols == new.protocols, old.topics() == new.topics());
-            new.assignment = old.assignment;
-            self.members.insert(id.clone(), new);
-            if is_first_try {
-                response = self.replace(&old_id, &id, version).filter(|_| has_same_topics);
-            } else if is_same && !self.is_joining() && !(self.is_stable && id == self.leader) {
-                // The member has lost its response. A leader joins again in order to start a rebalance.
-                response = Some(self.joined(&id));
-            }
+        } else if let Some(old_id) = old_id.filter(|old_id| self.members.contains_key(old_id)) {
+            let why = if is_first_try { Return::Restarted } else { Return::Rejoined };
+            response = self.take_back(&old_id, &id, new, why, version);
         } else {
             self.protocol_type = protocol_type;
             self.add(id.clone(), new, now_ms);
@@ -210,6 +238,38 @@ impl Classic {
         Ok(())
     }
 
+    /// Whether a member is of the group's kind, and shares an assignor with all members but its former self.
+    fn is_compatible(&self, new: &Member, protocol_type: &str, old_id: Option<&String>) -> bool {
+        let others = || self.members.iter().filter(|(id, _)| Some(*id) != old_id);
+        let is_shared = |protocol: &Protocol| others().all(|(_, other)| other.metadata(&protocol.name).is_some());
+        new.protocols.iter().any(is_shared) && (self.members.is_empty() || protocol_type == self.protocol_type)
+    }
+
+    /// Puts `new` in the place of a known member. Returns its response if that needs no rebalance.
+    fn take_back(
+        &mut self,
+        old_id: &str,
+        id: &str,
+        mut new: Member,
+        why: Return,
+        version: i16,
+    ) -> Option<JoinGroupResponse> {
+        let mut old = self.members.remove(old_id)?;
+        let code = if why == Return::Restarted { Code::FENCED_INSTANCE_ID } else { Code::REBALANCE_IN_PROGRESS };
+        old.fail_requests(code, &mut self.answers);
+        let is_same = old.protocols == new.protocols;
+        let has_same_topics = old.topics() == new.topics();
+        new.assignment = old.assignment;
+        self.members.insert(id.to_owned(), new);
+        if why == Return::Restarted {
+            return self.replace(old_id, id, version).filter(|_| has_same_topics);
+        }
+        // The member has lost its response. A leader joins again in order to start a rebalance.
+        let is_repeat = is_same && !self.is_joining() && !(self.is_stable && id == self.leader);
+        is_repeat.then(|| self.joined(id))
+    }
+
+    /// Each new member extends the first delay, but never beyond the time limit of the phase.
     fn add(&mut self, id: String, member: Member, now_ms: u64) {
         let was_empty = self.members.is_empty();
         self.members.insert(id, member);
@@ -249,6 +309,7 @@ impl Classic {
         votes.into_iter().max_by_key(|(_, votes)| *votes).map(|(name, _)| name.clone()).unwrap_or_default()
     }
 
+    /// The response to JoinGroup. Only the leader gets the members and their subscriptions.
     fn joined(&self, id: &str) -> JoinGroupResponse {
         let listed = |(id, member): (&String, &Member)| Joined {
             member: id.clone(),
@@ -266,6 +327,8 @@ impl Classic {
         }
     }
 
+    /// Followers wait until the leader's request brings the assignments. In a stable group, a member gets its own at
+    /// once.
     pub(super) fn sync(&mut self, ticket: Ticket, mut request: SyncGroupRequest, now_ms: u64) -> Result<(), Code> {
         self.renew(&request.member, request.instance.as_ref(), request.generation, now_ms)?;
         let differs = |asked: &Option<String>, own: &String| asked.as_ref().is_some_and(|asked| asked != own);
@@ -276,8 +339,10 @@ impl Classic {
             return Err(Code::REBALANCE_IN_PROGRESS);
         }
         let member = self.members.get_mut(&request.member).ok_or(Code::UNKNOWN_MEMBER_ID)?;
+        // A retry replaces the request that still waits.
         member.fail_requests(Code::REBALANCE_IN_PROGRESS, &mut self.answers);
         member.syncing = Some(ticket);
+        // A member that the leader has left out gets an empty assignment.
         if !self.is_stable && request.member == self.leader {
             for (id, member) in &mut self.members {
                 member.assignment = request.assignments.remove(id).unwrap_or_default();
@@ -301,6 +366,7 @@ impl Classic {
         if self.expected.remove(id).is_some() {
             return Ok(());
         }
+        // An administrator removes a static member by its instance id alone.
         let by_instance = instance.filter(|_| id.is_empty()).and_then(|instance| self.id_of(instance));
         let id = by_instance.map_or(id, String::as_str).to_owned();
         self.identify(&id, instance)?;
@@ -308,6 +374,7 @@ impl Classic {
         Ok(())
     }
 
+    /// Removes the members for which `goes` is true, and starts a rebalance if there were any.
     fn remove(&mut self, goes: &dyn Fn(&String, &Member) -> bool, now_ms: u64) {
         let before = self.members.len();
         for (_, mut member) in self.members.extract_if(.., |id, member| goes(id, member)) {
@@ -319,10 +386,12 @@ impl Classic {
         }
     }
 
+    /// A phase may take as long as the slowest member has asked for.
     fn deadline_ms(&self, now_ms: u64) -> u64 {
         now_ms + self.members.values().map(|member| member.rebalance_ms).max().unwrap_or(0)
     }
 
+    /// Does nothing while members are joining, so that further changes do not extend the time limit.
     fn begin_rebalance(&mut self, now_ms: u64) {
         if !self.is_joining() {
             self.members.values_mut().for_each(|it| it.fail_requests(Code::REBALANCE_IN_PROGRESS, &mut self.answers));
@@ -331,8 +400,10 @@ impl Classic {
         }
     }
 
+    /// Removes the members whose time is up, and ends the phase of joining when it is due.
     pub(super) fn advance(&mut self, now_ms: u64) {
         self.expected.retain(|_, until_ms| now_ms < *until_ms);
+        // A member sends no heartbeats while it waits for a response.
         self.members.values_mut().filter(|member| member.is_waiting()).for_each(|member| member.seen_ms = now_ms);
         let is_late = matches!(self.rebalance, Some(Rebalance::Syncing { until_ms }) if now_ms > until_ms);
         self.remove(&|_, it| now_ms >= it.seen_ms + it.session_ms || (is_late && !it.is_waiting()), now_ms);
@@ -348,13 +419,16 @@ impl Classic {
         self.remove(&|_, member| !member.is_waiting() && member.instance.is_none(), now_ms);
         let take = |(id, member): (&String, &mut Member)| Some((id.clone(), member.joining.take()?));
         let joined: BTreeMap<String, Ticket> = self.members.iter_mut().filter_map(take).collect();
+        // Only absent static members are left, and none of them could lead.
         if joined.is_empty() && !self.members.is_empty() {
             self.rebalance = Some(Rebalance::Joining { not_before_ms: None, until_ms: self.deadline_ms(now_ms) });
             return;
         }
+        // The leader stays if it can. It must be among those that get a response, or nobody would assign.
         if !joined.contains_key(&self.leader) {
             self.leader = joined.keys().next().cloned().unwrap_or_default();
         }
+        // The generation wraps around to 1, since a negative one means "no member" in a commit.
         (self.generation, self.protocol, self.has_changed) = (self.generation % i32::MAX + 1, self.vote(), true);
         self.rebalance = (!joined.is_empty()).then(|| Rebalance::Syncing { until_ms: self.deadline_ms(now_ms) });
         for (id, ticket) in joined {

@@ -10,6 +10,7 @@ use crate::Code;
 use crate::messages::*;
 
 impl Group {
+    /// Kafka's name for the group's state. Tools parse it.
     fn state(&self) -> String {
         let is_settled = |it: &consumer::Member| it.epoch == self.consumers.epoch && it.assigned == it.target;
         let state = match self.classic.rebalance {
@@ -24,6 +25,7 @@ impl Group {
 }
 
 impl Consumers {
+    /// Adds the names of the topics, since assignments have only their ids.
     fn named(&self, shares: &BTreeSet<Share>) -> NamedAssignment {
         let named = |TopicPartitions { id, partitions }| {
             let (name, _) = self.topics.iter().find(|(_, shape)| shape.id == id)?;
@@ -52,6 +54,7 @@ impl Consumers {
 }
 
 impl Coordinator {
+    /// An empty filter matches all. The gateway then removes the groups that the client may not read.
     pub(super) fn list(&self, request: &ListGroupsRequest) -> ListGroupsResponse {
         let [states, types] =
             [&request.states, &request.types].map(|all| BTreeSet::from_iter(all.iter().map(|it| it.to_lowercase())));
@@ -82,9 +85,11 @@ impl Coordinator {
         let describe = |id: String| {
             let code = code_of(self.admit(caller, &id));
             let Some(group) = self.groups.get(&id).filter(|it| code == Code::NONE && !it.has_consumer_protocol) else {
+                // In these versions, an unknown group is a state and no error.
                 return ClassicDescription { code, group: id, state: "Dead".to_owned(), ..Default::default() };
             };
             let classic = &group.classic;
+            // During a rebalance, the stored values are those of the last generation.
             let if_stable =
                 |bytes: Option<&bytes::Bytes>| bytes.filter(|_| classic.is_stable).cloned().unwrap_or_default();
             let member = |(id, it): (&String, &classic::Member)| ClassicMember {

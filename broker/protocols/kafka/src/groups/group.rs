@@ -17,17 +17,22 @@ structures! {
         /// When its members last changed, by the wall clock; 0 if it never had any.
         changed_ms: u64;
         unwritten
+        /// Each has its own record, so that a commit does not store the whole group again.
         offsets: BTreeMap<Partition, Offset>,
     }
 
+    /// By the topic's name, as requests about offsets have it.
     #[derive(PartialEq, Eq, PartialOrd, Ord)]
     Partition { topic: String, index: i32 }
 
     Offset {
         /// The partition's stream. The offset does not count for a new topic of the same name.
         stream: u64,
+        /// That of the next record to read. As in Kafka, it is not checked against the log.
         offset: i64,
+        /// The client's own note, which it gets back with the offset.
         metadata: String,
+        /// By the wall clock, so that it means the same to the next coordinator.
         committed_ms: u64;
         unwritten
         /// See [`super::Guards`].
@@ -67,6 +72,7 @@ impl Group {
         if self.members() > 0 {
             self.has_consumer_protocol = self.classic.members.is_empty();
         }
+        // `|` and not `||`: both flags must be cleared.
         let has_changed =
             std::mem::take(&mut self.classic.has_changed) | std::mem::take(&mut self.consumers.has_changed);
         if has_changed {

@@ -38,11 +38,13 @@ pub use offsets::Position;
 const MOST_BYTES: usize = 64 << 20;
 const MOST_MEMBER_BYTES: usize = 8 << 20;
 const MOST_ID_BYTES: usize = 255;
+/// A sweep visits every offset, so it runs less often than a tick.
 const SWEEP_EVERY_MS: u64 = 5_000;
 
 /// Stands for a request until it has its response.
 pub type Ticket = u64;
 
+/// What comes with a request.
 pub struct Caller<'a> {
     pub ticket: Ticket,
     pub header: &'a Header,
@@ -51,27 +53,35 @@ pub struct Caller<'a> {
     pub random: u128,
 }
 
+/// The time and the metadata, which the coordinator gets with each call.
 pub struct Surroundings<'a> {
     /// Monotonic.
     pub now_ms: u64,
+    /// Since 1970. Only this time is stored.
     pub wall_ms: u64,
+    /// Looks a topic up by its name, whatever the client may see.
     pub topic: &'a dyn Fn(&str) -> Option<Arc<Topic>>,
     /// Must be false for a stream that the metadata here do not know yet.
     pub is_deleted: &'a dyn Fn(QueueId) -> bool,
 }
 
+/// A response to this request or an earlier one: one member's JoinGroup can end the wait of all others.
 #[derive(Clone, Debug)]
 pub struct Answer {
     pub ticket: Ticket,
     pub response: Response,
 }
 
+/// What the caller takes after [`Coordinator::handle`] and [`Coordinator::tick`].
 #[derive(Debug, Default)]
 pub struct Output {
+    /// Records to store or delete, in this order.
     pub changes: Vec<GroupChange>,
+    /// They may leave once `changes`, and all earlier ones, are stored.
     pub answers: Vec<Answer>,
 }
 
+/// All groups of one virtual host. After a failover, [`Coordinator::load`] rebuilds it from the records.
 #[derive(Default)]
 pub struct Coordinator {
     groups: BTreeMap<String, Group>,
@@ -79,6 +89,7 @@ pub struct Coordinator {
     active: BTreeSet<String>,
     /// As counted by the last sweep, and what was added since.
     bytes: usize,
+    /// When it took over, in monotonic time.
     loaded_ms: u64,
     swept_ms: u64,
     /// What every request fails with.
@@ -92,6 +103,7 @@ fn code_of<T>(result: Result<T, Code>) -> Code {
 
 /// Counts `more` bytes if there is room for them.
 fn take_room(used: &mut usize, more: usize) -> bool {
+    // What does not grow always fits, so existing groups keep working at the limit.
     let has_room = more == 0 || *used + more <= MOST_BYTES;
     *used += if has_room { more } else { 0 };
     has_room
@@ -105,6 +117,7 @@ pub fn respond_alone(header: &Header, request: Request, access: &Access, refusal
 }
 
 impl Coordinator {
+    /// Takes a request for which [`groups_of`] is `Some`. Its response appears in `output`, now or after a later call.
     pub fn handle(&mut self, caller: &Caller<'_>, request: Request, around: &Surroundings<'_>) {
         let ids: Vec<String> = groups_of(&request).into_iter().flatten().cloned().collect();
         let response = self.respond(caller, request, around);
@@ -155,6 +168,7 @@ impl Coordinator {
         })
     }
 
+    /// The first check for each group that a request names. A denial comes first, so it tells nothing about the group.
     fn admit(&self, caller: &Caller<'_>, id: &str) -> Result<(), Code> {
         match self.refusal {
             _ if caller.access.denied_groups.contains(id) => Err(Code::GROUP_AUTHORIZATION_FAILED),
@@ -164,6 +178,7 @@ impl Coordinator {
         }
     }
 
+    /// `absent` is the code for an unknown group, which differs between requests.
     fn existing(&mut self, caller: &Caller<'_>, id: &str, absent: Code) -> Result<&mut Group, Code> {
         self.admit(caller, id)?;
         self.groups.get_mut(id).ok_or(absent)
@@ -184,12 +199,14 @@ impl Coordinator {
         let new = classic::Member::of(caller, &request, now_ms)?;
         let old = self.groups.get(&request.group).and_then(|group| group.classic.members.get(&request.member));
         let group = self.growing(&request.group, new.bytes().saturating_sub(old.map_or(0, classic::Member::bytes)))?;
+        // Unlike Kafka, a group cannot mix the two protocols.
         if !group.consumers.members.is_empty() {
             return Err(Code::INCONSISTENT_GROUP_PROTOCOL);
         }
         group.classic.join(caller, request, new, now_ms)
     }
 
+    /// The leader chooses the size of the assignments, so they count towards the limits.
     fn sync(&mut self, caller: &Caller<'_>, request: SyncGroupRequest, now_ms: u64) -> Result<(), Code> {
         let group = self.existing(caller, &request.group, Code::UNKNOWN_MEMBER_ID)?;
         let old: usize = group.classic.members.values().map(|member| member.assignment.len()).sum();
@@ -206,6 +223,7 @@ impl Coordinator {
             let code = code_of(group.and_then(|group| group.leave(&member, instance.as_ref(), now_ms)));
             Left { member, instance, code }
         };
+        // From version 3 on, a request names several members, and each gets its own code.
         let code = match caller.header.version {
             ..=2 => leave(Leaving { member: request.member, ..Default::default() }).code,
             _ => Code::NONE,
@@ -228,6 +246,7 @@ impl Coordinator {
         }
         let old = group.and_then(|group| group.consumers.members.get(&request.member)).map(|it| &it.wishes);
         let wishes = old.cloned().unwrap_or_default().updated(caller, &request);
+        // A small request can subscribe to many partitions, so room for their targets is taken first.
         let is_new = |name: &&String| group.is_none_or(|group| !group.consumers.topics.contains_key(*name));
         let partitions =
             wishes.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());
@@ -242,6 +261,7 @@ impl Coordinator {
         request.pattern.clone().or_else(known)
     }
 
+    /// Deletes an empty group with its offsets.
     fn delete(&mut self, caller: &Caller<'_>, id: &str, around: &Surroundings<'_>) -> Result<(), Code> {
         let (group, guards) = (self.existing(caller, id, Code::GROUP_ID_NOT_FOUND)?, &caller.access.guards);
         let mut streams = group.offsets.values().map(|it| it.stream).filter(|it| !(around.is_deleted)(QueueId(*it)));
@@ -256,6 +276,7 @@ impl Coordinator {
         Ok(())
     }
 
+    /// Its memory counts as used until the next sweep.
     fn remove(&mut self, id: &str) {
         let Some(group) = self.groups.remove(id) else { return };
         self.active.remove(id);

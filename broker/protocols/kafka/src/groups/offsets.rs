@@ -12,6 +12,7 @@ use super::{Caller, Coordinator, Guards, Surroundings, code_of, records, take_ro
 use crate::Code;
 use crate::messages::*;
 
+/// The default of Kafka's `offset.metadata.max.bytes`.
 const MOST_METADATA_BYTES: usize = 4096;
 const DAY_MS: u64 = 24 * 3_600_000;
 /// How long an empty group keeps its offsets.
@@ -24,6 +25,7 @@ const LATE_AFTER_MS: u64 = 250;
 /// Where a group is in one partition.
 pub struct Position<'a> {
     pub group: &'a str,
+    /// How many members the group has. With none, nobody works off its lag.
     pub members: usize,
     pub stream: QueueId,
     pub offset: u64,
@@ -64,6 +66,7 @@ impl Coordinator {
         stream_of(partition, around).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)
     }
 
+    /// The committed offsets of all groups, from which their lag is computed. Negative ones are left out.
     pub fn positions(&self) -> impl Iterator<Item = Position<'_>> {
         self.groups.iter().flat_map(|(id, group)| {
             group.offsets.values().filter_map(|it| {
@@ -78,8 +81,10 @@ impl Coordinator {
         self.admit(caller, &request.group)?;
         let group = match self.groups.get_mut(&request.group) {
             Some(group) => group,
+            // Clients expect the more exact code only from version 9 on.
             None if request.generation >= 0 && caller.header.version >= 9 => return Err(Code::GROUP_ID_NOT_FOUND),
             None if request.generation >= 0 => return Err(Code::ILLEGAL_GENERATION),
+            // A consumer that assigns its own partitions uses a group only for its offsets.
             None => return self.growing(&request.group, 0).map(drop).map_err(|_| Code::INVALID_COMMIT_OFFSET_SIZE),
         };
         #[cfg(feature = "mutants")]
@@ -94,11 +99,13 @@ impl Coordinator {
         }
         group.classic.renew(&request.member, request.instance.as_ref(), request.generation, now_ms)?;
         match group.classic.rebalance {
+            // The member has the new generation, but does not know its partitions yet.
             Some(Rebalance::Syncing { .. }) => Err(Code::REBALANCE_IN_PROGRESS),
             _ => Ok(()),
         }
     }
 
+    /// An unchanged offset is stored too, since its time decides when it expires.
     fn store(&mut self, id: &str, partition: Partition, offset: Offset) -> Result<(), Code> {
         let offsets = &mut self.groups.get_mut(id).ok_or(Code::GROUP_ID_NOT_FOUND)?.offsets;
         let old = offsets.get(&partition).map_or(0, |old| old.bytes(&partition));
@@ -115,6 +122,7 @@ impl Coordinator {
         Ok(())
     }
 
+    /// Each partition succeeds or fails by itself. The response has no code for the group, so all repeat such an error.
     pub(super) fn commit(
         &mut self,
         caller: &Caller<'_>,
@@ -134,6 +142,7 @@ impl Coordinator {
         OffsetCommitResponse { throttle_ms: 0, topics }
     }
 
+    /// A partition without a commit has offset -1 and no error. The client then applies its `auto.offset.reset`.
     fn offsets_of(&self, caller: &Caller<'_>, wanted: WantedOffsets, around: &Surroundings<'_>) -> GroupOffsets {
         let group = self.groups.get(&wanted.group);
         let member = wanted.member.filter(|_| wanted.epoch >= 0).zip(group.filter(|it| it.has_consumer_protocol));
@@ -143,10 +152,12 @@ impl Coordinator {
         if code != Code::NONE && caller.header.version > 1 {
             return GroupOffsets { group: wanted.group, topics: Vec::new(), code };
         }
+        // An offset into a deleted stream is hidden at once, before a sweep removes it.
         let stored = |of: &Partition| group?.offsets.get(of).filter(|it| Some(it.stream) == stream_of(of, around));
         let mut listed: BTreeMap<String, BTreeSet<i32>> = BTreeMap::new();
         match wanted.topics {
             Some(topics) => topics.into_iter().for_each(|it| listed.entry(it.name).or_default().extend(it.partitions)),
+            // Null asks for all offsets of the group.
             None => {
                 for partition in group.iter().flat_map(|group| group.offsets.keys()).filter(|it| stored(it).is_some()) {
                     listed.entry(partition.topic.clone()).or_default().insert(partition.index);
@@ -166,6 +177,7 @@ impl Coordinator {
         GroupOffsets { group: wanted.group, topics, code }
     }
 
+    /// A request names one group, or from version 8 on several. Both forms are filled in, and the encoding picks one.
     pub(super) fn fetch_offsets(
         &self,
         caller: &Caller<'_>,
@@ -174,12 +186,14 @@ impl Coordinator {
     ) -> OffsetFetchResponse {
         let single = WantedOffsets { group: request.group, topics: request.topics, ..Default::default() };
         let GroupOffsets { topics, code, .. } = self.offsets_of(caller, single, around);
+        // Repeating a large group must not multiply the size of the response.
         let mut seen = BTreeSet::new();
         let groups = request.groups.into_iter().filter(|wanted| seen.insert(wanted.group.clone()));
         let groups = groups.map(|wanted| self.offsets_of(caller, wanted, around)).collect();
         OffsetFetchResponse { throttle_ms: 0, topics, code, groups }
     }
 
+    /// The topics that the members consume. It fails if they are no consumers, whose subscriptions cannot be read.
     fn subscriptions(&mut self, caller: &Caller<'_>, id: &str) -> Result<BTreeSet<String>, Code> {
         let group = self.existing(caller, id, Code::GROUP_ID_NOT_FOUND)?;
         let mut topics: BTreeSet<String> = group.consumers.topics.keys().cloned().collect();
@@ -190,6 +204,7 @@ impl Coordinator {
         Ok(topics)
     }
 
+    /// A group may be active, as long as no member subscribes to the topic (KIP-496).
     pub(super) fn delete_offsets(
         &mut self,
         caller: &Caller<'_>,

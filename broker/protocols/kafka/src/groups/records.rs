@@ -8,9 +8,11 @@ use super::Coordinator;
 use super::group::{Group, Offset, Partition};
 use crate::codec::{Format, Malformed, Nullable, Reader, Wire, Writer, structures};
 
+/// Flexible, so that an older release skips the tagged fields of a newer one.
 pub(super) const FORMAT: Format = Format { version: 0, is_flexible: true };
 
 structures! {
+    /// Without a partition it names the group's own record, and with one an offset.
     Key { group: String, partition: Nullable<Partition> }
 }
 
@@ -26,6 +28,7 @@ fn decode<T: Wire>(bytes: &Bytes) -> Result<T, Malformed> {
     T::read(&mut Reader::trusting(bytes.clone(), FORMAT))
 }
 
+/// `None` deletes the record, here and in [`of_offset`].
 pub(super) fn of_group(id: &str, group: Option<&Group>) -> GroupChange {
     GroupChange { key: encode(&Key { group: id.to_owned(), partition: Nullable(None) }), value: group.map(encode) }
 }
@@ -49,6 +52,7 @@ impl Coordinator {
                 group.offsets.insert(partition, decode(value)?);
                 continue;
             }
+            // Records come in any order, so offsets may be there before their group.
             *group = Group { offsets: std::mem::take(&mut group.offsets), ..decode(value)? };
             group.classic.resume(now_ms);
             group.consumers.resume(now_ms);

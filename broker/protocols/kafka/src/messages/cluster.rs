@@ -7,15 +7,19 @@ use crate::Code;
 use crate::codec::structures;
 
 structures! {
+    /// Allowed before the login. The client then uses the highest version of each request that both sides know.
     ApiVersionsRequest { software: String [3..], software_version: String [3..] }
     ApiVersionsResponse { code: Code, apis: Vec<ApiRange>, throttle_ms: i32 [1..] }
     ApiRange { key: i16, lowest: i16, highest: i16 }
 
+    /// After version 0, the SASL message follows as a bare frame. After version 1, it comes in SaslAuthenticate.
     SaslHandshakeRequest { mechanism: String }
     SaslHandshakeResponse { code: Code, mechanisms: Vec<String> }
     SaslAuthenticateRequest { message: Bytes }
+    /// A `lifetime_ms` above 0 tells the client to authenticate again within that time (KIP-368).
     SaslAuthenticateResponse { code: Code, text: Option<String>, message: Bytes, lifetime_ms: i64 [1..] }
 
+    /// Null in `topics` asks for all. `may_create` lets the broker create those that are missing.
     MetadataRequest {
         topics: Option<Vec<WantedTopic>>, may_create: bool [4..] = true, with_cluster_operations: bool [8..=10],
         with_operations: bool [8..],
@@ -30,11 +34,14 @@ structures! {
         code: Code, name: Option<String>, id: TopicId [10..], is_internal: bool [1..],
         partitions: Vec<PartitionMetadata>, operations: i32 [8..] = NOT_TOLD,
     }
+    /// The defaults name broker 0 as the leader and only replica. Without a leader epoch, clients do not check the log
+    /// for truncation.
     PartitionMetadata {
         code: Code, index: i32, leader: i32, leader_epoch: i32 [7..] = -1, replicas: Vec<i32> = vec![0],
         in_sync: Vec<i32> = vec![0], offline: Vec<i32> [5..],
     }
 
+    /// `endpoint_type` is 1 for brokers, and 2 for controllers.
     DescribeClusterRequest { with_operations: bool, endpoint_type: i8 [1..] = 1 }
     DescribeClusterResponse {
         throttle_ms: i32, code: Code, text: Option<String>, endpoint_type: i8 [1..] = 1, cluster_id: String,
@@ -42,6 +49,7 @@ structures! {
     }
     Endpoint { id: i32, host: String, port: i32, rack: Option<String> }
 
+    /// `key_type` is 0 for a group's id, and 1 for a transactional id.
     FindCoordinatorRequest { key: String [0..=3], key_type: i8 [1..], keys: Vec<String> [4..] }
     FindCoordinatorResponse {
         throttle_ms: i32 [1..], code: Code [0..=3], text: Option<String> [1..=3], id: i32 [0..=3], host: String [0..=3],

@@ -9,18 +9,22 @@ use crate::Code;
 use crate::codec::{Nullable, structures};
 
 structures! {
+    /// `member` is empty in a client's first request. `instance` makes it a static member.
     JoinGroupRequest {
         group: String, session_ms: i32, rebalance_ms: i32 [1..] = -1, member: String, instance: Option<String> [5..],
         protocol_type: String, protocols: Vec<Protocol>, reason: Option<String> [8..],
     }
+    /// An assignor, and the member's subscription in that assignor's encoding.
     #[derive(PartialEq, Eq)]
     Protocol { name: String, metadata: Bytes }
+    /// `skips_assignment` tells a static leader that has restarted to leave the assignments as they are (KIP-814).
     JoinGroupResponse {
         throttle_ms: i32 [2..], code: Code, generation: i32 = -1, protocol_type: Option<String> [7..],
         protocol: String, leader: String, skips_assignment: bool [9..], member: String, members: Vec<Joined>,
     }
     Joined { member: String, instance: Option<String> [5..], metadata: Bytes }
 
+    /// Only the leader sends `assignments`, by member id.
     SyncGroupRequest {
         group: String, generation: i32, member: String, instance: Option<String> [3..],
         protocol_type: Option<String> [5..], protocol: Option<String> [5..], assignments: BTreeMap<String, Bytes>,
@@ -38,6 +42,7 @@ structures! {
     LeaveGroupResponse { throttle_ms: i32 [1..], code: Code, members: Vec<Left> [3..] }
     Left { member: String, instance: Option<String>, code: Code }
 
+    /// In the consumer protocol, `generation` is the member's epoch. `retention_ms` is ignored.
     OffsetCommitRequest {
         group: String, generation: i32 = -1, member: String, instance: Option<String> [7..],
         retention_ms: i64 [0..=4] = -1, topics: Vec<OfTopic<ToCommit>>,
@@ -46,6 +51,7 @@ structures! {
     OffsetCommitResponse { throttle_ms: i32 [3..], topics: Vec<OfTopic<PartitionResult>> }
     PartitionResult { index: i32, code: Code }
 
+    /// `require_stable` waits for open transactions in Kafka, so it has no effect here.
     OffsetFetchRequest {
         group: String [0..=7], topics: Option<Vec<OfTopic<i32>>> [0..=7], groups: Vec<WantedOffsets> [8..],
         require_stable: bool [7..],
@@ -88,6 +94,7 @@ structures! {
         assignor: Option<String>, owned: Option<Vec<TopicPartitions>>,
     }
     TopicPartitions { id: TopicId, partitions: Vec<i32> }
+    /// `assignment` is null if the client knows it already. Otherwise it lists all that the member may consume.
     ConsumerGroupHeartbeatResponse {
         throttle_ms: i32, code: Code, text: Option<String>, member: Option<String>, epoch: i32, interval_ms: i32,
         assignment: Nullable<Assignment>,

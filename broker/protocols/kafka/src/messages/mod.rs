@@ -1,4 +1,7 @@
 //! The fields of requests and responses, up to the versions in [`crate::api`].
+//!
+//! Fields are listed in their order on the wire. `epoch: i16 [3..] = -1` exists from version 3 on, and is -1 otherwise.
+//! `cluster`, `topics`, `log` and `groups` each hold the messages of one subject.
 
 mod cluster;
 mod groups;
@@ -12,6 +15,7 @@ pub use topics::*;
 
 use crate::codec::{Malformed, Reader, Wire, Writer};
 
+/// A UUID (KIP-516). 0 stands for none.
 pub type TopicId = u128;
 /// In place of the operations that a user may perform.
 const NOT_TOLD: i32 = i32::MIN;

@@ -8,6 +8,7 @@ use crate::codec::structures;
 
 structures! {
     CreateTopicsRequest { topics: Vec<NewTopic>, timeout_ms: i32, validate_only: bool }
+    /// With -1 `partitions`, the number is that of the `assignments`, or else the broker's default.
     NewTopic {
         name: String, partitions: i32, replicas: i16, assignments: Vec<NewPartition>,
         configs: BTreeMap<String, Option<String>>,
@@ -26,12 +27,14 @@ structures! {
     DeletedTopic { name: Option<String>, id: TopicId [6..], code: Code, text: Option<String> [5..] }
 
     CreatePartitionsRequest { topics: Vec<Growth>, timeout_ms: i32, validate_only: bool }
+    /// `count` is the new total, not the number to add.
     Growth { name: String, count: i32, assignments: Option<Vec<Replicas>> }
     Replicas { brokers: Vec<i32> }
     CreatePartitionsResponse { throttle_ms: i32, topics: Vec<Grown> }
     Grown { name: String, code: Code, text: Option<String> }
 
     DescribeConfigsRequest { resources: Vec<Resource>, with_synonyms: bool, with_documentation: bool [3..] }
+    /// A topic or a broker. Without `keys`, all its settings are wanted.
     Resource { kind: i8, name: String, keys: Option<BTreeSet<String>> }
     DescribeConfigsResponse { throttle_ms: i32, resources: Vec<Described> }
     Described { code: Code, text: Option<String>, kind: i8, name: String, configs: Vec<Config> }
@@ -39,10 +42,13 @@ structures! {
         name: String, value: Option<String>, is_read_only: bool, source: i8, is_sensitive: bool,
         synonyms: Vec<Synonym>, kind: i8 [3..], documentation: Option<String> [3..],
     }
+    /// One of the levels at which a setting has a value. Only the one that applies is listed.
     Synonym { name: String, value: Option<String>, source: i8 }
 
+    /// Replaces all settings of a topic: those that it leaves out return to their defaults.
     AlterConfigsRequest { resources: Vec<Replacement>, validate_only: bool }
     Replacement { kind: i8, name: String, configs: BTreeMap<String, Option<String>> }
+    /// Changes only the settings that it names (KIP-339).
     IncrementalAlterConfigsRequest { resources: Vec<Alteration>, validate_only: bool }
     Alteration { kind: i8, name: String, edits: Vec<Edit> }
     Edit { name: String, operation: i8, value: Option<String> }

@@ -1,4 +1,5 @@
 //! Converts between Kafka records and AMQP messages, so that one log serves both protocols.
+//! Each is stored as it came, and converted only when the other protocol reads it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,9 @@ use holdfast_queue::queue::RECORD_TIMESTAMP;
 
 use super::{Builder, Record, RecordHeader, Unpacked};
 
+/// The header for a key that the routing key cannot carry: one that is binary, empty or too long.
 const KEY: &str = "x-kafka-key";
+/// Marks a tombstone, since AMQP cannot tell a null body from an empty one.
 const NULL: &str = "x-kafka-null";
 /// Consumers trust this header, since it comes from a property that the broker has validated. No client may set it.
 pub(super) const USER_ID: &str = "amqp.user_id";
@@ -33,6 +36,7 @@ pub enum Audience {
 /// An AMQP message as Kafka clients see it.
 pub struct AsRecord {
     pub key: Option<Bytes>,
+    /// `None` is a tombstone.
     pub value: Option<Bytes>,
     properties: BasicProperties,
 }
@@ -63,6 +67,7 @@ impl AsRecord {
         AsRecord { key, value: (!is_null).then(|| message.body.clone()), properties }
     }
 
+    /// Appends it as a record. Properties become headers with the prefix `amqp.`, and numbers become decimal text.
     pub fn add_to(self, batch: &mut Builder, arrived_ms: u64) {
         let of = self.properties;
         let text = |text: Option<ShortStr>| text.map(ShortStr::into_bytes);
@@ -81,6 +86,7 @@ impl AsRecord {
             ("amqp.app_id", text(of.app_id)),
         ];
         let properties = properties.into_iter().filter(|it| it.1.is_some()).map(|(name, value)| (name.into(), value));
+        // A message with this header was a record before, and must become the same one again.
         let timestamp = of.headers.as_ref().and_then(|headers| headers.get(RECORD_TIMESTAMP)?.as_i64());
         let own = of.headers.unwrap_or_default().iter().map(|(name, value)| (name.into_bytes(), bytes_of(value)));
         let own = own.filter(|(name, _)| name != "x-holdfast-origin" && name != USER_ID);
@@ -91,6 +97,7 @@ impl AsRecord {
     }
 }
 
+/// Kafka's headers have no types. AMQP clients decode long strings as UTF-8, so other bytes get the binary type.
 fn field_of(bytes: Bytes) -> FieldValue {
     if std::str::from_utf8(&bytes).is_ok() { FieldValue::LongStr(bytes) } else { FieldValue::Octets(bytes) }
 }
@@ -120,6 +127,7 @@ pub fn message_of(record: &Record<'_>, batch: &Unpacked, audience: Audience) -> 
     };
     let (mut headers, mut room) = (Vec::new(), MOST_HEADER_BYTES);
     for header in key.into_iter().chain(record.headers().filter(|it| fits(it.name) && !is_reserved(it.name))) {
+        // An entry takes 6 bytes for its type and two lengths. A header that does not fit is left out.
         if let Some(left) = room.checked_sub(6 + header.name.len() + header.value.map_or(0, <[u8]>::len)) {
             headers.push((header.name, header.value.map_or(FieldValue::Void, value_of)));
             room = left;
@@ -127,6 +135,7 @@ pub fn message_of(record: &Record<'_>, batch: &Unpacked, audience: Audience) -> 
     }
     headers.push((RECORD_TIMESTAMP.as_bytes(), FieldValue::I64(record.timestamp)));
     headers.extend(record.value.is_none().then_some((NULL.as_bytes(), FieldValue::Bool(true))));
+    // A record may repeat a header's name. The last value counts.
     if audience == Audience::Application {
         headers = BTreeMap::from_iter(headers).into_iter().collect();
     }

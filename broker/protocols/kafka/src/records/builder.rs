@@ -9,8 +9,10 @@ use super::{Compression, Record, RecordHeader};
 /// The checksum covers what follows it.
 pub(super) const CHECKED_FROM: usize = 21;
 
+/// By default the batch has no producer id, so it is not deduplicated.
 #[derive(Clone, Debug)]
 pub struct Builder {
+    /// Adding a record updates its count, last offset and timestamps.
     pub header: BatchHeader,
     records: Vec<u8>,
 }
@@ -31,6 +33,7 @@ impl Default for Builder {
     }
 }
 
+/// Maps 0, -1, 1, -2 to 0, 1, 2, 3, so that small negative numbers have short varints.
 fn zigzag(value: i64) -> u64 {
     ((value << 1) ^ (value >> 63)) as u64
 }
@@ -66,6 +69,7 @@ impl Builder {
         self.add(self.header.records, timestamp, &content);
     }
 
+    /// Adds a record of another batch without decoding its content. Deltas must ascend, and may have gaps.
     pub(crate) fn copy(&mut self, offset_delta: i32, record: &Record<'_>) {
         self.add(offset_delta, record.timestamp, record.content);
     }
@@ -77,6 +81,7 @@ impl Builder {
         }
         header.records += 1;
         (header.last_offset_delta, header.max_timestamp) = (offset_delta, header.max_timestamp.max(timestamp));
+        // The attributes and the two deltas. The record's length comes before them, so their size is computed first.
         let head = [0, timestamp.wrapping_sub(header.base_timestamp), offset_delta.into()].map(zigzag);
         let head_bytes: u32 = head.iter().map(|number| (number | 1).ilog2() / 7 + 1).sum();
         put_varint(zigzag(i64::from(head_bytes) + content.len() as i64), &mut self.records);
@@ -84,6 +89,7 @@ impl Builder {
         self.records.extend_from_slice(content);
     }
 
+    /// If the codec fails, the batch is written uncompressed, which every consumer can read.
     pub fn finish(self, compression: Compression) -> Bytes {
         let mut batch = vec![0; BatchHeader::BYTES];
         match compression.pack(&self.records, &mut batch) {

@@ -20,15 +20,19 @@ const LEAST_UNPACKED_BYTES: usize = 16 << 10;
 /// Checking this many uncompressed bytes costs about as much as copying them.
 const QUICK_BYTES: usize = 2 << 20;
 
+/// The result for one partition. The others of its request do not depend on it.
 #[derive(Debug)]
 pub struct Checked {
     pub index: i32,
     /// Also that of an invalid batch, if it has one.
     pub header: Option<BatchHeader>,
+    /// The bytes to store, which are usually the client's own.
     pub batch: Result<Bytes, Failure>,
+    /// A compacted topic rejects such a batch. The check does not know the topic's settings.
     pub lacks_a_key: bool,
 }
 
+/// A Produce request whose batches can be appended without another look at their records.
 #[derive(Debug, Default)]
 pub struct CheckedProduce {
     pub acks: i16,
@@ -48,11 +52,13 @@ impl ProduceRequest {
             && batches().map(|it| it.batch.len()).sum::<usize>() <= QUICK_BYTES
     }
 
+    /// Needs nothing but the request, so it can run on any thread.
     pub fn check(self, version: i16) -> CheckedProduce {
         let mut budget = MOST_REQUEST_BYTES;
         let topics = map_partitions(self.topics, |_, partition| {
             let mut lacks_a_key = false;
             let batch = match &partition.batches.0[..] {
+                // Earlier versions carry the message formats 0 and 1.
                 _ if version < 3 => Err(Code::UNSUPPORTED_VERSION.into()),
                 _ if !(-1..=1).contains(&self.acks) => Err(Code::INVALID_REQUIRED_ACKS.into()),
                 _ if self.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) => Err(Failure::no_transactions()),
@@ -66,8 +72,9 @@ impl ProduceRequest {
     }
 }
 
-fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<Bytes, Failure> {
-    let invalid = |why: &str| Err(Code::INVALID_RECORD.because(why));
+/// The checks that need no decompression.
+fn checked_header(batch: &Bytes) -> Result<BatchHeader, Failure> {
+    // Byte 16 is the format's number in all formats.
     let Some(header) = BatchHeader::of(batch).filter(|_| batch[16] == 2) else {
         return invalid("only record batches of format 2 are supported");
     };
@@ -75,12 +82,24 @@ fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<By
     if batch[8..12] != size.to_be_bytes() || batch[17..CHECKED_FROM] != crc.to_be_bytes() {
         return Err(Code::CORRUPT_MESSAGE.because("the batch has a wrong size or checksum"));
     }
+    // The lowest three bits are the codec.
     if header.attributes & !7 != 0 {
         return invalid("transactions, control records and LogAppendTime are not supported");
     }
+    // A stream recognises the repeats of an idempotent producer by these two.
     if header.producer >= 0 && (header.sequence < 0 || header.epoch < 0) {
         return invalid("the batch has a producer id, but no epoch or sequence");
     }
+    Ok(header)
+}
+
+fn invalid<T>(why: &str) -> Result<T, Failure> {
+    Err(Code::INVALID_RECORD.because(why))
+}
+
+/// Reads every record. A stream assigns offsets by the header alone, and a malformed record would stop all consumers.
+fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<Bytes, Failure> {
+    let header = checked_header(batch)?;
     let unpacked = unpack(batch, budget)?;
     let (mut records, mut count, mut max_timestamp) = (unpacked.records(), 0, i64::MIN);
     let mut names_a_user = false;
@@ -121,6 +140,7 @@ fn without_user_ids(batch: &Unpacked) -> Bytes {
     builder.finish(Compression::of(&batch.header).unwrap_or_default())
 }
 
+/// Decompresses within the request's budget. A failure costs all that it was allowed, since it may have done that work.
 fn unpack(batch: &Bytes, budget: &mut usize) -> Result<Unpacked, Failure> {
     let most = MOST_BATCH_BYTES.min(*budget);
     let unpacked = if most == 0 { Err(ErrorKind::FileTooLarge.into()) } else { Unpacked::within(batch, most) };

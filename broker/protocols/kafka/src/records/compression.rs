@@ -9,6 +9,7 @@ use lz4_flex::frame::{BlockSize, FrameDecoder, FrameEncoder, FrameInfo};
 /// Java's Snappy starts with this and two versions, and then has blocks with their sizes. Others send one bare block.
 const XERIAL: &[u8] = b"\x82SNAPPY\0";
 
+/// In the order of their numbers in a batch's attributes. Only the records are compressed, never the header.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Compression {
     #[default]
@@ -22,6 +23,7 @@ pub enum Compression {
 impl Compression {
     pub const ALL: [Compression; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
+    /// `None` for the numbers 5 to 7, which Kafka has not assigned.
     pub fn of(batch: &BatchHeader) -> Option<Compression> {
         Self::ALL.get(batch.attributes as usize & 7).copied()
     }
@@ -30,6 +32,7 @@ impl Compression {
     pub(super) fn unpack(self, packed: Bytes, most: usize) -> io::Result<Bytes> {
         let read = |from: &mut dyn Read| {
             let mut plain = Vec::with_capacity(most.min(4 * packed.len()));
+            // One byte more tells a result that is too large from one that just fits.
             from.take(most as u64 + 1).read_to_end(&mut plain).map(|_| Bytes::from(plain))
         };
         let plain = match self {
@@ -42,6 +45,7 @@ impl Compression {
         if plain.len() <= most { Ok(plain) } else { Err(ErrorKind::FileTooLarge.into()) }
     }
 
+    /// Appends to `out`.
     pub(super) fn pack(self, plain: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
         match self {
             Self::None => out.write_all(plain),
@@ -61,6 +65,7 @@ fn unpack_snappy(packed: &[u8], most: usize) -> io::Result<Vec<u8>> {
     let mut plain = Vec::new();
     let mut add = |block: &[u8]| -> io::Result<()> {
         let start = plain.len();
+        // A block announces its size, which is checked before memory is taken for it.
         let end = Some(start + snap::raw::decompress_len(block)?).filter(|end| *end <= most);
         plain.resize(end.ok_or(ErrorKind::FileTooLarge)?, 0);
         snap::raw::Decoder::new().decompress(block, &mut plain[start..])?;

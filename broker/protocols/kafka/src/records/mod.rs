@@ -1,4 +1,18 @@
 //! Record batches in Kafka's format 2.
+//!
+//! ```text
+//! batch:    0 base offset │ 8 size │ 12 leader epoch │ 16 format │ 17 CRC-32C of the rest │ 21 attributes │
+//!          23 last offset delta │ 27 base timestamp │ 35 max timestamp │ 43 producer id │ 51 producer epoch │
+//!          53 base sequence │ 57 number of records │ 61 records, perhaps compressed
+//! record:  length │ attributes │ timestamp delta │ offset delta │ key │ value │ number of headers │ headers
+//! ```
+//!
+//! | file | holds |
+//! |---|---|
+//! | `record`, `builder` | reading a batch; writing one |
+//! | `compression` | the codecs, with a limit on what they expand to |
+//! | `check` | what a producer's batch must satisfy |
+//! | `amqp` | records as AMQP messages, and back |
 
 pub mod amqp;
 mod builder;

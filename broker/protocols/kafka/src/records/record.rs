@@ -11,14 +11,19 @@ use super::{Compression, MOST_BATCH_BYTES};
 #[derive(Clone, Debug)]
 pub struct Unpacked {
     pub header: BatchHeader,
+    /// The records, without the batch's header.
     pub bytes: Bytes,
 }
 
+/// A view of one record. Its headers are decoded only on demand.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a> {
+    /// From the first offset of its batch.
     pub offset_delta: u32,
+    /// The producer's time, in milliseconds since 1970.
     pub timestamp: i64,
     pub key: Option<&'a [u8]>,
+    /// `None` is a tombstone, which deletes its key from a compacted topic.
     pub value: Option<&'a [u8]>,
     /// Key, value and headers, as they are encoded.
     pub(super) content: &'a [u8],
@@ -59,6 +64,7 @@ impl Unpacked {
     }
 }
 
+/// A signed varint in zigzag encoding.
 fn varint(input: &mut &[u8]) -> Option<i64> {
     let mut value = 0;
     for (at, byte) in input.iter().take(10).enumerate() {
@@ -79,6 +85,7 @@ fn field<'a>(input: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     }
 }
 
+/// A header's value may be null, but not its name.
 fn header<'a>(input: &mut &'a [u8]) -> Option<RecordHeader<'a>> {
     Some(RecordHeader { name: field(input)??, value: field(input)? })
 }
@@ -104,6 +111,7 @@ impl<'a> Record<'a> {
         std::iter::from_fn(move || header(&mut rest))
     }
 
+    /// Whether the headers are as many as announced, and fill the rest of the record.
     pub(super) fn has_valid_headers(&self) -> bool {
         let mut rest = self.headers;
         self.header_count >= 0 && (0..self.header_count).all(|_| header(&mut rest).is_some()) && rest.is_empty()

@@ -11,6 +11,7 @@ use siphasher::sip::SipHasher13;
 use super::View;
 use crate::messages::TopicId;
 
+/// It is derived from exchanges, bindings and streams, and never stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: String,
@@ -20,6 +21,7 @@ pub struct Topic {
     pub partitions: Vec<Option<QueueId>>,
 }
 
+/// Kafka's rule for the names of topics. Its clients do not see streams with other names.
 pub(super) fn is_legal(name: &str) -> bool {
     let is_plain = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte));
     is_plain && (1..=249).contains(&name.len()) && name != "." && name != ".."
@@ -35,6 +37,7 @@ pub fn topic_of(meta: &MetaMachine, stream: QueueId) -> Option<&str> {
 }
 
 impl Topic {
+    /// Walks the bindings of a super stream. Requests use [`Catalog::topic`], which keeps the result.
     pub fn find(meta: &MetaMachine, vhost: &str, name: &str) -> Option<Topic> {
         let queues = &meta.vhost(vhost).filter(|_| is_legal(name))?.queues;
         let mut partitions = Vec::new();
@@ -49,6 +52,7 @@ impl Topic {
                 partitions[number].get_or_insert(stream);
             }
         } else {
+            // The partition of a super stream is no topic of its own.
             partitions.push(queues.get(name).copied().filter(|stream| topic_of(meta, *stream) == Some(name)));
         }
         Some(Topic { name: name.to_owned(), first: *partitions.iter().flatten().next()?, partitions })
@@ -73,6 +77,7 @@ impl Topic {
 pub struct Catalog(RefCell<BTreeMap<String, BTreeMap<String, Arc<Topic>>>>);
 
 impl Catalog {
+    /// Misses are not kept, so a client cannot grow the catalog by asking for unknown names.
     pub fn topic(&self, meta: &MetaMachine, vhost: &str, name: &str) -> Option<Arc<Topic>> {
         let mut known = self.0.borrow_mut();
         if let Some(topic) = known.get(vhost).and_then(|topics| topics.get(name)) {
@@ -92,6 +97,7 @@ impl View<'_> {
         names.into_iter().filter(|name| self.sees(name)).filter_map(|name| self.topic(name))
     }
 
+    /// The lower half of an id is the first stream's, so no index of ids is needed.
     pub(super) fn topic_by_id(&self, id: TopicId) -> Option<Arc<Topic>> {
         self.topic(topic_of(self.meta, QueueId(id as u64))?).filter(|topic| topic.id() == id && self.sees(&topic.name))
     }

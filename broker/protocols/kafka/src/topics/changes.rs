@@ -10,6 +10,7 @@ use crate::{Code, Failure};
 /// The most topics that one request changes.
 const MOST_CHANGES: usize = 1000;
 
+/// A command for the metadata group. Its result goes to [`Changes::replied`].
 pub struct Pending {
     /// The position in the request of what the command is for.
     pub item: usize,
@@ -21,6 +22,7 @@ pub struct Changes {
     pub pending: Vec<Pending>,
     /// The missing topics that a Metadata request may not create. Its response calls them unknown.
     pub denied_creations: BTreeSet<String>,
+    /// By item. One with a command counts as a success until it is refused.
     outcomes: BTreeMap<usize, Failure>,
 }
 
@@ -43,10 +45,12 @@ impl Changes {
         self.outcomes.get(&item).map_or(Code::NONE, |it| it.code)
     }
 
+    /// For a command that the gateway does not propose at all.
     pub fn refuse(&mut self, item: usize, why: String) {
         self.outcomes.insert(item, Code::POLICY_VIOLATION.because(why));
     }
 
+    /// The metadata may refuse what the plan allowed, since another client's change can come first.
     pub fn replied(&mut self, item: usize, reply: MetaReply) {
         let MetaReply::Refused { refusal } = reply else { return };
         let code = match refusal.code {

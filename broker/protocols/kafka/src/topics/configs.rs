@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use holdfast_queue::meta::{TopicCommand, TopicSettings};
 
 use super::lifecycle::wrapped;
-use super::settings::{self, KEYS, Key, Kind, invalid, key};
+use super::settings::{self, KEYS, Key, Kind, SettingError, key};
 use super::{Changes, Topic, View};
 use crate::messages::*;
 use crate::{Code, Failure};
@@ -36,6 +36,7 @@ const BROKER_KEYS: &[Key] = &[
     key("offsets.retention.minutes", Kind::Int(1), "10080"),
 ];
 
+/// New values by name. `None` returns a setting to its default.
 type Edits = BTreeMap<String, Option<String>>;
 
 fn default_of(key: &Key) -> Config {
@@ -44,7 +45,7 @@ fn default_of(key: &Key) -> Config {
 }
 
 /// The value after an edit; `None` if it is removed.
-fn edited(Edit { name, operation, value }: &Edit, present: &TopicSettings) -> Result<Option<String>, String> {
+fn edited(Edit { name, operation, value }: &Edit, present: &TopicSettings) -> Result<Option<String>, SettingError> {
     let (kind, old) = (settings::key_named(name)?.kind, settings::value_of::<String>(present, name));
     let new = match (*operation, value, kind) {
         (DELETE, ..) => return Ok(None),
@@ -54,7 +55,7 @@ fn edited(Edit { name, operation, value }: &Edit, present: &TopicSettings) -> Re
             let gone = settings::checked(name, value)?;
             old.split(',').filter(|item| !gone.contains(item)).collect::<Vec<_>>().join(",")
         }
-        _ => return Err(format!("{name} has no value, or is not a list")),
+        _ => return Err(SettingError::BadEdit { name: name.clone() }),
     };
     settings::checked(name, &new).map(Some)
 }
@@ -63,6 +64,7 @@ impl View<'_> {
     /// Retention is shown as it applies, after policies.
     pub(super) fn configs_of(&self, topic: &Topic) -> Vec<Config> {
         let own = self.meta.topic_settings(topic.first);
+        // Retention does not apply to a topic that is only compacted.
         let rules = self.meta.stream_rules(topic.first).filter(|_| own.deletes());
         let limit = |limit: Option<u64>| limit.and_then(|it| i64::try_from(it).ok()).unwrap_or(-1).to_string();
         let config = |key: &Key| {
@@ -86,6 +88,7 @@ impl View<'_> {
         match *kind {
             TOPIC if !self.sees(name) => Err(Code::TOPIC_AUTHORIZATION_FAILED.into()),
             TOPIC => Ok(self.configs_of(&*self.topic(name).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?)),
+            // The empty name asks for the cluster's dynamic defaults, of which there are none.
             BROKER if name.is_empty() => Ok(Vec::new()),
             BROKER if name == "0" => {
                 Ok(BROKER_KEYS.iter().map(|key| Config { is_read_only: true, ..default_of(key) }).collect())
@@ -105,6 +108,7 @@ impl View<'_> {
             }
             Described { code, text, kind: resource.kind, name: resource.name.clone(), configs }
         };
+        // Repeating a resource must not multiply the size of the response.
         let mut seen = BTreeSet::new();
         let resources = request.resources.iter().filter(|it| seen.insert((it.kind, &it.name))).map(describe).collect();
         DescribeConfigsResponse { throttle_ms: 0, resources }
@@ -117,6 +121,7 @@ impl View<'_> {
         }
     }
 
+    /// AlterConfigs. Each partition's stream has its own copy of the settings, and one command changes them all.
     pub(super) fn replace_configs(&self, request: &AlterConfigsRequest, changes: &mut Changes) -> AlterConfigsResponse {
         let alter = |(item, Replacement { kind, name, configs }): (usize, &Replacement)| {
             let Failure { code, text } = changes.make(item, request.validate_only, &|| {
@@ -128,6 +133,7 @@ impl View<'_> {
         AlterConfigsResponse { throttle_ms: 0, resources: request.resources.iter().enumerate().map(alter).collect() }
     }
 
+    /// IncrementalAlterConfigs. The command has only the edited settings, so concurrent edits of others are kept.
     pub(super) fn edit_configs(
         &self,
         request: &IncrementalAlterConfigsRequest,
@@ -138,7 +144,7 @@ impl View<'_> {
                 let topic = self.to_alter(*kind, name)?;
                 let change =
                     |edit: &Edit| Ok((edit.name.clone(), edited(edit, self.meta.topic_settings(topic.first))?));
-                let changes = edits.iter().map(change).collect::<Result<Edits, String>>().map_err(invalid)?;
+                let changes = edits.iter().map(change).collect::<Result<Edits, SettingError>>()?;
                 Ok(wrapped(TopicCommand::Configure { streams: topic.streams().collect(), replaces: false, changes }))
             });
             Altered { code, text, kind: *kind, name: name.clone() }

@@ -24,6 +24,7 @@ pub(super) fn wrapped(command: TopicCommand) -> MetaCommand {
 }
 
 impl View<'_> {
+    /// The command that creates a topic. The permission is checked before existence, which a denial must not reveal.
     pub(super) fn creation(&self, name: &str, count: i32, settings: TopicSettings) -> Result<MetaCommand, Failure> {
         if !is_legal(name) {
             return Err(
@@ -42,8 +43,10 @@ impl View<'_> {
             vhost: self.vhost.to_owned(),
             name: name.to_owned(),
             partitions: Partitions::OfTopic { count: checked_count(count)? },
+            // Marks the streams as Kafka's, so that permissions on the topic's name cover them.
             arguments: [(KAFKA_TOPIC, Value::string(name))].into(),
         };
+        // The names of its exchange and its streams may be in use over AMQP.
         self.meta.check_super_stream(&new).map_err(|refusal| Code::INVALID_TOPIC_EXCEPTION.because(refusal.text))?;
         Ok(wrapped(TopicCommand::Create { new, settings }))
     }
@@ -57,6 +60,7 @@ impl View<'_> {
             let mut created = CreatedTopic { name: new.name.clone(), code, text, ..Default::default() };
             if code == Code::NONE {
                 (created.partitions, created.replicas) = (count, 1);
+                // It exists only in the second run, and never with `validate_only`.
                 if let Some(topic) = self.topic(&new.name) {
                     let brief = |Config { name, value, source, .. }| CreatedConfig {
                         name,
@@ -73,14 +77,17 @@ impl View<'_> {
         CreateTopicsResponse { throttle_ms: 0, topics: request.topics.iter().enumerate().map(create).collect() }
     }
 
+    /// The command that adds partitions. They get the arguments and settings of the first one.
     fn growth(&self, Growth { name, count, .. }: &Growth) -> Result<MetaCommand, Failure> {
         let topic = self.configurable(name)?;
         let (from, count) = (topic.partitions.len(), checked_count(*count)?);
+        // As in Kafka, a topic never shrinks: that would drop records.
         if count as usize <= from {
             return Err(Code::INVALID_PARTITIONS.because(format!("Topic already has {from} partitions.")));
         }
         let first = self.meta.queue(topic.first).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
         let is_native = first.kafka_topic() == Some(name);
+        // A single stream, or a super stream with named partitions, has no rule for the names of new ones.
         if !is_native && first.name != format!("{name}-0") {
             return Err(Code::INVALID_PARTITIONS.because("only a super stream with numbered partitions can get more"));
         }
@@ -110,6 +117,7 @@ impl View<'_> {
         CreatePartitionsResponse { throttle_ms: 0, topics: request.topics.iter().enumerate().map(grow).collect() }
     }
 
+    /// The command that deletes a topic's streams, and its exchanges if it is a super stream.
     fn deletion(&self, old: &OldTopic) -> Result<MetaCommand, Failure> {
         let topic = match &old.name {
             Some(name) => self.configurable(name)?,
@@ -127,6 +135,7 @@ impl View<'_> {
     }
 
     pub(super) fn delete_topics(&self, request: &DeleteTopicsRequest, changes: &mut Changes) -> DeleteTopicsResponse {
+        // A request has `names` up to version 5, and `topics` after it.
         let named = request.names.iter().map(|name| OldTopic { name: Some(name.clone()), id: 0 });
         let delete = |(item, old): (usize, OldTopic)| {
             let Failure { code, text } = changes.make(item, false, &|| self.deletion(&old));

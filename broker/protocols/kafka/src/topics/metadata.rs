@@ -18,6 +18,7 @@ pub struct Address {
     pub port: u16,
 }
 
+/// A deleted partition is listed without a leader. Leaving it out would change where producers send each key.
 fn described(topic: &Topic) -> TopicMetadata {
     let partition = |index: i32| match topic.partition(index) {
         Some(_) => PartitionMetadata { index, ..Default::default() },
@@ -32,6 +33,7 @@ impl View<'_> {
         self.meta.cluster().map(|cluster| cluster.cluster_id.clone()).unwrap_or_default()
     }
 
+    /// Describes each wanted topic once, however often the request names it.
     pub(super) fn metadata(
         &self,
         request: &MetadataRequest,
@@ -69,6 +71,7 @@ impl View<'_> {
         match changes.make(item, false, &|| self.creation(name, 1, TopicSettings::default())).code {
             Code::INVALID_TOPIC_EXCEPTION => Code::INVALID_TOPIC_EXCEPTION,
             code => {
+                // Clients ask again after this code, and then find the topic if it was created.
                 changes.denied_creations.extend(code.is_denial().then(|| name.to_owned()));
                 Code::UNKNOWN_TOPIC_OR_PARTITION
             }
@@ -85,6 +88,7 @@ impl View<'_> {
         DescribeClusterResponse { cluster_id: self.cluster_id(), brokers, ..response }
     }
 
+    /// Names the address that the client uses anyway. Its gateway forwards requests to the real coordinator.
     pub(super) fn find_coordinator(&self, request: &FindCoordinatorRequest, own: &Address) -> FindCoordinatorResponse {
         let find = |key: &String| {
             let unknown = FoundCoordinator { key: key.clone(), ..Default::default() };
@@ -98,6 +102,7 @@ impl View<'_> {
             };
             FoundCoordinator { code, text, ..unknown }
         };
+        // A request has one key up to version 3, and a list after it. The encoding picks the form of the response.
         let FoundCoordinator { id, host, port, code, text, .. } = find(&request.key);
         FindCoordinatorResponse {
             throttle_ms: 0,

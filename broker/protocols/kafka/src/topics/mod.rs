@@ -1,4 +1,12 @@
 //! Streams as topics, and the requests that describe and change them.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `catalog` | which streams make a topic |
+//! | `metadata` | Metadata, DescribeCluster and FindCoordinator |
+//! | `lifecycle` | creating, growing and deleting topics |
+//! | `settings`, `configs` | the settings that exist; the requests that read and change them |
+//! | `changes` | the commands of one request, and their outcomes |
 
 mod catalog;
 mod changes;
@@ -29,6 +37,7 @@ pub struct View<'a> {
 }
 
 impl View<'_> {
+    /// Checks no permission.
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
         self.catalog.topic(self.meta, self.vhost, name)
     }
@@ -82,6 +91,7 @@ impl View<'_> {
         }
     }
 
+    /// A topic that the client may change or delete. That needs the permission for all its partitions.
     fn configurable(&self, name: &str) -> Result<Arc<Topic>, Code> {
         let may = |topic: &Arc<Topic>| topic.streams().all(|stream| self.may_use(Operation::Alter, name, stream));
         let topic = self.topic(name);

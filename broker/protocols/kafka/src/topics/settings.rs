@@ -9,8 +9,42 @@ use crate::{Code, Failure};
 use Kind::{Boolean, Int, List, Long, OneOf, Ratio, Text};
 
 const MOST_VALUE_BYTES: usize = 255;
+/// Java's `Long.MAX_VALUE`.
 const UNLIMITED: &str = "9223372036854775807";
 
+/// Why a setting is rejected. Kafka's clients get it as `INVALID_CONFIG`.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SettingError {
+    #[error("Unknown topic config name: {name}")]
+    Unknown { name: String },
+    #[error("Invalid value {value} for configuration {name}: Holdfast accepts {expected}")]
+    Invalid { name: String, value: String, expected: Expected },
+    #[error("Null value not supported for topic configs: {name}")]
+    Null { name: String },
+    #[error("{name} has no value, or is not a list")]
+    BadEdit { name: String },
+}
+
+impl From<SettingError> for Failure {
+    fn from(error: SettingError) -> Failure {
+        Code::INVALID_CONFIG.because(error.to_string())
+    }
+}
+
+/// What a rejected value should have been.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Expected {
+    #[error("at most {MOST_VALUE_BYTES} bytes")]
+    Shorter,
+    #[error("a whole number from {least} to {most}")]
+    WholeNumber { least: i64, most: i64 },
+    #[error("a number from 0 to 1")]
+    Ratio,
+    #[error("{}", .0.join(" or "))]
+    OneOf(&'static [&'static str]),
+}
+
+/// The values that a setting accepts. All are sent and stored as text.
 #[derive(Clone, Copy)]
 pub(super) enum Kind {
     Boolean,
@@ -19,6 +53,7 @@ pub(super) enum Kind {
     Long(i64),
     Ratio,
     OneOf(&'static [&'static str]),
+    /// Any of these, separated by commas.
     List(&'static [&'static str]),
     Text,
 }
@@ -88,21 +123,21 @@ impl Kind {
     }
 
     /// The value in its usual spelling. The error says what is expected.
-    fn normalise(self, text: &str) -> Result<String, String> {
+    fn normalise(self, text: &str) -> Result<String, Expected> {
         let whole = |least: i64, most: i64| {
             let number = text.parse().ok().filter(|number: &i64| (least..=most).contains(number));
-            number.map(|number| number.to_string()).ok_or_else(|| format!("a whole number from {least} to {most}"))
+            number.map(|number| number.to_string()).ok_or(Expected::WholeNumber { least, most })
         };
         match self {
-            _ if text.len() > MOST_VALUE_BYTES => Err(format!("at most {MOST_VALUE_BYTES} bytes")),
+            _ if text.len() > MOST_VALUE_BYTES => Err(Expected::Shorter),
             Boolean => OneOf(&["true", "false"]).normalise(text),
             Int(least) => whole(least, i32::MAX.into()),
             Long(least) => whole(least, i64::MAX),
             Ratio if text.parse().is_ok_and(|ratio: f64| (0.0..=1.0).contains(&ratio)) => Ok(text.to_owned()),
-            Ratio => Err("a number from 0 to 1".to_owned()),
+            Ratio => Err(Expected::Ratio),
             OneOf(choices) => {
                 let choice = choices.iter().find(|choice| choice.eq_ignore_ascii_case(text));
-                choice.map(|choice| (*choice).to_owned()).ok_or_else(|| choices.join(" or "))
+                choice.map(|choice| (*choice).to_owned()).ok_or(Expected::OneOf(choices))
             }
             List(choices) => {
                 let mut items = Vec::new();
@@ -117,29 +152,25 @@ impl Kind {
     }
 }
 
-pub(super) fn key_named(name: &str) -> Result<&'static Key, String> {
-    KEYS.iter().find(|key| key.name == name).ok_or_else(|| format!("Unknown topic config name: {name}"))
+pub(super) fn key_named(name: &str) -> Result<&'static Key, SettingError> {
+    KEYS.iter().find(|key| key.name == name).ok_or_else(|| SettingError::Unknown { name: name.to_owned() })
 }
 
 /// Checks a setting, and returns the value to store.
 ///
 /// # Errors
 /// Names the setting and what it accepts.
-pub fn checked(name: &str, value: &str) -> Result<String, String> {
+pub fn checked(name: &str, value: &str) -> Result<String, SettingError> {
     let normal = key_named(name)?.kind.normalise(value.trim());
-    normal.map_err(|expected| format!("Invalid value {value} for configuration {name}: Holdfast accepts {expected}"))
+    normal.map_err(|expected| SettingError::Invalid { name: name.to_owned(), value: value.to_owned(), expected })
 }
 
-pub(super) fn invalid(why: String) -> Failure {
-    Code::INVALID_CONFIG.because(why)
-}
-
+/// All settings of a topic, from CreateTopics or AlterConfigs. One bad value rejects them all.
 pub(super) fn of_request(configs: &BTreeMap<String, Option<String>>) -> Result<TopicSettings, Failure> {
     let mut values = BTreeMap::new();
     for (name, value) in configs {
-        let value =
-            value.as_ref().ok_or_else(|| invalid(format!("Null value not supported for topic configs: {name}")))?;
-        values.insert(name.clone(), checked(name, value).map_err(invalid)?);
+        let value = value.as_ref().ok_or_else(|| SettingError::Null { name: name.clone() })?;
+        values.insert(name.clone(), checked(name, value)?);
     }
     Ok(TopicSettings { values })
 }
@@ -148,4 +179,10 @@ pub(super) fn of_request(configs: &BTreeMap<String, Option<String>>) -> Result<T
 pub fn value_of<T: FromStr + Default>(settings: &TopicSettings, name: &str) -> T {
     let text = settings.values.get(name).map(String::as_str).or_else(|| key_named(name).ok()?.default);
     text.and_then(|text| text.parse().ok()).unwrap_or_default()
+}
+
+impl From<SettingError> for String {
+    fn from(error: SettingError) -> String {
+        error.to_string()
+    }
 }
