@@ -31,7 +31,7 @@ pub(super) fn set_topic_config(
     let stream = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name)).filter(|queue| meta.is_stream(**queue));
     let stream = *stream.ok_or_else(|| missing(format!("there is no stream '{name}' in vhost '{vhost}'")))?;
     for (key, value) in &mut values {
-        *value = settings::checked(key, value).map_err(bad)?;
+        *value = settings::checked(key, value).map_err(|error| bad(error.to_string()))?;
     }
     Ok(MetaCommand::Topics {
         command: TopicCommand::replacing(vec![stream], TopicSettings { values }),

@@ -61,5 +61,9 @@ mod sources;
 mod transactions;
 mod transport;
 
+#[cfg(test)]
+#[path = "../tests/unit/tables.rs"]
+mod tables;
+
 pub use connection::Amqp1;
 pub use message::{plain_text, text_properties};

@@ -12,9 +12,9 @@ use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
+use crate::barrier::{Barrier, Traffic};
 use crate::codec::Codec;
 use crate::delivering::Deliveries;
-use crate::gate::{Gate, Traffic};
 use crate::login::Terms;
 use crate::publishing::{Publishes, Receipt};
 use crate::reason::{Fault, Reason};
@@ -104,7 +104,7 @@ pub struct Mqtt {
     pub(crate) publishes: Publishes,
     pub(crate) subscriptions: Subscriptions,
     pub(crate) deliveries: Deliveries,
-    pub(crate) gate: Gate,
+    pub(crate) barrier: Barrier,
     pub(crate) sys: Sys,
     pub(crate) limits: Limits,
     /// The difference between the time since 1970 and the session's monotonic time.
@@ -126,7 +126,7 @@ impl Mqtt {
     /// Sends a packet once the packet ids that were recorded before it are durable.
     pub(crate) fn respond(&mut self, packet: Packet, session: &mut Session) {
         if let Some(bytes) = self.codec.encode(packet) {
-            self.gate.push(bytes, Traffic::Response, session);
+            self.barrier.push(bytes, Traffic::Response, session);
         }
     }
 
@@ -153,7 +153,7 @@ impl Mqtt {
             Packet::PublishComplete(ack) => self.delivery_completed(ack.packet_id),
             Packet::Subscribe(subscribe) => self.subscribe_all(subscribe)?,
             Packet::Unsubscribe(unsubscribe) => self.unsubscribe(&unsubscribe, session),
-            // A ping promises nothing about stored state, so it skips the gate.
+            // A ping promises nothing about stored state, so it skips the barrier.
             Packet::PingRequest => self.write(Packet::PingResponse, session),
             Packet::Disconnect(disconnect) => self.disconnect(&disconnect)?,
             other => {
@@ -192,9 +192,9 @@ impl Mqtt {
             Some(_) if !self.publishes.line.is_empty() => true,
             Some(Task::Fail(_)) => false,
             Some(Task::Drain) => !self.publishes.publisher.is_idle(),
-            Some(Task::Close) => !self.gate.is_idle(),
+            Some(Task::Close) => !self.barrier.is_idle(),
             // Backpressure: the input stays unread.
-            _ => self.publishes.publisher.is_full() || self.publishes.line.is_full() || self.gate.is_full(),
+            _ => self.publishes.publisher.is_full() || self.publishes.line.is_full() || self.barrier.is_full(),
         }
     }
 
@@ -235,8 +235,8 @@ impl Mqtt {
             }
             MqttReply::Resumed(storage, ids) => self.resume_exchanges(storage, ids),
             MqttReply::Stored => {
-                self.gate.batch_stored(session);
-                self.publishes.exchanges.batch_stored(&self.gate);
+                self.barrier.batch_stored(session);
+                self.publishes.exchanges.batch_stored(&self.barrier);
             }
             MqttReply::Retained { messages, more_after } => self.deliveries.retained_found(messages, more_after),
             MqttReply::Kept(results) => self.publishes.line.retained(results),
@@ -295,7 +295,7 @@ impl Dialect for Mqtt {
         // Only after all readable input, so that one batch has the packet ids of many packets.
         if step != Step::Again {
             self.deliver(session);
-            self.gate.start_batch(session);
+            self.barrier.start_batch(session);
         }
         Ok(step)
     }
@@ -303,9 +303,9 @@ impl Dialect for Mqtt {
     fn has_pending_writes(&self) -> bool {
         // The confirm of a publish with QoS 2 will record a further step.
         let owes_ids =
-            self.gate.is_durable && !self.publishes.exchanges.is_empty() && !self.publishes.publisher.is_idle();
+            self.barrier.is_durable && !self.publishes.exchanges.is_empty() && !self.publishes.publisher.is_idle();
         let has_work = !self.tasks.is_empty() || !self.publishes.line.is_empty();
-        self.stage >= Stage::Connected && (has_work || owes_ids || !self.gate.is_idle())
+        self.stage >= Stage::Connected && (has_work || owes_ids || !self.barrier.is_idle())
     }
 
     fn assembling_bytes(&self) -> usize {
@@ -314,7 +314,7 @@ impl Dialect for Mqtt {
     }
 
     fn parked_bytes(&self) -> usize {
-        self.deliveries.bytes + self.gate.bytes
+        self.deliveries.bytes + self.barrier.bytes
     }
 
     fn may_drop(&self, message: Message) -> bool {

@@ -13,8 +13,8 @@ use holdfast_session::dialect::{Message, Session};
 use holdfast_session::mqtt::{MqttCall, PacketId, Storage};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
+use crate::barrier::Traffic;
 use crate::connection::{Mqtt, QUEUE_CHANNEL, RETAINED_CHANNEL, Stage};
-use crate::gate::Traffic;
 use crate::message::{Stored, from_message};
 use crate::subscriptions::Options;
 use crate::topic::{matches, pattern_of, shared};
@@ -32,6 +32,7 @@ struct Source {
     channel: u16,
     tag: u64,
     redelivered: bool,
+    /// Where the message is in its queue. Unlike the tag, that identifies it after a reconnect.
     position: Option<QueuePosition>,
 }
 
@@ -183,7 +184,7 @@ impl Mqtt {
         self.ask_for_facts(session);
         while session.takes_deliveries()
             && self.deliveries.in_flight.len() < usize::from(self.terms.window)
-            && !self.gate.is_full()
+            && !self.barrier.is_full()
             && let Some(id) = self.deliveries.free_id()
             && let Some((source, message)) = self.deliveries.next_message(session)
         {
@@ -239,8 +240,8 @@ impl Mqtt {
     ) -> Option<QoS> {
         let matching = self.matching(&stored, source);
         let Stored { mut publish, .. } = stored;
-        let place = source.filter(|source| source.channel == QUEUE_CHANNEL).and_then(|source| source.position);
-        let resumed = place.and_then(|place| self.deliveries.resumed.get(&place).copied());
+        let position = source.filter(|source| source.channel == QUEUE_CHANNEL).and_then(|source| source.position);
+        let resumed = position.and_then(|position| self.deliveries.resumed.get(&position).copied());
         // Overlapping subscriptions get one copy, with their highest QoS and all their identifiers (§3.3.4).
         let granted = || matching.iter().map(|options| options.qos).max_by_key(QoS::value);
         let (qos, id) = match resumed {
@@ -260,10 +261,11 @@ impl Mqtt {
             self.deliveries.in_flight.insert(id, Flight { awaits, source });
             self.deliveries.last_id = id.get();
         }
-        if qos == QoS::ExactlyOnce && place.and_then(|place| self.deliveries.resumed.remove(&place)).is_none() {
-            self.gate.record(Some(PacketId::Sent(id.get(), place)));
+        if qos == QoS::ExactlyOnce && position.and_then(|position| self.deliveries.resumed.remove(&position)).is_none()
+        {
+            self.barrier.record(Some(PacketId::Sent(id.get(), position)));
         }
-        self.gate.push(packet, Traffic::Delivery, session);
+        self.barrier.push(packet, Traffic::Delivery, session);
         Some(qos)
     }
 
@@ -277,7 +279,7 @@ impl Mqtt {
         if let Some(flight) = self.deliveries.land(packet_id, Awaits::Receipt) {
             settle(flight.source, session);
             // Holds `PUBREL` back until the removal is durable.
-            self.gate.record(None);
+            self.barrier.record(None);
             self.deliveries.in_flight.insert(packet_id, Flight { awaits: Awaits::Completion, source: None });
         }
         // A `PUBREC` with an error ends the exchange without `PUBREL`.
@@ -299,7 +301,7 @@ impl Mqtt {
     /// `PUBCOMP`: the packet id is free for another message (§4.3.3).
     pub(crate) fn delivery_completed(&mut self, id: NonZeroU16) {
         if self.deliveries.land(id, Awaits::Completion).is_some() {
-            self.gate.record(Some(PacketId::Completed(id.get())));
+            self.barrier.record(Some(PacketId::Completed(id.get())));
         }
     }
 
@@ -307,13 +309,13 @@ impl Mqtt {
     pub(crate) fn resume_exchanges(&mut self, storage: Storage, ids: Vec<PacketId>) {
         self.publishes.exchanges.session = Some(storage.queue);
         self.deliveries.first_id = Some(first_id_of(storage));
-        self.gate.is_durable = true;
+        self.barrier.is_durable = true;
         for step in ids {
             match step {
                 PacketId::Opened(id, opening) => self.publishes.exchanges.resume_opened(id, opening),
                 PacketId::Received(id) => self.publishes.exchanges.resume_stored(id),
-                PacketId::Sent(id, Some(place)) => {
-                    self.deliveries.resumed.extend(NonZeroU16::new(id).map(|id| (place, id)))
+                PacketId::Sent(id, Some(position)) => {
+                    self.deliveries.resumed.extend(NonZeroU16::new(id).map(|id| (position, id)))
                 }
                 PacketId::Sent(id, None) => {
                     let flight = Flight { awaits: Awaits::Completion, source: None };

@@ -12,7 +12,7 @@ use holdfast_session::mqtt::{ExchangeId, Mark, Opening, PacketId};
 use rmqtt_codec::types::Publish;
 use sha2::{Digest, Sha256};
 
-use crate::gate::Gate;
+use crate::barrier::Barrier;
 use crate::publishing::RECEIVE_MAXIMUM;
 
 /// An exchange between `PUBLISH` and `PUBREL`.
@@ -29,7 +29,7 @@ struct Open {
 /// An exchange of this run whose result is being stored.
 #[derive(Debug)]
 struct Ending {
-    /// The batch of the gate that has the result.
+    /// The batch of the barrier that has the result.
     batch: u64,
     number: u64,
 }
@@ -95,7 +95,7 @@ impl Exchanges {
     }
 
     /// The exchange under which the message must be published. `None` if it is stored already, or on its way.
-    pub(crate) fn begin(&mut self, id: u16, publish: &Publish, gate: &mut Gate) -> Option<ExchangeId> {
+    pub(crate) fn begin(&mut self, id: u16, publish: &Publish, barrier: &mut Barrier) -> Option<ExchangeId> {
         let digest = digest_of(publish);
         if let Some(known) = self.open.get(&id).copied() {
             if self.is_repeat(&known, digest, publish.dup) {
@@ -103,12 +103,12 @@ impl Exchanges {
                 return known.opening.filter(|_| !known.is_stored && !known.is_seen).map(|it| it.exchange);
             }
             // A new message under an old id: the client has given up the old exchange.
-            gate.record(Some(PacketId::Released(id)));
+            barrier.record(Some(PacketId::Released(id)));
         }
         let opening = Opening { exchange: ExchangeId { run: self.run, number: self.next_number }, digest };
         self.next_number += 1;
         self.open.insert(id, Open { opening: Some(opening), is_stored: false, is_seen: true });
-        gate.record(Some(PacketId::Opened(id, opening)));
+        barrier.record(Some(PacketId::Opened(id, opening)));
         Some(opening.exchange)
     }
 
@@ -119,23 +119,23 @@ impl Exchanges {
     }
 
     /// Takes the result of a publish. Results come in the order of the publishes.
-    pub(crate) fn end(&mut self, id: u16, exchange: ExchangeId, is_stored: bool, gate: &mut Gate) {
+    pub(crate) fn end(&mut self, id: u16, exchange: ExchangeId, is_stored: bool, barrier: &mut Barrier) {
         match self.open.get_mut(&id).filter(|open| open.opening.is_some_and(|it| it.exchange == exchange)) {
             Some(open) if is_stored => {
                 open.is_stored = true;
-                gate.record(Some(PacketId::Received(id)));
+                barrier.record(Some(PacketId::Received(id)));
             }
             // After a `PUBREC` with an error, the id is free without a `PUBREL` (§4.3.3).
-            Some(_) => _ = self.release(id, gate),
-            None => gate.record(None),
+            Some(_) => _ = self.release(id, barrier),
+            None => barrier.record(None),
         }
-        if exchange.run == self.run && gate.is_durable {
-            self.ending.push_back(Ending { batch: gate.last_batch(), number: exchange.number });
+        if exchange.run == self.run && barrier.is_durable {
+            self.ending.push_back(Ending { batch: barrier.last_batch(), number: exchange.number });
         }
     }
 
-    pub(crate) fn batch_stored(&mut self, gate: &Gate) {
-        while let Some(Ending { number, .. }) = self.ending.pop_front_if(|it| gate.has_stored(it.batch)) {
+    pub(crate) fn batch_stored(&mut self, barrier: &Barrier) {
+        while let Some(Ending { number, .. }) = self.ending.pop_front_if(|it| barrier.has_stored(it.batch)) {
             self.done_below = number + 1;
         }
     }
@@ -145,10 +145,10 @@ impl Exchanges {
     }
 
     /// Returns whether the id was known.
-    pub(crate) fn release(&mut self, id: u16, gate: &mut Gate) -> bool {
+    pub(crate) fn release(&mut self, id: u16, barrier: &mut Barrier) -> bool {
         let Some(open) = self.open.remove(&id) else { return false };
         self.has_caught_up |= open.opening.is_some_and(|it| it.exchange.run == self.run);
-        gate.record(Some(PacketId::Released(id)));
+        barrier.record(Some(PacketId::Released(id)));
         true
     }
 }

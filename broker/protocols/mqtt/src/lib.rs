@@ -8,8 +8,8 @@
 //!      │                               │                      │
 //!      └──error: CONNACK with a code───┴──► end ◄─────────────┘ error: DISCONNECT with a code (version 5)
 //!
-//!  from the client:  codec ─► publishing ─► line ─► engine ─► confirm ─► gate ─► PUBACK, PUBREC
-//!  to the client:    queues and retained messages ─► delivering ───────► gate ─► PUBLISH
+//!  from the client:  codec ─► publishing ─► line ─► engine ─► confirm ─► barrier ─► PUBACK, PUBREC
+//!  to the client:    queues and retained messages ─► delivering ───────► barrier ─► PUBLISH
 //! ```
 //!
 //! [`Mqtt`] does no I/O. The engine gives bytes to the session's `Connection::handle_bytes`, takes requests from
@@ -40,15 +40,15 @@
 //! | `connection`, `login` | the order of packets and their tasks; `CONNECT` and `DISCONNECT` |
 //! | `publishing`, `line`, `exchanges` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivering` | `SUBSCRIBE`; live and retained messages to the client |
-//! | `gate` | packets that wait until packet ids are durable |
+//! | `barrier` | packets that wait until packet ids are durable |
 //! | `sys` | the topics below `$SYS` |
 
+mod barrier;
 mod codec;
 mod connection;
 mod delivering;
 mod exchanges;
 mod fixups;
-mod gate;
 mod line;
 mod login;
 mod message;
@@ -57,6 +57,10 @@ mod reason;
 mod subscriptions;
 mod sys;
 mod topic;
+
+#[cfg(test)]
+#[path = "../tests/unit/tables.rs"]
+mod tables;
 
 pub use connection::{Limits, Mqtt};
 pub use topic::swap;

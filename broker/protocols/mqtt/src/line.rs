@@ -16,7 +16,7 @@ const MOST_BYTES: usize = 256 << 10;
 
 /// What happens next to a message in the line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needs {
+pub(crate) enum Next {
     Retaining,
     Routing,
     /// There is no room for another retained topic.
@@ -27,8 +27,8 @@ pub(crate) enum Needs {
 pub(crate) struct Waiting {
     pub message: Message,
     pub receipt: Receipt,
-    pub needs: Needs,
-    /// The batch of the gate that must be stored first.
+    pub next: Next,
+    /// The batch of the barrier that must be stored first.
     pub batch: u64,
 }
 
@@ -63,9 +63,9 @@ impl Line {
 
     /// With QoS 0, a message that was not retained still goes to the present subscribers.
     pub(crate) fn retained(&mut self, results: Vec<bool>) {
-        for (waiting, is_retained) in self.waiting.iter_mut().filter(|it| it.needs == Needs::Retaining).zip(results) {
+        for (waiting, is_retained) in self.waiting.iter_mut().filter(|it| it.next == Next::Retaining).zip(results) {
             let goes_on = is_retained || matches!(waiting.receipt, Receipt::None);
-            waiting.needs = if goes_on { Needs::Routing } else { Needs::Refusal };
+            waiting.next = if goes_on { Next::Routing } else { Next::Refusal };
         }
     }
 }
@@ -73,21 +73,21 @@ impl Line {
 impl Mqtt {
     /// Routes messages from the front of the line, until one must wait.
     pub(crate) fn advance_line(&mut self, session: &mut Session) -> Result<(), Fault> {
-        while let Some(first) = self.publishes.line.waiting.front().filter(|it| self.gate.has_stored(it.batch)) {
-            let must_wait = match first.needs {
-                Needs::Retaining => {
+        while let Some(first) = self.publishes.line.waiting.front().filter(|it| self.barrier.has_stored(it.batch)) {
+            let must_wait = match first.next {
+                Next::Retaining => {
                     self.retain_waiting(session);
                     true
                 }
-                Needs::Routing => self.publishes.publisher.is_full(),
+                Next::Routing => self.publishes.publisher.is_full(),
                 // Acknowledgements keep the order of the publishes (§4.6).
-                Needs::Refusal => !self.publishes.publisher.is_idle(),
+                Next::Refusal => !self.publishes.publisher.is_idle(),
             };
             if must_wait {
                 break;
             }
             match self.publishes.line.pop() {
-                Some(Waiting { needs: Needs::Refusal, receipt, .. }) => self.acknowledge(receipt, false, session)?,
+                Some(Waiting { next: Next::Refusal, receipt, .. }) => self.acknowledge(receipt, false, session)?,
                 Some(Waiting { message, receipt, .. }) => self.publishes.route(message, receipt, session),
                 None => {}
             }
@@ -100,9 +100,9 @@ impl Mqtt {
         if session.is_waiting(RETAINING_CHANNEL) {
             return;
         }
-        let ready = self.publishes.line.waiting.iter().take_while(|it| self.gate.has_stored(it.batch));
+        let ready = self.publishes.line.waiting.iter().take_while(|it| self.barrier.has_stored(it.batch));
         let retains = ready
-            .filter(|it| it.needs == Needs::Retaining)
+            .filter(|it| it.next == Next::Retaining)
             .map(|it| Retain { message: it.message.clone(), mark: self.publishes.mark(it.receipt) });
         session.ask(RETAINING_CHANNEL, MqttCall::Retain(retains.collect()));
     }

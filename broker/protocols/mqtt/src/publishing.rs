@@ -10,7 +10,7 @@ use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, Publis
 
 use crate::connection::{Mqtt, PUBLISH_CHANNEL, Task};
 use crate::exchanges::Exchanges;
-use crate::line::{Line, Needs, Waiting};
+use crate::line::{Line, Next, Waiting};
 use crate::message::to_message;
 use crate::reason::{Fault, Reason};
 
@@ -92,22 +92,22 @@ impl Mqtt {
                     return Err(Reason::ReceiveMaximumExceeded
                         .because(format!("more than {RECEIVE_MAXIMUM} messages with QoS 2 are not released")));
                 }
-                let Some(exchange) = self.publishes.exchanges.begin(id.get(), &publish, &mut self.gate) else {
+                let Some(exchange) = self.publishes.exchanges.begin(id.get(), &publish, &mut self.barrier) else {
                     self.tasks.extend([Task::Drain, Task::AcknowledgeRepeat(id)]);
                     return Ok(());
                 };
-                (Receipt::PubRec(id, exchange), self.gate.last_batch())
+                (Receipt::PubRec(id, exchange), self.barrier.last_batch())
             }
             _ => (Receipt::None, 0),
         };
-        let needs = if publish.retain { Needs::Retaining } else { Needs::Routing };
+        let next = if publish.retain { Next::Retaining } else { Next::Routing };
         let sender = self.subscriptions.uses_no_local.then_some(self.terms.id_digest);
         let message = to_message(publish, sender, Some(self.wall_ms(session)))?;
         // The usual message has nothing to wait for, and skips the line.
-        if needs == Needs::Routing && self.gate.has_stored(batch) && self.publishes.line.is_empty() {
+        if next == Next::Routing && self.barrier.has_stored(batch) && self.publishes.line.is_empty() {
             self.publishes.route(message, receipt, session);
         } else {
-            self.publishes.line.push(Waiting { message, receipt, needs, batch });
+            self.publishes.line.push(Waiting { message, receipt, next, batch });
         }
         Ok(())
     }
@@ -138,7 +138,7 @@ impl Mqtt {
             return Ok(());
         }
         if let Receipt::PubRec(_, exchange) = receipt {
-            self.publishes.exchanges.end(packet_id.get(), exchange, is_stored, &mut self.gate);
+            self.publishes.exchanges.end(packet_id.get(), exchange, is_stored, &mut self.barrier);
         }
         self.respond(Packet::PublishReceived(ack), session);
         Ok(())
@@ -146,7 +146,7 @@ impl Mqtt {
 
     /// The client uses the id again after `PUBCOMP`, so that waits until the id is forgotten for good.
     pub(crate) fn release(&mut self, packet_id: NonZeroU16, session: &mut Session) {
-        let was_known = self.publishes.exchanges.release(packet_id.get(), &mut self.gate);
+        let was_known = self.publishes.exchanges.release(packet_id.get(), &mut self.barrier);
         let reason_code = if was_known { PublishAck2Reason::Success } else { PublishAck2Reason::PacketIdNotFound };
         self.respond(
             Packet::PublishComplete(PublishAck2 { packet_id, reason_code, ..PublishAck2::default() }),

@@ -145,7 +145,7 @@ impl Mqtt {
     /// The consumer is exclusive, so two connections never share a session's messages during a takeover.
     pub(crate) fn consume_own_queue(&mut self, session: &mut Session) {
         (self.has_queue, self.awaited) = (true, Some(QUEUE_CHANNEL));
-        session.set_prefetch(QUEUE_CHANNEL, if self.gate.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
+        session.set_prefetch(QUEUE_CHANNEL, if self.barrier.is_durable { DURABLE_PREFETCH } else { MOST_IN_FLIGHT });
         session.send(QUEUE_CHANNEL, consume(self.queue.clone(), true));
     }
 

@@ -7,8 +7,8 @@ use holdfast_session::mqtt::{Facts, MqttCall};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::{PublishProperties, QoS};
 
+use crate::barrier::Traffic;
 use crate::connection::{Mqtt, SYS_CHANNEL};
-use crate::gate::Traffic;
 use crate::topic::matches;
 
 const VERSION: &str = "$SYS/broker/version";
@@ -81,7 +81,7 @@ impl Mqtt {
                 self.codec.encode(publish.into()).filter(|it| it.len() <= self.terms.most_packet_bytes)
             {
                 // It counts as a response, so that a client that reads nothing cannot ask for more and more.
-                self.gate.push(packet, Traffic::Response, session);
+                self.barrier.push(packet, Traffic::Response, session);
             }
         }
         self.sys.due_us.take_if(|_| !is_wanted);

@@ -44,4 +44,8 @@ mod headers;
 mod sending;
 mod subscriptions;
 
+#[cfg(test)]
+#[path = "../tests/unit/tables.rs"]
+mod tables;
+
 pub use connection::Stomp;

@@ -180,9 +180,3 @@ pub fn value_of<T: FromStr + Default>(settings: &TopicSettings, name: &str) -> T
     let text = settings.values.get(name).map(String::as_str).or_else(|| key_named(name).ok()?.default);
     text.and_then(|text| text.parse().ok()).unwrap_or_default()
 }
-
-impl From<SettingError> for String {
-    fn from(error: SettingError) -> String {
-        error.to_string()
-    }
-}

@@ -1,6 +1,9 @@
 //! Kafka's protocol without a cluster. The simulator's profile `kafka` and tests/clients cover the rest.
 
 mod batches;
+mod coordinator;
 mod groups;
 mod requests;
 mod stored_groups;
+mod topics;
+mod wire;

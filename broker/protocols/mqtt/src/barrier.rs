@@ -27,7 +27,7 @@ struct Waiting {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Gate {
+pub(crate) struct Barrier {
     /// False unless the session has a durable queue.
     pub is_durable: bool,
     /// The steps that were recorded since the last batch started.
@@ -40,7 +40,7 @@ pub(crate) struct Gate {
     pub bytes: usize,
 }
 
-impl Gate {
+impl Barrier {
     /// Even without a step, later packets wait for the acknowledgements so far.
     pub(crate) fn record(&mut self, step: Option<PacketId>) {
         if self.is_durable {

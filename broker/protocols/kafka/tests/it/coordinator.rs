@@ -1,0 +1,164 @@
+//! Requests to the coordinator, and the responses that clients read.
+
+use std::sync::Arc;
+
+use holdfast_kafka::Code;
+use holdfast_kafka::api::{Request, Response};
+use holdfast_kafka::groups::{Access, Caller, Coordinator, Surroundings};
+use holdfast_kafka::messages::*;
+use holdfast_kafka::topics::Topic;
+use holdfast_queue::ids::QueueId;
+
+use crate::wire::{received, sent};
+
+fn topic() -> Topic {
+    Topic { name: "t".into(), first: QueueId(1), partitions: vec![Some(QueueId(1)), Some(QueueId(2))] }
+}
+
+#[derive(Default)]
+struct Groups {
+    coordinator: Coordinator,
+    now_ms: u64,
+}
+
+impl Groups {
+    /// The response, if it comes within the three seconds for which a new group waits.
+    fn call(&mut self, request: Request) -> Option<Response> {
+        let (header, request) = sent(&request, request.header(0).version);
+        let find = |name: &str| (name == "t").then(|| Arc::new(topic()));
+        let around = |now_ms| Surroundings { now_ms, wall_ms: now_ms, topic: &find, is_deleted: &|_| false };
+        let access = Access { denied_groups: ["denied".into()].into(), ..Access::default() };
+        let caller = Caller { ticket: self.now_ms, header: &header, access: &access, random: self.now_ms.into() };
+        self.coordinator.handle(&caller, request, &around(self.now_ms));
+        self.now_ms += 3000;
+        self.coordinator.tick(&around(self.now_ms));
+        let answer = self.coordinator.output.answers.drain(..).find(|it| it.ticket == caller.ticket)?;
+        Some(received(&answer.response, &header))
+    }
+
+    fn join(&mut self, request: JoinGroupRequest) -> Option<JoinGroupResponse> {
+        let Response::JoinGroup(response) = self.call(Request::JoinGroup(request))? else { panic!("another kind") };
+        Some(response)
+    }
+
+    /// The group `g` in generation 1, with the static member [`MEMBER`].
+    fn stable() -> Self {
+        let mut groups = Self::default();
+        assert_eq!(groups.join(join("i")).unwrap().leader, MEMBER);
+        let sync = SyncGroupRequest { group: "g".into(), generation: 1, member: MEMBER.into(), ..Default::default() };
+        groups.call(Request::SyncGroup(sync)).unwrap();
+        groups.coordinator.output.changes.clear();
+        groups
+    }
+}
+
+const MEMBER: &str = "i-00000000000000000000000000000000";
+
+fn join(instance: &str) -> JoinGroupRequest {
+    JoinGroupRequest {
+        group: "g".into(),
+        session_ms: 60_000,
+        instance: Some(instance.into()),
+        protocol_type: "consumer".into(),
+        protocols: vec![Protocol { name: "range".into(), ..Default::default() }],
+        ..Default::default()
+    }
+}
+
+#[test]
+fn joins_that_are_refused() {
+    for (request, code) in [
+        (JoinGroupRequest { group: "denied".into(), ..join("j") }, Code::GROUP_AUTHORIZATION_FAILED),
+        (JoinGroupRequest { group: String::new(), ..join("j") }, Code::INVALID_GROUP_ID),
+        (JoinGroupRequest { session_ms: 5999, ..join("j") }, Code::INVALID_SESSION_TIMEOUT),
+        (JoinGroupRequest { protocol_type: "connect".into(), ..join("j") }, Code::INCONSISTENT_GROUP_PROTOCOL),
+        (JoinGroupRequest { protocols: vec![Protocol::default()], ..join("j") }, Code::INCONSISTENT_GROUP_PROTOCOL),
+        (JoinGroupRequest { instance: None, ..join("j") }, Code::MEMBER_ID_REQUIRED),
+        (JoinGroupRequest { member: "other".into(), ..join("j") }, Code::UNKNOWN_MEMBER_ID),
+        (JoinGroupRequest { member: "other".into(), ..join("i") }, Code::FENCED_INSTANCE_ID),
+    ] {
+        assert_eq!(Groups::stable().join(request).unwrap().code, code);
+    }
+}
+
+#[test]
+fn joins_that_start_a_rebalance_or_need_none() {
+    for (what, request, generation) in [
+        ("a static member restarts", join("i"), Some(1)),
+        ("with another assignor", JoinGroupRequest { protocols: vec![Protocol::default()], ..join("i") }, Some(2)),
+        ("the leader joins again", JoinGroupRequest { member: MEMBER.into(), ..join("i") }, Some(2)),
+        ("a new member waits for the old one", join("j"), None),
+    ] {
+        assert_eq!(Groups::stable().join(request).map(|it| it.generation), generation, "{what}");
+    }
+}
+
+#[test]
+fn only_an_accepted_commit_is_stored() {
+    for (group, member, generation, index, metadata_bytes, code) in [
+        ("g", MEMBER, 1, 0, 4096, Code::NONE),
+        ("new", "", -1, 1, 0, Code::NONE),
+        ("g", MEMBER, 1, 0, 4097, Code::OFFSET_METADATA_TOO_LARGE),
+        ("g", MEMBER, 1, 2, 0, Code::UNKNOWN_TOPIC_OR_PARTITION),
+        ("g", MEMBER, 0, 0, 0, Code::ILLEGAL_GENERATION),
+        ("g", "", -1, 0, 0, Code::UNKNOWN_MEMBER_ID),
+        ("new", MEMBER, 1, 0, 0, Code::GROUP_ID_NOT_FOUND),
+        ("denied", "", -1, 0, 0, Code::GROUP_AUTHORIZATION_FAILED),
+    ] {
+        let partitions = vec![ToCommit { index, offset: 42, metadata: "x".repeat(metadata_bytes), leader_epoch: -1 }];
+        let topics = vec![OfTopic { name: "t".into(), partitions }];
+        let request = OffsetCommitRequest {
+            group: group.into(),
+            member: member.into(),
+            generation,
+            topics,
+            ..Default::default()
+        };
+        let mut groups = Groups::stable();
+        let Some(Response::OffsetCommit(response)) = groups.call(Request::OffsetCommit(request)) else {
+            panic!("{code:?}")
+        };
+        assert_eq!(response.topics[0].partitions[0].code, code);
+        let offsets: Vec<_> = groups.coordinator.positions().map(|it| it.offset).collect();
+        assert_eq!(offsets, Vec::from_iter((code == Code::NONE).then_some(42)));
+        assert_eq!(groups.coordinator.output.changes.len(), offsets.len());
+    }
+}
+
+#[test]
+fn a_partition_moves_only_after_its_owner_has_given_it_up() {
+    let mut groups = Groups::default();
+    // A member's epoch and partitions, and those that it is told.
+    for (member, epoch, owned, expected) in [
+        ("a", 0, vec![], Ok((1, vec![0, 1]))),
+        ("b", 0, vec![], Ok((2, vec![]))),
+        ("a", 1, vec![0, 1], Ok((1, vec![0]))),
+        ("b", 2, vec![], Ok((2, vec![]))),
+        ("a", 1, vec![0], Ok((2, vec![0]))),
+        ("b", 2, vec![], Ok((2, vec![1]))),
+        // The previous epoch passes only without the partition that has moved.
+        ("a", 1, vec![0], Ok((2, vec![0]))),
+        ("a", 1, vec![0, 1], Err(Code::FENCED_MEMBER_EPOCH)),
+        ("a", -1, vec![], Ok((-1, vec![]))),
+        ("a", 2, vec![], Err(Code::UNKNOWN_MEMBER_ID)),
+        ("b", 2, vec![1], Ok((3, vec![0, 1]))),
+    ] {
+        let request = Request::ConsumerGroupHeartbeat(ConsumerGroupHeartbeatRequest {
+            group: "g".into(),
+            member: member.into(),
+            epoch,
+            rebalance_ms: 60_000,
+            topics: Some(["t".into()].into()),
+            assignor: Some("range".into()),
+            owned: Some(vec![TopicPartitions { id: topic().id(), partitions: owned }]),
+            ..Default::default()
+        });
+        let Some(Response::ConsumerGroupHeartbeat(it)) = groups.call(request) else { panic!("no response") };
+        let told: Vec<_> = it.assignment.0.into_iter().flat_map(|it| it.topics).flat_map(|it| it.partitions).collect();
+        assert_eq!(
+            if it.code == Code::NONE { Ok((it.epoch, told)) } else { Err(it.code) },
+            expected,
+            "{member} in epoch {epoch}"
+        );
+    }
+}
