@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use clap::Args;
 use holdfast_admin::NamedQueues;
 use holdfast_queue::in_place::RestoreTarget;
-use holdfast_queue::meta::{GROUPS_QUEUE, MetaMachine, Vhost, name_in_restored_vhost};
+use holdfast_queue::meta::{MetaMachine, RestoreRule, Treatment, Vhost, name_in_restored_vhost};
 use holdfast_server::admin::in_place::name_trouble;
 use holdfast_server::failure::{ExitKind, Failure};
 use serde_json::Value;
@@ -170,15 +170,11 @@ pub fn restore_vhost(args: &VhostArgs) -> Result<(), Failure> {
 }
 
 fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure> {
-    if scope.queue.is_some_and(|(name, _)| name == GROUPS_QUEUE) {
-        return Err(Failure::new(
-            ExitKind::Config,
-            format!(
-                "'{GROUPS_QUEUE}' holds Kafka's consumer groups and their offsets, which cannot be restored in place"
-            ),
-            "restore the backup as a new cluster, read the offsets there, and set them here with \
-             `kafka-consumer-groups.sh --reset-offsets`",
-        ));
+    if let Some((name, _)) = scope.queue
+        && let RestoreRule::Refused { content, remedy } = Treatment::of(name).restore
+    {
+        let problem = format!("'{name}' holds {content}, which cannot be restored in place");
+        return Err(Failure::new(ExitKind::Config, problem, remedy));
     }
     match &args.origin.archive {
         Some(url) => from_archive::restore(url, args, scope),

@@ -1,7 +1,7 @@
 //! Reads the objects of definitions, with RabbitMQ's defaults for what they leave out.
 
 use holdfast_engine::admin::Declared;
-use holdfast_queue::meta::{Binding, Destination};
+use holdfast_queue::meta::{Binding, Destination, Treatment};
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
@@ -65,8 +65,7 @@ pub(crate) fn declared(kind: &str, object: &Json) -> Result<Option<Declared>, Re
             let (kind, internal) = (text(object, "type")?, tables::boolean(object, "internal")?);
             Some(Declared::Exchange { name, kind, durable, auto_delete, internal, arguments })
         }
-        // A queue that a client had the broker name can be durable, and have bindings.
-        _ if name.starts_with("amq.") && !name.starts_with("amq.gen-") => None,
+        _ if !Treatment::of(&name).is_imported => None,
         _ => Some(Declared::Queue { name, durable, auto_delete, arguments }),
     })
 }

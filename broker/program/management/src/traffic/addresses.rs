@@ -5,8 +5,7 @@
 use holdfast_amqp_codec::{FieldTable, FieldValue, Method, ShortStr};
 use holdfast_engine::admin::{Declared, ManagementAction};
 use holdfast_engine::{Move, Purpose};
-use holdfast_queue::meta::mqtt::RETAINED_QUEUE;
-use holdfast_queue::meta::{InternalQueue, TOPICS_EXCHANGE};
+use holdfast_queue::meta::{TOPICS_EXCHANGE, Treatment};
 
 use crate::Management;
 use crate::answers::refusal::Refusal;
@@ -16,7 +15,9 @@ use crate::traffic::batches::{Destination, Fate, Taken};
 
 /// The address that a message must have in this queue, if MQTT clients read it.
 pub(super) fn for_mqtt(queue: &str, taken: &Taken, headers: &FieldTable) -> Option<Destination> {
-    InternalQueue::named(queue).filter(|kind| matches!(kind, InternalQueue::MqttSession | InternalQueue::Retained))?;
+    if !Treatment::of(queue).has_topics_as_keys {
+        return None;
+    }
     let routing_key = key_before_death(queue, headers).unwrap_or_else(|| taken.routing_key.clone());
     Some(Destination { exchange: TOPICS_EXCHANGE.to_owned(), routing_key })
 }
@@ -64,7 +65,7 @@ impl Mover<'_> {
         };
         let mut fates = session.store_all(messages).await?;
         // The first retained message creates their queue. The attempt has shown that the caller may publish one.
-        if queue == RETAINED_QUEUE && fates.iter().all(|fate| *fate == Fate::Unroutable) {
+        if Treatment::of(queue).is_declared_by_first_message && fates.iter().all(|fate| *fate == Fate::Unroutable) {
             let what = Declared::Queue {
                 name: queue.to_owned(),
                 durable: true,

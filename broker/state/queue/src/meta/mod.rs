@@ -41,12 +41,11 @@ pub use groups::placement::{Chosen, Load, Wish, place};
 pub use groups::replication::MAX_REPLICAS;
 pub use links::federation::Upstreams;
 pub use links::parameters::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
-pub use links::shovel_backlogs::name_in_restored_vhost;
 pub use machine::MetaMachine;
 pub use pattern::names::{Spelling, has_wildcard_word};
 pub use pattern::{ClientIdInKeys, Pattern};
 pub use protocols::mqtt;
-pub use protocols::topics::{EXISTS, GROUPS_QUEUE, KAFKA_TOPIC, TopicCommand, TopicSettings};
+pub use protocols::topics::{EXISTS, KAFKA_TOPIC, TopicCommand, TopicSettings};
 pub use safekeeping::archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded};
 pub use safekeeping::in_place::Restoring;
 pub use safekeeping::next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnation, first_term_of};
@@ -61,7 +60,11 @@ pub use state::{
     UserInfo, Vhost,
 };
 pub use topology::closed_queues::ClosedQueues;
-pub use topology::internal_queues::{InternalQueue, QueueOperation, QueueRule, TOPICS_EXCHANGE};
+pub(crate) use topology::internal_queues::names as queue_names;
+pub use topology::internal_queues::names::{GROUPS_QUEUE, name_in_restored_vhost};
+pub use topology::internal_queues::{
+    InternalQueue, QueueOperation, QueueRule, RestoreRule, TOPICS_EXCHANGE, Treatment,
+};
 pub use topology::queue_types::{Capabilities, QueueType};
 pub use topology::queues::queue_settings;
 pub use topology::super_streams::{MOST_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};

@@ -5,7 +5,7 @@ use super::dead_letters::{DeathReason, Departed};
 use super::machine::QueueMachine;
 use super::state::Queue;
 use crate::ids::{MessageRef, QueueId};
-use crate::meta::mqtt::is_session_queue;
+use crate::meta::queue_names;
 
 /// Smaller backlogs are not reported.
 pub const LEAST_BACKLOG_BYTES: u64 = 1 << 20;
@@ -14,7 +14,7 @@ const MESSAGE_BYTES: u64 = 128;
 
 impl Queue {
     pub(super) fn has_mqtt_backlog(&self) -> bool {
-        self.backlog_bytes() > LEAST_BACKLOG_BYTES && is_session_queue(&self.name)
+        self.backlog_bytes() > LEAST_BACKLOG_BYTES && queue_names::client_id(&self.name).is_some()
     }
 
     fn backlog_bytes(&self) -> u64 {

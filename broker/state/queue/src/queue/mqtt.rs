@@ -14,7 +14,7 @@ use super::machine::QueueMachine;
 use super::state::{EndedBy, Queue};
 use crate::codec::{Message, codec_enum, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId, SessionId};
-use crate::meta::mqtt::RETAINED_QUEUE;
+use crate::meta::InternalQueue;
 use crate::version::MachineVersion;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,7 +125,7 @@ impl Search {
 
 impl Queue {
     pub(super) fn retains(&self) -> bool {
-        self.limits.deduplicates && self.name == RETAINED_QUEUE
+        self.limits.deduplicates && InternalQueue::named(&self.name) == Some(InternalQueue::Retained)
     }
 }
 

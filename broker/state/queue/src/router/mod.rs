@@ -12,7 +12,7 @@ pub(crate) use targets::Target;
 
 use crate::arguments::Arguments;
 use crate::ids::QueueId;
-use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, Refusal, Vhost};
+use crate::meta::{Binding, Destination, ExchangeInfo, ExchangeKind, QueueOperation, Refusal, Vhost, queue_names};
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use crate::version::MachineVersion;
@@ -23,9 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use targets::Targets;
 use topic::TopicTrie;
 
-/// An exchange with delays keeps messages that are not due yet in a queue of its own. The name of this queue is this
-/// prefix and the name of the exchange.
-pub(crate) const DELAY_QUEUE: &str = "amq.delayed.";
 /// The longest delay: ten years.
 pub(crate) const MOST_DELAY_MS: u64 = 10 * 365 * 24 * 60 * 60 * 1000;
 
@@ -192,8 +189,8 @@ impl Router {
 
     pub(crate) fn add_queue(&mut self, vhost: &str, name: &str, id: QueueId) {
         let routes = self.vhosts.entry(vhost.to_owned()).or_default();
-        match name.strip_prefix(DELAY_QUEUE) {
-            None if crate::meta::QueueOperation::Publish.is_refused_for(name) => {}
+        match queue_names::delayed_exchange(name) {
+            None if QueueOperation::Publish.is_refused_for(name) => {}
             None => drop(routes.queues.insert(name.to_owned(), id)),
             // Only the exchange of this queue publishes to it, so the queue has no route by its name.
             Some(exchange) => {
@@ -208,7 +205,9 @@ impl Router {
     pub(crate) fn remove_queue(&mut self, vhost: &str, name: &str) {
         let Some(routes) = self.vhosts.get_mut(vhost) else { return };
         routes.queues.remove(name);
-        if let Some(exchange) = name.strip_prefix(DELAY_QUEUE).and_then(|exchange| routes.exchanges.get_mut(exchange)) {
+        if let Some(exchange) =
+            queue_names::delayed_exchange(name).and_then(|exchange| routes.exchanges.get_mut(exchange))
+        {
             exchange.delays = None;
         }
     }

@@ -7,7 +7,9 @@ use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::names::{Spelling, literal};
 use crate::meta::pattern::{ClientIdInKeys, Pattern};
+use crate::meta::queue_names;
 use crate::meta::state::{ExchangeKind, QueueInfo};
+use crate::meta::topology::internal_queues::Treatment;
 use crate::meta::topology::queue_types::QueueType;
 use crate::version::MachineVersion;
 use std::collections::BTreeMap;
@@ -318,13 +320,21 @@ impl MetaMachine {
         Ok(MetaReply::Done)
     }
 
+    /// The queues of a virtual host that count towards `max-queues`.
+    pub(in crate::meta) fn counted_queues(&self, vhost: &str) -> u64 {
+        let Some(vhost) = self.vhost(vhost) else { return 0 };
+        let uncounted =
+            queue_names::SINGLETONS.into_iter().filter(|name| !Treatment::of(name).is_counted(self.version));
+        (vhost.queues.len() - uncounted.filter(|name| vhost.queues.contains_key(*name)).count()) as u64
+    }
+
     /// Refuses a new queue if its virtual host has reached its limit.
     pub(in crate::meta) fn check_room_for_queue(&self, asked: &QueueInfo) -> Result<(), Refusal> {
         let QueueInfo { vhost, name, .. } = asked;
         match self
             .vhost_limits(vhost)
             .queues
-            .filter(|most| self.counted_queues(vhost) >= *most && !self.is_uncounted(name))
+            .filter(|most| self.counted_queues(vhost) >= *most && Treatment::of(name).is_counted(self.version))
         {
             None => Ok(()),
             Some(most) => {

@@ -5,38 +5,23 @@ use crate::ids::{QueueId, SessionId};
 use crate::meta::command::{Binding, Destination};
 use crate::meta::links::parameters::Component;
 use crate::meta::machine::MetaMachine;
+use crate::meta::queue_names;
 use crate::meta::state::QueueInfo;
 use crate::snapshot::digest;
 use crate::version::MachineVersion;
 use std::collections::BTreeSet;
-
-/// Permissions for the exclusive queues of shovels cover these names too. So they have the same characters and length.
-pub(in crate::meta) const BACKLOG_PREFIX: &str = "amq.gen-shovel-";
-const RESTORED_SUFFIX: &str = "-restored";
-
-/// The name of a queue in a restored virtual host. A backlog returns as a queue that belongs to no shovel, because its
-/// own may be deleted, or still run on the original. Otherwise it would be deleted with that shovel.
-pub fn name_in_restored_vhost(queue: &str) -> String {
-    match queue.starts_with(BACKLOG_PREFIX) && !queue.ends_with(RESTORED_SUFFIX) {
-        true => format!("{queue}{RESTORED_SUFFIX}"),
-        false => queue.to_owned(),
-    }
-}
 
 impl MetaMachine {
     /// The name that a shovel's queue has or would have. It lasts from the shovel's creation to its deletion.
     pub fn backlog_name(&self, vhost: &str, shovel: &str) -> Option<String> {
         let id = self.link_parameter(vhost, Component::Shovel, shovel)?.creation?.id;
         // A virtual host that is restored under another name has shovels with the ids of the original ones.
-        let own = digest(format!("{id} {vhost}").as_bytes()) >> 4;
-        (self.version >= MachineVersion::SHOVEL_BACKLOGS).then(|| format!("{BACKLOG_PREFIX}{own:015x}"))
+        let own = digest(format!("{id} {vhost}").as_bytes());
+        (self.version >= MachineVersion::SHOVEL_BACKLOGS).then(|| queue_names::of_backlog(own))
     }
 
     pub fn backlog_queues(&self) -> impl Iterator<Item = (QueueId, &QueueInfo)> {
-        let named = self.vhosts.values().flat_map(|vhost| {
-            vhost.queues.range(BACKLOG_PREFIX.to_owned()..).take_while(|(name, _)| name.starts_with(BACKLOG_PREFIX))
-        });
-        named.filter(|(name, _)| !name.ends_with(RESTORED_SUFFIX)).filter_map(|(_, id)| Some((*id, self.queue(*id)?)))
+        self.vhosts.values().flat_map(queue_names::backlogs_in).filter_map(|id| Some((id, self.queue(id)?)))
     }
 
     pub fn bindings_of_backlog(&self, queue: &QueueInfo) -> impl Iterator<Item = &Binding> {

@@ -8,14 +8,12 @@ use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, code
 use crate::ids::{QueueId, SessionId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::queue_names;
 use crate::meta::state::QueueInfo;
 
-/// The queue with the retained messages of a virtual host. Clients may only count and purge its messages.
-pub const RETAINED_QUEUE: &str = "amq.mqtt.retained";
+pub use crate::meta::queue_names::RETAINED_QUEUE;
+
 pub const MOST_RETAINED: u64 = 100_000;
-/// RabbitMQ's name for the queue of a session has the client id between these.
-const QUEUE_PREFIX: &str = "mqtt-subscription-";
-const QUEUE_SUFFIX: &str = "qos1";
 /// The limit for all records with their wills.
 const MOST_BYTES: u64 = 64 << 20;
 const RECORD_BYTES: usize = 256;
@@ -109,13 +107,9 @@ impl Codec for Will {
     }
 }
 
-pub(crate) fn is_session_queue(name: &str) -> bool {
-    name.starts_with(QUEUE_PREFIX) && name.ends_with(QUEUE_SUFFIX)
-}
-
 impl ClientId {
     pub fn queue_name(&self) -> String {
-        format!("{QUEUE_PREFIX}{}{QUEUE_SUFFIX}", self.name)
+        queue_names::of_session(&self.name)
     }
 }
 
@@ -164,8 +158,7 @@ impl MqttSessions {
 
     /// A session ends with its queue, so that its client learns that it must subscribe again.
     pub(in crate::meta) fn queue_deleted(&mut self, queue: &QueueInfo) {
-        let name = queue.name.strip_prefix(QUEUE_PREFIX).and_then(|rest| rest.strip_suffix(QUEUE_SUFFIX));
-        let id = name
+        let id = queue_names::client_id(&queue.name)
             .filter(|_| queue.exclusive.is_none())
             .map(|name| ClientId { vhost: queue.vhost.clone(), name: name.to_owned() });
         if let Some(session) = id.and_then(|id| self.by_id.get_mut(&id)) {

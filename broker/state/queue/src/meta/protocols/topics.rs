@@ -9,16 +9,14 @@ use crate::ids::{BootId, MemberId, QueueId};
 use crate::machine::ApplyMeta;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
+use crate::meta::queue_names::GROUPS_QUEUE;
 use crate::meta::settings::policies::PolicyKind;
 use crate::meta::settings::streams::{StreamRules, interval_ms};
 use crate::meta::state::{Owner, Placement, QueueInfo};
 use crate::meta::topology::queues::Declarer;
 use crate::meta::topology::super_streams::NewSuperStream;
-use crate::version::MachineVersion;
 use std::collections::BTreeMap;
 
-/// The queue in which a virtual host keeps its consumer groups. It has no messages.
-pub const GROUPS_QUEUE: &str = "amq.kafka.groups";
 /// The argument with which the partitions of a topic that a Kafka client created name that topic.
 pub const KAFKA_TOPIC: &str = "x-kafka-topic";
 /// The code of the refusal to create a topic or partition that exists.
@@ -97,18 +95,6 @@ impl MetaMachine {
     pub fn topic_settings(&self, stream: QueueId) -> &TopicSettings {
         static NONE: TopicSettings = TopicSettings { values: BTreeMap::new() };
         self.topic_settings.get(&stream).unwrap_or(&NONE)
-    }
-
-    /// [`GROUPS_QUEUE`] does not count towards `max-queues`: there is only one, and consumers cannot work without it.
-    pub(in crate::meta) fn is_uncounted(&self, queue: &str) -> bool {
-        queue == GROUPS_QUEUE && self.version >= MachineVersion::UNCOUNTED_GROUPS_QUEUE
-    }
-
-    /// The queues of a virtual host that count towards `max-queues`.
-    pub(in crate::meta) fn counted_queues(&self, vhost: &str) -> u64 {
-        let Some(vhost) = self.vhost(vhost) else { return 0 };
-        vhost.queues.len() as u64
-            - u64::from(self.is_uncounted(GROUPS_QUEUE) && vhost.queues.contains_key(GROUPS_QUEUE))
     }
 
     pub fn compacted_streams(&self) -> impl Iterator<Item = QueueId> {

@@ -4,12 +4,10 @@
 
 use crate::arguments::{Arguments, Value};
 use crate::ids::QueueId;
-use crate::meta::links::shovel_backlogs::BACKLOG_PREFIX;
 use crate::meta::machine::MetaMachine;
-use crate::meta::protocols::mqtt::{MOST_RETAINED, RETAINED_QUEUE};
-use crate::meta::protocols::topics::GROUPS_QUEUE;
+use crate::meta::protocols::mqtt::MOST_RETAINED;
 use crate::meta::state::QueueInfo;
-use crate::meta::topology::delayed;
+use crate::meta::topology::internal_queues::{LimitRule, Treatment};
 use crate::meta::topology::queue_types::QueueType;
 use crate::meta::topology::queues::queue_settings;
 use crate::queue::{Overflow, QueueLimits, QueueSettings, Retry};
@@ -92,26 +90,26 @@ impl MetaMachine {
         let info = self.queue(id).filter(|_| !self.undeclared.contains_key(&id))?;
         let settings = queue_settings(info);
         // The limits of a stream are in `stream_rules`.
-        if self.version < MachineVersion::QUEUE_LIMITS || info.is_stream() || info.name == GROUPS_QUEUE {
+        if self.version < MachineVersion::QUEUE_LIMITS || info.is_stream() {
             return Some((settings, QueueLimits::default()));
         }
-        if delayed::exchange_of(&info.name).is_some() {
-            return Some((settings, QueueLimits { delays: true, ..QueueLimits::default() }));
-        }
+        let none = QueueLimits::default();
+        let may_expire = match Treatment::of(&info.name).limits {
+            LimitRule::Configured => true,
+            LimitRule::ConfiguredWithoutExpiry => false,
+            LimitRule::Unlimited => return Some((settings, none)),
+            LimitRule::UntilDue => return Some((settings, QueueLimits { delays: true, ..none })),
+            LimitRule::OnePerTopic => {
+                let (max_length, overflow) = (Some(MOST_RETAINED), Overflow::Reject);
+                return Some((settings, QueueLimits { max_length, overflow, deduplicates: true, ..none }));
+            }
+        };
         let rules = self.rules_of(id, info);
-        if info.name == RETAINED_QUEUE {
-            let (max_length, overflow) = (Some(MOST_RETAINED), Overflow::Reject);
-            return Some((
-                settings,
-                QueueLimits { max_length, overflow, deduplicates: true, ..QueueLimits::default() },
-            ));
-        }
         let delivery_limit = rules.least("delivery-limit").map(|limit| u32::try_from(limit).unwrap_or(u32::MAX));
         let dead_letters = rules.first("dead-letter-exchange").is_some();
         let limits = QueueLimits {
             message_ttl_ms: rules.least("message-ttl"),
-            // The queue of a paused shovel has no consumer, but is not unused.
-            expires_ms: rules.least("expires").filter(|_| !info.name.starts_with(BACKLOG_PREFIX)),
+            expires_ms: rules.least("expires").filter(|_| may_expire),
             max_length: rules.least("max-length"),
             max_bytes: rules.least("max-length-bytes"),
             overflow: rules.overflow(),

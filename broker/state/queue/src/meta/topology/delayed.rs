@@ -1,25 +1,20 @@
-//! Exchanges of the type `x-delayed-message`. Each has a replicated queue for the messages that are not due yet. The
-//! name of this queue begins with [`DELAY_QUEUE`]. When a message is due, it leaves the queue as a dead letter for the
-//! same exchange, which then routes it by its present bindings.
+//! Exchanges of the type `x-delayed-message`. Each has a replicated queue for the messages that are not due yet. When a
+//! message is due, it leaves the queue as a dead letter for the same exchange, which then routes it by its present
+//! bindings.
 
 use crate::arguments::Arguments;
 use crate::ids::{BootId, MemberId, QueueId};
 use crate::machine::ApplyMeta;
 use crate::meta::effect::{Change, Refusal};
 use crate::meta::machine::MetaMachine;
+use crate::meta::queue_names;
 use crate::meta::state::{ExchangeKind, Owner, Placement, QueueInfo};
 use crate::meta::topology::queues::Declarer;
-use crate::router::DELAY_QUEUE;
-
-/// The exchange to which a queue of this name belongs; `None` if the name is not that of a queue for delayed messages.
-pub(in crate::meta) fn exchange_of(queue: &str) -> Option<&str> {
-    queue.strip_prefix(DELAY_QUEUE)
-}
 
 impl MetaMachine {
     /// The exchange whose delayed messages this queue holds; `None` for any other queue.
     pub fn delayed_exchange(&self, queue: QueueId) -> Option<&str> {
-        exchange_of(&self.queue(queue)?.name)
+        queue_names::delayed_exchange(&self.queue(queue)?.name)
     }
 
     /// Creates the queue of an exchange with delays. The queue may already exist after a forced recovery that found the
@@ -33,7 +28,7 @@ impl MetaMachine {
         let owner = Owner { member: MemberId(0), boot: BootId(0) };
         let asked = QueueInfo {
             vhost: vhost.to_owned(),
-            name: format!("{DELAY_QUEUE}{exchange}"),
+            name: queue_names::of_delays(exchange),
             durable: true,
             exclusive: None,
             auto_delete: false,
@@ -45,7 +40,7 @@ impl MetaMachine {
 
     /// Tells the router which queue belongs to an exchange with delays.
     pub(in crate::meta) fn route_delays(&mut self, vhost: &str, exchange: &str) {
-        let name = format!("{DELAY_QUEUE}{exchange}");
+        let name = queue_names::of_delays(exchange);
         if let Some(queue) = self.vhost(vhost).and_then(|vhost| vhost.queues.get(&name)).copied() {
             self.router.add_queue(vhost, &name, queue);
         }
@@ -56,7 +51,7 @@ impl MetaMachine {
     pub(in crate::meta) fn exchange_dropped(&mut self, vhost: &str, exchange: &str, kind: ExchangeKind) {
         if kind == ExchangeKind::Delayed {
             let queues = self.vhost(vhost).map(|vhost| &vhost.queues);
-            let queue = queues.and_then(|queues| queues.get(&format!("{DELAY_QUEUE}{exchange}"))).copied();
+            let queue = queues.and_then(|queues| queues.get(&queue_names::of_delays(exchange))).copied();
             self.orphans.extend(queue);
         }
     }

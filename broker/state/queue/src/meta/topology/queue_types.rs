@@ -4,6 +4,7 @@
 //! A queue's type is stored as its argument `x-queue-type`, as the client sent it, and only this file reads that text.
 
 use crate::arguments::{Arguments, Value};
+use crate::meta::queue_names;
 use crate::meta::settings::policies::ApplyTo;
 use crate::meta::settings::policy_keys::{QUEUE_KEYS, STREAM_KEYS};
 use crate::version::MachineVersion;
@@ -162,7 +163,7 @@ impl QueueType {
     /// Whether a durable queue that is not exclusive can have this type. If it cannot have the default type of its virtual
     /// host, it is a classic queue, as in RabbitMQ.
     pub fn fits(self, name: &str, auto_delete: bool) -> bool {
-        self.capabilities().may_be_temporary || !(auto_delete || name.starts_with("amq.gen-"))
+        self.capabilities().may_be_temporary || !(auto_delete || queue_names::is_generated(name))
     }
 
     /// Names this type in a declaration that names none.

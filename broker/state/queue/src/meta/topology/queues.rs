@@ -7,11 +7,9 @@ use crate::meta::command::Destination;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::groups::placement::{self, Wish};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::protocols::mqtt::RETAINED_QUEUE;
-use crate::meta::protocols::topics::GROUPS_QUEUE;
 use crate::meta::settings::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
 use crate::meta::state::{GroupInfo, Owner, Placement, QueueInfo};
-use crate::meta::topology::delayed;
+use crate::meta::topology::internal_queues::{LimitRule, Treatment};
 use crate::meta::topology::queue_types::{NamedType, QueueType};
 use crate::queue::QueueSettings;
 use crate::snapshot;
@@ -52,7 +50,7 @@ pub fn queue_settings(queue: &QueueInfo) -> QueueSettings {
         // -1 means no limit.
         delivery_limit: limit.filter(|limit| *limit >= 0).map(|limit| u32::try_from(limit).unwrap_or(u32::MAX)),
         dead_letters: queue.arguments.get("x-dead-letter-exchange").is_some()
-            || delayed::exchange_of(&queue.name).is_some(),
+            || Treatment::of(&queue.name).limits == LimitRule::UntilDue,
     }
 }
 
@@ -132,8 +130,7 @@ impl MetaMachine {
             Err(refusal) if refusal.code != 404 => return Err(refusal),
             Err(_) => {}
         }
-        let is_retained = asked.name == RETAINED_QUEUE && self.version >= MachineVersion::MQTT;
-        if asked.name.starts_with("amq.") && !is_retained && !is_server_named(&asked.name, self.version) {
+        if !Treatment::of(&asked.name).is_declarable(self.version) {
             let text = format!("queue name '{}' contains reserved prefix 'amq.*'", asked.name);
             return Err(Refusal { code: 403, text });
         }
@@ -275,13 +272,6 @@ impl MetaMachine {
             changes.push(Change::GroupDestroyed { group: id, incarnation });
         }
     }
-}
-
-/// True for names that the broker gives to queues. Gateways refuse to declare them for clients.
-fn is_server_named(name: &str, version: MachineVersion) -> bool {
-    name.starts_with("amq.gen-")
-        || delayed::exchange_of(name).is_some()
-        || (name == GROUPS_QUEUE && version >= MachineVersion::KAFKA)
 }
 
 fn describe(queue: &QueueInfo) -> String {

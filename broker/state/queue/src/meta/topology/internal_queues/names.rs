@@ -1,0 +1,82 @@
+//! The names of internal queues: how each is built, and what it tells. They are in logs and snapshots, so they never
+//! change.
+
+use super::{InternalQueue, RestoreRule, Treatment};
+use crate::ids::QueueId;
+use crate::meta::state::Vhost;
+
+/// The queue with the retained messages of a virtual host.
+pub const RETAINED_QUEUE: &str = "amq.mqtt.retained";
+/// The queue in which a virtual host keeps its consumer groups. It has no messages.
+pub const GROUPS_QUEUE: &str = "amq.kafka.groups";
+/// The kinds of which a virtual host has at most one queue.
+pub(crate) const SINGLETONS: [&str; 2] = [RETAINED_QUEUE, GROUPS_QUEUE];
+/// The name of the exchange follows.
+const DELAYS_PREFIX: &str = "amq.delayed.";
+/// RabbitMQ's name for the queue of a session has the client id between these.
+const SESSION_PREFIX: &str = "mqtt-subscription-";
+const SESSION_SUFFIX: &str = "qos1";
+const SHARED_SUBSCRIPTION_PREFIX: &str = "mqtt-shared-";
+/// Permissions for the exclusive queues of shovels cover these names too. So they have the same characters and length.
+const BACKLOG_PREFIX: &str = "amq.gen-shovel-";
+const RESTORED_SUFFIX: &str = "-restored";
+
+impl InternalQueue {
+    pub fn named(queue: &str) -> Option<InternalQueue> {
+        let is_session = [SESSION_PREFIX, SHARED_SUBSCRIPTION_PREFIX].iter().any(|prefix| queue.starts_with(prefix));
+        match queue {
+            RETAINED_QUEUE => Some(InternalQueue::Retained),
+            GROUPS_QUEUE => Some(InternalQueue::KafkaGroups),
+            _ if queue.starts_with(BACKLOG_PREFIX) => Some(InternalQueue::ShovelBacklog),
+            _ if is_session => Some(InternalQueue::MqttSession),
+            _ => delayed_exchange(queue).map(|_| InternalQueue::Delays),
+        }
+    }
+}
+
+/// Whether the broker has chosen the name, because the declaration had none.
+pub(crate) fn is_generated(queue: &str) -> bool {
+    queue.starts_with("amq.gen-")
+}
+
+/// Whether only an internal queue may have this name.
+pub(super) fn is_reserved(queue: &str) -> bool {
+    queue.starts_with("amq.") && !is_generated(queue)
+}
+
+pub(crate) fn of_delays(exchange: &str) -> String {
+    format!("{DELAYS_PREFIX}{exchange}")
+}
+
+/// The exchange whose delayed messages the queue holds.
+pub(crate) fn delayed_exchange(queue: &str) -> Option<&str> {
+    queue.strip_prefix(DELAYS_PREFIX)
+}
+
+pub(crate) fn of_session(client_id: &str) -> String {
+    format!("{SESSION_PREFIX}{client_id}{SESSION_SUFFIX}")
+}
+
+/// The client whose session the queue holds. A shared subscription has none.
+pub(crate) fn client_id(queue: &str) -> Option<&str> {
+    queue.strip_prefix(SESSION_PREFIX)?.strip_suffix(SESSION_SUFFIX)
+}
+
+/// `digest` identifies the shovel.
+pub(crate) fn of_backlog(digest: u64) -> String {
+    format!("{BACKLOG_PREFIX}{:015x}", digest >> 4)
+}
+
+/// The backlogs in a virtual host, without restored ones, which belong to no shovel.
+pub(crate) fn backlogs_in(vhost: &Vhost) -> impl Iterator<Item = QueueId> {
+    let all = vhost.queues.range(BACKLOG_PREFIX.to_owned()..).take_while(|(name, _)| name.starts_with(BACKLOG_PREFIX));
+    all.filter(|(name, _)| !name.ends_with(RESTORED_SUFFIX)).map(|(_, id)| *id)
+}
+
+/// The name of a queue in a restored virtual host.
+pub fn name_in_restored_vhost(queue: &str) -> String {
+    match Treatment::of(queue).restore {
+        RestoreRule::Renamed if !queue.ends_with(RESTORED_SUFFIX) => format!("{queue}{RESTORED_SUFFIX}"),
+        _ => queue.to_owned(),
+    }
+}
