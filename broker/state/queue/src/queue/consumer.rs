@@ -2,7 +2,7 @@
 
 use super::held::Held;
 use super::incarnations::last_number_before;
-use super::rotation::Place;
+use super::rotation::RotationSlot;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
 use bytes::Bytes;
@@ -73,7 +73,7 @@ pub(super) struct Consumer {
     /// `basic.get` has this set from the start.
     pub(super) cancelled: bool,
     /// Its place in the rotation.
-    pub(super) place: Place,
+    pub(super) place: RotationSlot,
     pub(super) unacked: PackedMap<Unsettled>,
 }
 

@@ -25,22 +25,22 @@ struct Class {
 /// A consumer's place in the rotation: its number in its class, or `None` if it is not in the rotation. Snapshots
 /// contain the rotation in order, and for each consumer only whether it has a place.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Place(Option<u64>);
+pub(super) struct RotationSlot(Option<u64>);
 
-impl Place {
+impl RotationSlot {
     pub(super) fn is_taken(self) -> bool {
         self.0.is_some()
     }
 }
 
-impl Codec for Place {
+impl Codec for RotationSlot {
     fn encode(&self, out: &mut Writer) {
         self.is_taken().encode(out);
     }
 
     /// [`Rotation::places`] gives the real number later. Until then, the place has a number that no consumer has.
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        Ok(Place(bool::decode(input)?.then_some(u64::MAX)))
+        Ok(RotationSlot(bool::decode(input)?.then_some(u64::MAX)))
     }
 }
 
@@ -85,8 +85,8 @@ impl Class {
 
 impl Rotation {
     /// Puts a consumer at the end of its class.
-    pub(super) fn push(&mut self, priority: i32, consumer: ConsumerId) -> Place {
-        Place(Some(self.classes.entry(Reverse(priority)).or_default().push(consumer)))
+    pub(super) fn push(&mut self, priority: i32, consumer: ConsumerId) -> RotationSlot {
+        RotationSlot(Some(self.classes.entry(Reverse(priority)).or_default().push(consumer)))
     }
 
     /// Takes the next consumer. An emptied class stays until [`Rotation::tidy`], since its consumer usually returns
@@ -100,7 +100,7 @@ impl Rotation {
     }
 
     /// Removes a consumer from its place, if it has one.
-    pub(super) fn remove(&mut self, priority: i32, place: Place) {
+    pub(super) fn remove(&mut self, priority: i32, place: RotationSlot) {
         if let (Some(class), Some(number)) = (self.classes.get_mut(&Reverse(priority)), place.0) {
             class.remove(number);
         }
@@ -113,9 +113,9 @@ impl Rotation {
     }
 
     /// All consumers in the rotation and their places.
-    pub(super) fn places(&self) -> impl Iterator<Item = (ConsumerId, Place)> {
+    pub(super) fn places(&self) -> impl Iterator<Item = (ConsumerId, RotationSlot)> {
         let line = self.classes.values().flat_map(|class| &class.line);
-        line.filter_map(|(number, consumer)| Some(((*consumer)?, Place(Some(*number)))))
+        line.filter_map(|(number, consumer)| Some(((*consumer)?, RotationSlot(Some(*number)))))
     }
 }
 

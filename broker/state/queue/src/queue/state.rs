@@ -13,7 +13,7 @@ use super::limits::QueueLimits;
 use super::lost_messages::LostPositions;
 use super::ready::ReadyLine;
 use super::restoring::Restore;
-use super::rotation::{Place, Rotation};
+use super::rotation::{Rotation, RotationSlot};
 use super::stream::Stream;
 use super::usage::Usage;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
@@ -464,7 +464,7 @@ impl Queue {
         while !self.ready.is_empty() {
             let Some(id) = self.rotation.next() else { break };
             let Some(consumer) = self.consumers.get_mut(&id) else { continue };
-            consumer.place = Place::default();
+            consumer.place = RotationSlot::default();
             if !consumer.has_room() {
                 continue;
             }

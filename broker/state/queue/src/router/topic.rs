@@ -5,21 +5,21 @@ use super::Targets;
 use super::targets::Target;
 use std::collections::BTreeMap;
 
-/// A trie of patterns, whose nodes are called places. Matching reads a key word by word, and keeps a list of all places
-/// that the words so far can lead to. The time thus depends on the number of words and of places reached. Trying the
+/// A trie of patterns. Matching reads a key word by word, and keeps a list of all nodes
+/// that the words so far can lead to. The time thus depends on the number of words and of nodes reached. Trying the
 /// possibilities of several `#` one after the other would take exponential time.
 #[derive(Clone, Debug)]
 pub(super) struct TopicTrie {
-    places: Vec<Place>,
+    nodes: Vec<TrieNode>,
     free: Vec<usize>,
 }
 
 #[derive(Clone, Debug, Default)]
-struct Place {
+struct TrieNode {
     words: BTreeMap<Box<[u8]>, usize>,
     star: Option<usize>,
     hash: Option<usize>,
-    /// True for the place after a `#`: any further word leads back to it.
+    /// True for the node after a `#`: any further word leads back to it.
     is_hash: bool,
     targets: Targets,
 }
@@ -28,7 +28,7 @@ const ROOT: usize = 0;
 
 impl Default for TopicTrie {
     fn default() -> TopicTrie {
-        TopicTrie { places: vec![Place::default()], free: Vec::new() }
+        TopicTrie { nodes: vec![TrieNode::default()], free: Vec::new() }
     }
 }
 
@@ -39,33 +39,33 @@ fn words(key: &[u8]) -> impl Iterator<Item = &[u8]> {
 
 impl TopicTrie {
     pub(super) fn add(&mut self, pattern: &[u8], target: Target) {
-        let mut place = ROOT;
+        let mut node = ROOT;
         for word in words(pattern) {
-            place = match self.places[place].next(word) {
+            node = match self.nodes[node].next(word) {
                 Some(next) => next,
-                None => self.grow(place, word),
+                None => self.grow(node, word),
             };
         }
-        self.places[place].targets.add(target);
+        self.nodes[node].targets.add(target);
     }
 
     fn grow(&mut self, from: usize, word: &[u8]) -> usize {
-        let place = Place { is_hash: word == b"#", ..Place::default() };
+        let node = TrieNode { is_hash: word == b"#", ..TrieNode::default() };
         let next = match self.free.pop() {
             Some(next) => {
-                self.places[next] = place;
+                self.nodes[next] = node;
                 next
             }
             None => {
-                self.places.push(place);
-                self.places.len() - 1
+                self.nodes.push(node);
+                self.nodes.len() - 1
             }
         };
         match word {
-            b"*" => self.places[from].star = Some(next),
-            b"#" => self.places[from].hash = Some(next),
+            b"*" => self.nodes[from].star = Some(next),
+            b"#" => self.nodes[from].hash = Some(next),
             _ => {
-                self.places[from].words.insert(word.into(), next);
+                self.nodes[from].words.insert(word.into(), next);
             }
         }
         next
@@ -73,26 +73,26 @@ impl TopicTrie {
 
     pub(super) fn remove(&mut self, pattern: &[u8], target: &Target) {
         let mut path = Vec::new();
-        let mut place = ROOT;
+        let mut node = ROOT;
         for word in words(pattern) {
-            let Some(next) = self.places[place].next(word) else { return };
-            path.push((place, word));
-            place = next;
+            let Some(next) = self.nodes[node].next(word) else { return };
+            path.push((node, word));
+            node = next;
         }
-        self.places[place].targets.remove(target);
+        self.nodes[node].targets.remove(target);
         while let Some((from, word)) = path.pop() {
-            if !self.places[place].is_bare() {
+            if !self.nodes[node].is_bare() {
                 return;
             }
-            self.places[from].forget(word);
-            self.free.push(place);
-            place = from;
+            self.nodes[from].forget(word);
+            self.free.push(node);
+            node = from;
         }
     }
 
     /// The targets of all patterns.
     pub(super) fn targets(&self) -> impl Iterator<Item = &Target> {
-        self.places.iter().flat_map(|place| place.targets.iter())
+        self.nodes.iter().flat_map(|node| node.targets.iter())
     }
 
     /// Calls `found` for each target of each pattern that matches `key`.
@@ -102,24 +102,24 @@ impl TopicTrie {
         for word in words(key) {
             let mut next = Vec::with_capacity(reached.len());
             for at in reached {
-                let place = &self.places[at];
-                next.extend(place.is_hash.then_some(at));
-                next.extend(place.words.get(word));
-                next.extend(place.star);
+                let node = &self.nodes[at];
+                next.extend(node.is_hash.then_some(at));
+                next.extend(node.words.get(word));
+                next.extend(node.star);
             }
             self.skip_hashes(&mut next);
             reached = next;
         }
-        for place in reached {
-            self.places[place].targets.iter().for_each(&mut found);
+        for node in reached {
+            self.nodes[node].targets.iter().for_each(&mut found);
         }
     }
 
-    /// Adds the places to which a `#` leads from those in `reached`, because a `#` can also stand for no word.
+    /// Adds the nodes to which a `#` leads from those in `reached`, because a `#` can also stand for no word.
     fn skip_hashes(&self, reached: &mut Vec<usize>) {
         let mut at = 0;
         while at < reached.len() {
-            reached.extend(self.places[reached[at]].hash);
+            reached.extend(self.nodes[reached[at]].hash);
             at += 1;
         }
         reached.sort_unstable();
@@ -127,7 +127,7 @@ impl TopicTrie {
     }
 }
 
-impl Place {
+impl TrieNode {
     fn next(&self, word: &[u8]) -> Option<usize> {
         match word {
             b"*" => self.star,

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Place {
+enum MessageState {
     Ready,
     With(ConsumerId, u64),
     /// Waiting for its dead-letter exchange.
@@ -49,7 +49,7 @@ impl Returns {
 #[derive(Default)]
 struct Model {
     settings: QueueSettings,
-    messages: Vec<(MessageRef, Place, Returns)>,
+    messages: Vec<(MessageRef, MessageState, Returns)>,
     consumers: BTreeMap<ConsumerId, Known>,
     /// The number of the last command of each boot, and the boots that have ended.
     last: BTreeMap<BootId, u64>,
@@ -59,13 +59,17 @@ struct Model {
 }
 
 /// Where a message goes that was rejected or has exceeded the delivery limit.
-fn given_up(settings: QueueSettings) -> Place {
-    if settings.dead_letters { Place::Dead } else { Place::Gone }
+fn given_up(settings: QueueSettings) -> MessageState {
+    if settings.dead_letters { MessageState::Dead } else { MessageState::Gone }
 }
 
 /// Where a message goes after this many returns.
-fn returned(settings: QueueSettings, returns: Returns) -> Place {
-    if settings.delivery_limit.is_some_and(|limit| returns.counted > limit) { given_up(settings) } else { Place::Ready }
+fn returned(settings: QueueSettings, returns: Returns) -> MessageState {
+    if settings.delivery_limit.is_some_and(|limit| returns.counted > limit) {
+        given_up(settings)
+    } else {
+        MessageState::Ready
+    }
 }
 
 impl Model {
@@ -78,15 +82,15 @@ impl Model {
     }
 
     fn is_dead(&self, index: u64) -> bool {
-        self.messages.iter().all(|(at, place, _)| at.index != index || *place == Place::Gone)
+        self.messages.iter().all(|(at, place, _)| at.index != index || *place == MessageState::Gone)
     }
 
-    fn count(&self, wanted: impl Fn(&Place) -> bool) -> u64 {
+    fn count(&self, wanted: impl Fn(&MessageState) -> bool) -> u64 {
         self.messages.iter().filter(|(_, place, _)| wanted(place)).count() as u64
     }
 
     fn held_by(&self, id: ConsumerId) -> u64 {
-        self.count(|place| matches!(place, Place::With(holder, _) if *holder == id))
+        self.count(|place| matches!(place, MessageState::With(holder, _) if *holder == id))
     }
 
     fn has_room(&self, id: ConsumerId) -> bool {
@@ -98,7 +102,7 @@ impl Model {
 
     fn requeue_all(&mut self, theirs: impl Fn(ConsumerId) -> bool) {
         for (_, place, returns) in &mut self.messages {
-            if matches!(place, Place::With(id, _) if theirs(*id)) {
+            if matches!(place, MessageState::With(id, _) if theirs(*id)) {
                 returns.count();
                 *place = returned(self.settings, *returns);
             }
@@ -109,9 +113,9 @@ impl Model {
     /// does not count towards the delivery limit.
     fn take_back(&mut self, theirs: impl Fn(ConsumerId) -> bool) {
         for (_, place, returns) in &mut self.messages {
-            if matches!(place, Place::With(id, _) if theirs(*id)) {
+            if matches!(place, MessageState::With(id, _) if theirs(*id)) {
                 returns.any = true;
-                *place = Place::Ready;
+                *place = MessageState::Ready;
             }
         }
         self.end(theirs);
@@ -126,10 +130,11 @@ impl Model {
 
     /// Gives a message to a consumer, and checks that it is the oldest ready one.
     fn hand_out(&mut self, delivery: &Delivery) {
-        let oldest = self.messages.iter_mut().find(|(_, place, _)| *place == Place::Ready).expect("a ready message");
+        let oldest =
+            self.messages.iter_mut().find(|(_, place, _)| *place == MessageState::Ready).expect("a ready message");
         assert_eq!(oldest.0, delivery.message, "messages go in order");
         assert_eq!(oldest.2.told(), delivery.delivery_count);
-        oldest.1 = Place::With(delivery.consumer, delivery.number);
+        oldest.1 = MessageState::With(delivery.consumer, delivery.number);
     }
 
     fn deliver(&mut self, delivery: &Delivery) {
@@ -143,7 +148,7 @@ impl Model {
     /// Applies a command to the model, and checks the reply.
     fn follow(&mut self, at: MessageRef, command: &QueueCommand, reply: Option<&QueueReply>) {
         match command {
-            QueueCommand::Publish { .. } => self.messages.push((at, Place::Ready, Returns::default())),
+            QueueCommand::Publish { .. } => self.messages.push((at, MessageState::Ready, Returns::default())),
             QueueCommand::Subscribe { consumer, prefetch, credit_to, .. } => {
                 assert_eq!(reply, Some(&QueueReply::Subscribed));
                 let known = Known { prefetch: *prefetch, credit_to: *credit_to, last: 0, active: true };
@@ -156,7 +161,7 @@ impl Model {
             }
             QueueCommand::Settle { consumer, spans, outcome, .. } => {
                 for (_, place, returns) in &mut self.messages {
-                    let Place::With(holder, number) = *place else { continue };
+                    let MessageState::With(holder, number) = *place else { continue };
                     if holder != *consumer || !spans.iter().any(|span| (span.first..=span.last).contains(&number)) {
                         continue;
                     }
@@ -166,10 +171,10 @@ impl Model {
                         Outcome::Ack | Outcome::Reject => {}
                     }
                     *place = match outcome {
-                        Outcome::Ack => Place::Gone,
+                        Outcome::Ack => MessageState::Gone,
                         Outcome::Reject => given_up(self.settings),
                         Outcome::Requeue => returned(self.settings, *returns),
-                        Outcome::Return => Place::Ready,
+                        Outcome::Return => MessageState::Ready,
                     };
                 }
             }
@@ -190,15 +195,18 @@ impl Model {
                 Some(QueueReply::Got { delivery, remaining }) => {
                     assert_eq!((delivery.consumer, delivery.number), (*consumer, 1));
                     self.hand_out(delivery);
-                    assert_eq!(*remaining, self.count(|place| *place == Place::Ready));
+                    assert_eq!(*remaining, self.count(|place| *place == MessageState::Ready));
                 }
-                Some(QueueReply::Empty) => assert_eq!(self.count(|place| *place == Place::Ready), 0),
+                Some(QueueReply::Empty) => assert_eq!(self.count(|place| *place == MessageState::Ready), 0),
                 other => panic!("{other:?}"),
             },
             QueueCommand::Purge { .. } => {
-                let messages = self.count(|place| *place == Place::Ready);
+                let messages = self.count(|place| *place == MessageState::Ready);
                 assert_eq!(reply, Some(&QueueReply::Purged { messages }));
-                self.messages.iter_mut().filter(|it| it.1 == Place::Ready).for_each(|it| it.1 = Place::Gone);
+                self.messages
+                    .iter_mut()
+                    .filter(|it| it.1 == MessageState::Ready)
+                    .for_each(|it| it.1 = MessageState::Gone);
             }
             QueueCommand::Recover { channel } => self.requeue_all(|id| id.channel == *channel),
             QueueCommand::ChannelClosed { channel } => self.end(|id| id.channel == *channel),
@@ -209,7 +217,7 @@ impl Model {
             }
             QueueCommand::DeadLettersStored { spans } => {
                 let stored = spans.iter().filter_map(|span| self.letters.get(&span.first)).collect::<Vec<_>>();
-                self.messages.iter_mut().filter(|it| stored.contains(&&it.0)).for_each(|it| it.1 = Place::Gone);
+                self.messages.iter_mut().filter(|it| stored.contains(&&it.0)).for_each(|it| it.1 = MessageState::Gone);
             }
             QueueCommand::RaiseVersion { .. } => {}
             other => panic!("not in this test: {other:?}"),
@@ -219,15 +227,19 @@ impl Model {
     /// Checks after an entry that the counts agree, and that no consumer with room is idle while messages are ready.
     fn check(&mut self, machine: &QueueMachine) {
         self.letters = machine.dead_letters().map(|letter| (letter.number, letter.message)).collect();
-        let dead = self.messages.iter().filter(|(_, place, _)| *place == Place::Dead).map(|(at, ..)| *at);
+        let dead = self.messages.iter().filter(|(_, place, _)| *place == MessageState::Dead).map(|(at, ..)| *at);
         assert_eq!(self.letters.values().copied().collect::<BTreeSet<_>>(), dead.collect());
         let stats = machine.stats(QUEUE).expect("the queue");
-        let ready = self.count(|place| *place == Place::Ready);
-        assert_eq!((stats.ready, stats.unacked), (ready, self.count(|place| matches!(place, Place::With(..)))));
+        let ready = self.count(|place| *place == MessageState::Ready);
+        assert_eq!((stats.ready, stats.unacked), (ready, self.count(|place| matches!(place, MessageState::With(..)))));
         assert_eq!(stats.consumers, self.consumers.values().filter(|known| known.active).count() as u64);
         assert!(ready == 0 || !self.consumers.keys().any(|id| self.has_room(*id)), "a consumer with room is idle");
-        let live: BTreeSet<u64> =
-            self.messages.iter().filter(|(_, place, _)| *place != Place::Gone).map(|(at, ..)| at.index).collect();
+        let live: BTreeSet<u64> = self
+            .messages
+            .iter()
+            .filter(|(_, place, _)| *place != MessageState::Gone)
+            .map(|(at, ..)| at.index)
+            .collect();
         assert_eq!(machine.live_indexes(), live.into_iter().collect::<Vec<_>>());
         for (id, known) in self.consumers.iter().filter(|(id, known)| known.active || self.held_by(**id) > 0) {
             let all = machine.deliveries_after(QUEUE, *id, 0, usize::MAX).expect("a consumer");
@@ -466,9 +478,13 @@ impl Run {
     fn forget_gateways(mut self) {
         self.group.machine.forget_gateways();
         self.group.reload();
-        let left = self.model.messages.iter().filter(|(_, place, _)| !matches!(place, Place::Gone | Place::Dead));
-        let told = |returns: &Returns, place: &Place| {
-            Returns { any: returns.any || *place != Place::Ready, ..*returns }.told()
+        let left = self
+            .model
+            .messages
+            .iter()
+            .filter(|(_, place, _)| !matches!(place, MessageState::Gone | MessageState::Dead));
+        let told = |returns: &Returns, place: &MessageState| {
+            Returns { any: returns.any || *place != MessageState::Ready, ..*returns }.told()
         };
         let expected: Vec<(MessageRef, u32)> = left.map(|(at, place, returns)| (*at, told(returns, place))).collect();
         let stats = self.group.machine.stats(QUEUE).expect("the queue");

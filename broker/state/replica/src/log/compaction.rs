@@ -11,7 +11,7 @@ use tracing::debug;
 use crate::group::Group;
 use crate::host::context::Context;
 use crate::host::upkeep::PINNED_BEYOND_MEASURE;
-use crate::log::encoding::{Place, Purpose};
+use crate::log::encoding::{Purpose, StateLabel};
 
 /// The size of an entry on disk without its payload. In memory it is smaller.
 const ENTRY_OVERHEAD_BYTES: u64 = 64;
@@ -53,18 +53,18 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.checkpoint_pending = Some((id, index));
         self.checkpoint_wanted = false;
         self.applied_since = (0, 0);
-        let place = Place { id, index, term, conf: self.stored_conf() };
-        self.encode(Purpose::Checkpoint, place, cx);
+        let label = StateLabel { id, index, term, conf: self.stored_conf() };
+        self.encode(Purpose::Checkpoint, label, cx);
     }
 
     /// Hands the encoded state of the pending checkpoint to the journal.
-    pub fn checkpoint_encoded(&mut self, place: Place, machine: Bytes, cx: &mut Context<M::Effect>) {
+    pub fn checkpoint_encoded(&mut self, label: StateLabel, machine: Bytes, cx: &mut Context<M::Effect>) {
         self.checkpoint_size = machine.len() as u64;
         if cx.keeps_history() {
             (self.checkpoint_pending, self.checkpoint_wanted) = (None, true);
             return;
         }
-        let Place { id, index, term, conf } = place;
+        let StateLabel { id, index, term, conf } = label;
         debug!(group = %self.id, index, bytes = machine.len(), "checkpoint");
         let op = Op::CheckpointAside { key: self.key, id, index, term, conf: conf.encode(), machine };
         self.last_write = Some(cx.writes.push(op));

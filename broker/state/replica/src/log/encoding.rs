@@ -34,7 +34,7 @@ pub struct Encoding {
 }
 
 enum Work {
-    State(Place, Box<dyn FnOnce() -> State + Send>),
+    State(StateLabel, Box<dyn FnOnce() -> State + Send>),
     Payloads(Box<dyn FnOnce() -> Read + Send>),
 }
 
@@ -45,13 +45,13 @@ pub struct Encoded {
 
 enum Done {
     /// The encoded state, or the reason why encoding failed. Only a defect of the machine makes it fail.
-    State(Box<Place>, Result<State, String>),
+    State(Box<StateLabel>, Result<State, String>),
     Payloads(Read),
 }
 
 /// The id of an encoding, and the position in the log that the state belongs to.
 #[derive(Clone)]
-pub(crate) struct Place {
+pub(crate) struct StateLabel {
     pub id: u64,
     pub index: u64,
     pub term: u64,
@@ -100,7 +100,7 @@ impl Encoding {
 
     pub fn run(self) -> Encoded {
         let done = match self.work {
-            Work::State(place, work) => Done::State(Box::new(place), guarded(work)),
+            Work::State(label, work) => Done::State(Box::new(label), guarded(work)),
             Work::Payloads(work) => Done::Payloads(work()),
         };
         Encoded { key: self.key, done }
@@ -116,8 +116,8 @@ impl Encoded {
 impl fmt::Debug for Encoding {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.work {
-            Work::State(place, _) => {
-                write!(f, "the state of {} at index {}, to be written down", self.key, place.index)
+            Work::State(label, _) => {
+                write!(f, "the state of {} at index {}, to be written down", self.key, label.index)
             }
             Work::Payloads(_) => write!(f, "payloads of {}, to be read", self.key),
         }
@@ -127,9 +127,9 @@ impl fmt::Debug for Encoding {
 impl fmt::Debug for Encoded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &self.done {
-            Done::State(place, state) => {
+            Done::State(label, state) => {
                 let bytes = state.as_ref().map_or(0, |state| state.machine.len());
-                write!(f, "the state of {} at index {}, {bytes} bytes", self.key, place.index)
+                write!(f, "the state of {} at index {}, {bytes} bytes", self.key, label.index)
             }
             Done::Payloads(read) => write!(f, "payloads of {}, {} bytes", self.key, read.bytes),
         }
@@ -143,14 +143,14 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let (id, key) = (encoded.group(), encoded.key);
         if let Some(Replica::RunningRepair(repair)) = self.replicas.get_mut(&id)
             && repair.group.key == key
-            && let Done::State(place, _) = &encoded.done
+            && let Done::State(label, _) = &encoded.done
         {
             // The replica has stopped, so this result is dropped. The checkpoint is taken again once the replica runs.
-            return repair.checkpoint_stored(place.id, false);
+            return repair.checkpoint_stored(label.id, false);
         }
         self.guarded(id, |group, cx| match encoded.done {
             _ if group.key != key => {}
-            Done::State(place, state) => group.encoded(*place, state, cx),
+            Done::State(label, state) => group.encoded(*label, state, cx),
             Done::Payloads(read) => group.snapshot_payloads_read(read, cx),
         });
         // The group may now have messages for followers that waited for the snapshot.
@@ -160,30 +160,30 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
 
 impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Encodes the machine's present state. The result of a large state comes later, by [`Host::handle_encoded`].
-    pub fn encode(&mut self, purpose: Purpose, place: Place, cx: &mut Context<M::Effect>) {
+    pub fn encode(&mut self, purpose: Purpose, label: StateLabel, cx: &mut Context<M::Effect>) {
         let prefix = self.log().prefix().0;
         let is_snapshot = purpose == Purpose::Snapshot;
         if self.machine.records() < cx.config.encode_aside_records {
             let state = written_down(&self.machine, is_snapshot.then(|| (prefix, self.log().bodies())));
-            return self.encoded(place, Ok(state), cx);
+            return self.encoded(label, Ok(state), cx);
         }
         let (machine, bodies) = (self.machine.clone(), is_snapshot.then(|| self.log().bodies().clone()));
         let work = Box::new(move || written_down(&machine, bodies.as_ref().map(|bodies| (prefix, bodies))));
-        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(place, work) }));
+        cx.outbox.push_back(HostOutput::Encode(Encoding { key: self.key, work: Work::State(label, work) }));
     }
 
     /// Takes the result of an encoding. Ignores a result that the group no longer waits for.
     ///
     /// # Panics
     /// If encoding failed. The replica is then out of service, as after a panic of its own code.
-    fn encoded(&mut self, place: Place, state: Result<State, String>, cx: &mut Context<M::Effect>) {
+    fn encoded(&mut self, label: StateLabel, state: Result<State, String>, cx: &mut Context<M::Effect>) {
         let written = |state: Result<State, String>| {
-            state.unwrap_or_else(|why| panic!("the state at index {} cannot be written down: {why}", place.index))
+            state.unwrap_or_else(|why| panic!("the state at index {} cannot be written down: {why}", label.index))
         };
-        if let Some(preparing) = self.preparing.take_if(|preparing| preparing.id == place.id) {
-            self.snapshot_encoded(*preparing, place.clone(), written(state), cx);
-        } else if self.checkpoint_pending.is_some_and(|(id, _)| id == place.id) {
-            self.checkpoint_encoded(place.clone(), written(state).machine, cx);
+        if let Some(preparing) = self.preparing.take_if(|preparing| preparing.id == label.id) {
+            self.snapshot_encoded(*preparing, label.clone(), written(state), cx);
+        } else if self.checkpoint_pending.is_some_and(|(id, _)| id == label.id) {
+            self.checkpoint_encoded(label.clone(), written(state).machine, cx);
         }
     }
 }

@@ -25,7 +25,7 @@ use crate::bytes_reader::{put_bytes, put_varint};
 use crate::envelope::{Body, SnapshotChunk, SnapshotOffer, SnapshotState};
 use crate::group::Group;
 use crate::host::context::{Context, mix};
-use crate::log::encoding::{Place, Preparing, Purpose, State};
+use crate::log::encoding::{Preparing, Purpose, State, StateLabel};
 use crate::membership::conf::StoredConf;
 use crate::snapshot::reads::{NoChunk, Read, ReadAhead};
 
@@ -149,12 +149,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let (id, index) = (cx.next_encoding(), self.applied);
         self.preparing = Some(Box::new(Preparing { id, index, wanted }));
         let conf = StoredConf { generation: 0, missing_up_to: 0, ..self.stored_conf() };
-        self.encode(Purpose::Snapshot, Place { id, index, term, conf }, cx);
+        self.encode(Purpose::Snapshot, StateLabel { id, index, term, conf }, cx);
         self.prepared.is_some()
     }
 
     /// Called when the snapshot's state is encoded. Offers the snapshot to the followers that wait for it.
-    pub fn snapshot_encoded(&mut self, asked: Preparing, place: Place, state: State, cx: &mut Context<M::Effect>) {
+    pub fn snapshot_encoded(&mut self, asked: Preparing, label: StateLabel, state: State, cx: &mut Context<M::Effect>) {
         let (State { machine, payloads: Some(payloads) }, true) = (state, self.is_leader() && !self.installing) else {
             return;
         };
@@ -163,7 +163,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if !payloads.are_here {
             return;
         }
-        let Place { index, term, conf, .. } = place;
+        let StateLabel { index, term, conf, .. } = label;
         let offer = SnapshotOffer {
             id: mix(&[cx.seed, cx.now.0, cx.me.0, self.key.group, index]),
             index,
