@@ -15,7 +15,7 @@ pub fn streams_have_their_sums(processes: &[Process]) -> Result<(), Violation> {
         for group in host.groups() {
             let machine = host.machine(group).and_then(|machine| machine.queue());
             for (_, stream) in machine.into_iter().flat_map(QueueMachine::streams) {
-                let checked = stream.check(|index| host.payload(group, index).map_err(|error| error.to_string()));
+                let checked = stream.check(|index| host.payload(group, index).map_err(Box::from));
                 checked.map_err(|why| format!("m{member}, the stream of group {group}: {why}"))?;
             }
         }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use crate::{Identity, Scopes, Source};
+use crate::{Identity, IdentityError, Scopes, Source};
 
 /// The second is where Keycloak's requesting party tokens have their scopes.
 const USUAL_SCOPE_CLAIMS: [&str; 2] = ["scope", "authorization.permissions.scopes"];
@@ -30,25 +30,20 @@ pub struct ScopeRules {
 }
 
 impl TokenRules {
-    pub(crate) fn identity(&self, claims: &Value, expires_ms: u64) -> Result<Identity, String> {
+    pub(crate) fn identity(&self, claims: &Value, expires_ms: u64) -> Result<Identity, IdentityError> {
         // With a token that the API server accepts too, a broker could act as the application.
         let is_foreign = |audience: &&Value| !audience.as_str().is_some_and(|it| it.starts_with("holdfast:"));
         let foreign = claims["aud"].as_array().and_then(|all| all.iter().find(is_foreign));
         if let Some(other) = foreign.filter(|_| self.source == Source::ServiceAccount) {
-            return Err(format!(
-                "the token is also for the audience {}: request one for Holdfast only",
-                excerpt(other)
-            ));
+            return Err(IdentityError::ForeignAudience { audience: excerpt(other) });
         }
         let candidates = || self.username_claims.iter().map(String::as_str).chain(["sub", "client_id"]);
         let name =
             candidates().find_map(|claim| Some((claim, claims[claim].as_str().filter(|name| !name.is_empty())?)));
         let (claim, name) =
-            name.ok_or_else(|| format!("the token has no user name in {:?}", Vec::from_iter(candidates())))?;
+            name.ok_or_else(|| IdentityError::NoName { claims: candidates().map(str::to_owned).collect() })?;
         if is_unverified(claims, claim) {
-            return Err(format!(
-                "the user name is in the claim `{claim}`, and `{claim}_verified` is false: verify it at the issuer"
-            ));
+            return Err(IdentityError::UnverifiedName { claim: claim.to_owned() });
         }
         let scopes = self.scopes.as_ref().map(|rules| rules.scopes(claims, &self.audience)).transpose()?;
         let identity = Identity::external(name, self.source.clone(), scopes)?;
@@ -57,7 +52,7 @@ impl TokenRules {
 }
 
 impl ScopeRules {
-    fn scopes(&self, claims: &Value, audience: &str) -> Result<Scopes, String> {
+    fn scopes(&self, claims: &Value, audience: &str) -> Result<Scopes, IdentityError> {
         let paths = || USUAL_SCOPE_CLAIMS.into_iter().chain(self.claims.iter().map(String::as_str));
         let values: Vec<&Value> = paths().flat_map(|path| values_at(claims, path)).collect();
         let given: BTreeSet<&str> = values.iter().flat_map(|value| entries(value)).collect();
@@ -69,10 +64,11 @@ impl ScopeRules {
             claims[claim].as_str().filter(|_| !is_unverified(claims, claim))
         })?;
         if scopes.is_empty() {
-            let (prefix, paths, given) = (&self.prefix, Vec::from_iter(paths()), excerpt(&Value::from_iter(given)));
-            return Err(format!(
-                "no scope of the token is an alias, or has a form such as `{prefix}read:VHOST/NAME` or `{prefix}tag:TAG`: the claims {paths:?} have {given}"
-            ));
+            return Err(IdentityError::NoScopeInToken {
+                prefix: self.prefix.clone(),
+                claims: paths().map(str::to_owned).collect(),
+                given: excerpt(&Value::from_iter(given)),
+            });
         }
         Ok(scopes)
     }

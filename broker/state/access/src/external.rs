@@ -3,11 +3,11 @@
 use holdfast_queue::meta::UserInfo;
 
 use crate::claims::excerpt;
-use crate::{Identity, Rights, Scopes, Source};
+use crate::{Identity, IdentityError, Rights, Scopes, Source};
 
 const SERVICE_ACCOUNT_PREFIX: &str = "system:serviceaccount:";
 /// A stored user accepts a provider with this tag, followed by `ldap` or an issuer's URL.
-const PROVIDER_TAG: &str = "auth:";
+pub(crate) const PROVIDER_TAG: &str = "auth:";
 
 /// Whether a stored user is meant for a provider's logins. No client certificate may name such a user.
 pub fn belongs_to_provider(name: &str, user: &UserInfo) -> bool {
@@ -16,7 +16,7 @@ pub fn belongs_to_provider(name: &str, user: &UserInfo) -> bool {
 
 impl Identity {
     /// Without scopes, it has a stored user's permissions. Either way it still has to be [`Identity::admitted`].
-    pub fn external(name: &str, source: Source, scopes: Option<Scopes>) -> Result<Self, String> {
+    pub fn external(name: &str, source: Source, scopes: Option<Scopes>) -> Result<Self, IdentityError> {
         let problem = match (name.starts_with(SERVICE_ACCOUNT_PREFIX), source == Source::ServiceAccount) {
             _ if !(1..=255).contains(&name.len()) => "is empty, or longer than 255 bytes",
             _ if name.contains(char::is_control) => "has a control character",
@@ -29,31 +29,30 @@ impl Identity {
                 return Ok(Self { name: name.to_owned(), source, tags, rights, ..Self::default() });
             }
         };
-        Err(format!("the name {} {problem}", excerpt(&name.into())))
+        Err(IdentityError::InvalidName { name: excerpt(&name.into()), problem })
     }
 
     /// Completes an external login. `stored` is the cluster's user with the same name.
-    pub fn admitted(self, stored: Option<UserInfo>) -> Result<Self, String> {
+    pub fn admitted(self, stored: Option<UserInfo>) -> Result<Self, IdentityError> {
         match self.conflict_with(stored.as_ref()) {
             Some(conflict) => Err(conflict),
             None => Ok(Self { tags: stored.map_or(self.tags, |user| user.tags), ..self }),
         }
     }
 
-    pub(crate) fn conflict_with(&self, stored: Option<&UserInfo>) -> Option<String> {
+    pub(crate) fn conflict_with(&self, stored: Option<&UserInfo>) -> Option<IdentityError> {
         let (name, provider) = (&self.name, self.source.name());
         if self.rights != Rights::Stored {
-            return stored.map(|_| format!("{name:?} of {provider} has the name of a stored user: rename one of them"));
+            return stored
+                .map(|_| IdentityError::NameOfStoredUser { name: name.clone(), provider: provider.to_owned() });
         }
         let accepts = |user: &UserInfo| user.tags.iter().any(|tag| tag.strip_prefix(PROVIDER_TAG) == Some(provider));
         match (&self.source, stored) {
             (Source::ServiceAccount, Some(user)) if user.hash.is_empty() => None,
-            (Source::ServiceAccount, Some(_)) => Some(format!("the stored user {name:?} has a password: clear it")),
-            (Source::ServiceAccount, None) => {
-                Some(format!("there is no user {name:?}: create a User with that serviceAccountName"))
-            }
+            (Source::ServiceAccount, Some(_)) => Some(IdentityError::ServiceAccountWithPassword { name: name.clone() }),
+            (Source::ServiceAccount, None) => Some(IdentityError::UnknownServiceAccount { name: name.clone() }),
             (_, Some(user)) if accepts(user) => None,
-            _ => Some(format!("there is no stored user {name:?} with the tag {PROVIDER_TAG}{provider}")),
+            _ => Some(IdentityError::NoUserForProvider { name: name.clone(), provider: provider.to_owned() }),
         }
     }
 }

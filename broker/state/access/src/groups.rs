@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use percent_encoding::percent_decode_str;
 
 use crate::claims::excerpt;
-use crate::{Identity, Scopes, Source};
+use crate::{Identity, IdentityError, Scopes, Source};
 
 /// The scopes of each group. Without any group, stored users have the permissions.
 pub struct Groups(Vec<(Dn, Vec<String>)>);
@@ -38,7 +38,7 @@ impl Groups {
         Self(scopes_by_dn.iter().map(|(dn, scopes)| (Dn::parse(dn), scopes.clone())).collect())
     }
 
-    pub fn identity(&self, name: &str, member_of: &[String]) -> Result<Identity, String> {
+    pub fn identity(&self, name: &str, member_of: &[String]) -> Result<Identity, IdentityError> {
         if self.0.is_empty() {
             return Identity::external(name, Source::Ldap, None);
         }
@@ -46,7 +46,7 @@ impl Groups {
         let granted = self.0.iter().filter(|(dn, _)| own.contains(dn)).flat_map(|(_, scopes)| scopes);
         let scopes = Scopes::parse(granted.map(String::as_str), &|variable| (variable == "username").then_some(name))?;
         if scopes.is_empty() {
-            return Err(format!("none of the user's groups has scopes: its groups are {}", excerpt(&member_of.into())));
+            return Err(IdentityError::NoScopeInGroups { groups: excerpt(&member_of.into()) });
         }
         Identity::external(name, Source::Ldap, Some(scopes))
     }

@@ -21,17 +21,25 @@ pub(crate) struct Key {
     pub public: DecodingKey,
 }
 
+/// The texts follow the name of the document.
+#[derive(Debug, thiserror::Error)]
+pub enum KeySetError {
+    #[error("is not a JSON Web Key Set: {0}")]
+    NotJson(serde_json::Error),
+    #[error("is not a JSON Web Key Set: it has no list of `keys`")]
+    NoKeys,
+}
+
 impl KeySet {
     pub const SUPPORTED: &str = "RSA of 2048 bits or more, P-256, P-384 or Ed25519";
 
     /// Skips keys for encryption, shared secrets, and unsupported or incomplete ones (RFC 7517, section 5).
-    pub fn parse(text: &str) -> Result<Self, String> {
-        let unfit = |why: &str| format!("is not a JSON Web Key Set: {why}");
-        let set: Value = serde_json::from_str(text).map_err(|error| unfit(&error.to_string()))?;
+    pub fn parse(text: &str) -> Result<Self, KeySetError> {
+        let set: Value = serde_json::from_str(text).map_err(KeySetError::NotJson)?;
         // A list without a single key is some other document, and must not replace the keys that work.
         let keys =
             set["keys"].as_array().filter(|keys| keys.is_empty() || keys.iter().any(|key| key["kty"].is_string()));
-        let keys = keys.ok_or_else(|| unfit("it has no list of `keys`"))?.iter().filter_map(Key::parse).collect();
+        let keys = keys.ok_or(KeySetError::NoKeys)?.iter().filter_map(Key::parse).collect();
         Ok(Self { issuer: set["issuer"].as_str().map(str::to_owned), keys })
     }
 

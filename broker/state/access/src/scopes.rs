@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use holdfast_queue::meta::{CANARY_VHOST, Permission, Spelling, has_wildcard_word};
 
+use crate::IdentityError;
 use crate::wildcard::{Variables, Wildcard};
 
 /// Limits for one login. The core thread may visit every scope for each publish.
-const MAX_SCOPES: usize = 2048;
-const MAX_BYTES: usize = 512 << 10;
+pub(crate) const MAX_SCOPES: usize = 2048;
+pub(crate) const MAX_BYTES: usize = 512 << 10;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Scopes {
@@ -51,7 +52,7 @@ impl Grant {
 
 impl Scopes {
     /// Parses scopes without their prefix, and ignores those of any other form.
-    pub fn parse<'a>(texts: impl IntoIterator<Item = &'a str>, variables: Variables) -> Result<Self, String> {
+    pub fn parse<'a>(texts: impl IntoIterator<Item = &'a str>, variables: Variables) -> Result<Self, IdentityError> {
         let (mut scopes, mut bytes) = (Self::default(), 0);
         for text in BTreeSet::from_iter(texts) {
             if let Some(tag) = text.strip_prefix("tag:").filter(|tag| !tag.is_empty()) {
@@ -61,8 +62,7 @@ impl Scopes {
                 scopes.grants.push(grant);
             }
             if scopes.grants.len() + scopes.tags.len() > MAX_SCOPES || bytes > MAX_BYTES {
-                let kib = MAX_BYTES >> 10;
-                return Err(format!("the scopes exceed {MAX_SCOPES} entries or {kib} KiB: combine some with `*`"));
+                return Err(IdentityError::TooManyScopes);
             }
         }
         Ok(scopes)

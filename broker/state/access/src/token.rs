@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::claims::{TokenRules, excerpt};
 use crate::keys::KeySet;
-use crate::{Identity, signatures};
+use crate::{Identity, IdentityError, signatures};
 
 /// The limit for a token, and for the frame or HTTP head that carries it.
 pub const MAX_TOKEN_BYTES: usize = 64 << 10;
@@ -110,15 +110,15 @@ impl<'a> Token<'a> {
         Err(TokenError::UnknownKey(problem.unwrap_or_else(unknown)))
     }
 
-    fn expiry_ms(&self, now_ms: u64) -> Result<u64, String> {
-        let time_ms = |claim: &str| match &self.claims[claim] {
+    fn expiry_ms(&self, now_ms: u64) -> Result<u64, IdentityError> {
+        let time_ms = |claim: &'static str| match &self.claims[claim] {
             Value::Null => Ok(0),
-            value => value.as_f64().map(|it| (it * 1e3) as u64).ok_or(format!("the token's `{claim}` is not a number")),
+            value => value.as_f64().map(|it| (it * 1e3) as u64).ok_or(IdentityError::InvalidTime { claim }),
         };
         match (time_ms("nbf")?, time_ms("exp")?) {
-            (_, end) if end <= now_ms => Err(format!("the token expired {} s ago", (now_ms - end) / 1000)),
+            (_, end) if end <= now_ms => Err(IdentityError::Expired { seconds: (now_ms - end) / 1000 }),
             (start, _) if start > now_ms + NOT_BEFORE_LEEWAY_MS => {
-                Err(format!("the token is not valid for another {} s: check the clocks", (start - now_ms) / 1000))
+                Err(IdentityError::NotYetValid { seconds: (start - now_ms) / 1000 })
             }
             (_, end) => Ok(end),
         }

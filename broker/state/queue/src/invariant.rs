@@ -11,6 +11,8 @@ use std::fmt;
 use std::panic::Location;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::ids::{GroupId, QueueId};
+
 /// Asserts a condition. The text states the invariant. Every build evaluates the condition, so it must be cheap.
 #[macro_export]
 macro_rules! invariant {
@@ -51,6 +53,22 @@ impl fmt::Display for Violation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "invariant violated at {}:{}: {}", self.at.file(), self.at.line(), self.text)
     }
+}
+
+/// What a full check of a state has found; see [`crate::Machine::check_invariants`]. `found` is for developers.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Inconsistency {
+    #[error("queue {id}: {found}")]
+    Queue { id: QueueId, found: String },
+    #[error("stream {id}: {found}")]
+    Stream { id: QueueId, found: String },
+    #[error("vhost '{name}': {found}")]
+    Vhost { name: String, found: String },
+    #[error("group {id}: {found}")]
+    Group { id: GroupId, found: String },
+    /// In the counters and indexes that span several objects.
+    #[error("{0}")]
+    Bookkeeping(String),
 }
 
 /// The number of violations in this process.

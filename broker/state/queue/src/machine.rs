@@ -1,6 +1,7 @@
 //! The interface between a replicated state machine and the crate that replicates it.
 
 use crate::codec::DecodeError;
+use crate::invariant::Inconsistency;
 use crate::meta::{MetaEffect, MetaMachine};
 use crate::queue::{QueueEffect, QueueMachine};
 use crate::version::MachineVersion;
@@ -90,7 +91,7 @@ pub trait Machine: Clone + Send + 'static {
     ///
     /// # Errors
     /// Describes the first broken invariant.
-    fn check_invariants(&self) -> Result<(), String> {
+    fn check_invariants(&self) -> Result<(), Inconsistency> {
         Ok(())
     }
 }
@@ -243,7 +244,7 @@ impl Machine for AnyMachine {
         }
     }
 
-    fn check_invariants(&self) -> Result<(), String> {
+    fn check_invariants(&self) -> Result<(), Inconsistency> {
         match self {
             AnyMachine::Meta(machine) => machine.check_invariants(),
             AnyMachine::Queue(machine) => machine.check_invariants(),

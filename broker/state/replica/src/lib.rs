@@ -67,6 +67,7 @@ pub use host::guard::is_guarded;
 pub use log::encoding::{Encoded, Encoding};
 pub use membership::changes::CAUGHT_UP_LAG;
 pub use membership::in_force::Membership;
+pub use recovery::copy_error::CopyError;
 pub use recovery::salvage::{GroupCopy, Loss, Tail, VoterHalves, reborn};
 pub use recovery::succession::{NextIncarnation, SuccessionError};
 pub use repair::divergence::{DivergedReplica, SoundReplicas};

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use holdfast_journal::{AnyReader, BatchId, GroupKey, Location, RecoveredGroup, Upkeep, Written};
 use holdfast_queue::AnyMachine;
 use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::invariant::Inconsistency;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::{
     Claims, CreateError, DivergedReplica, Encoded, Envelope, EnvelopeError, GroupBirth, GroupStatus, Host, HostConfig,
@@ -156,7 +157,7 @@ impl Hosts {
     ///
     /// # Errors
     /// Describes the first invariant that is violated.
-    pub fn check_invariants(&self, group: GroupId) -> Result<(), String> {
+    pub fn check_invariants(&self, group: GroupId) -> Result<(), Inconsistency> {
         self.host(group).check_invariants(group)
     }
 

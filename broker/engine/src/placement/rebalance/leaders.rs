@@ -31,7 +31,10 @@ impl Placer {
         // A member that gave up a group, or did not take it over, gets no additional groups.
         let can_take_more =
             |group, member| self.can_take(group, member, cluster, cx) && !self.rebalance.refusals.names(member);
-        cluster.metadata().map_or(Ok(None), |meta| meta.next_lead(&can_take_more))
+        cluster
+            .metadata()
+            .map_or(Ok(None), |meta| meta.next_lead(&can_take_more))
+            .map_err(|blocked| blocked.to_string())
     }
 
     /// Called when every group has its preferred leader. If some members lead too many groups, gives one group another

@@ -94,7 +94,7 @@ impl Placer {
             return Err(format!("member '{name}' is low on memory or disk"));
         }
         let Some(meta) = cluster.metadata() else { return Ok(Vec::new()) };
-        meta.relocations(AT_ONCE)
+        meta.relocations(AT_ONCE).map_err(|blocked| blocked.to_string())
     }
 
     /// Returns the next moves with their reasons, and a description of the present state.

@@ -58,7 +58,7 @@ pub fn carry_out(asked: &Asked) -> Result<String, Trouble> {
 }
 
 fn list(asked: &Asked, pattern: &str) -> Result<String, Trouble> {
-    let pattern = Pattern::bounded(pattern).map_err(Trouble::usage)?;
+    let pattern = Pattern::bounded(pattern).map_err(|error| Trouble::usage(error.to_string()))?;
     let names = BUILT_IN.into_iter().filter(|name| pattern.matches(name));
     if asked.formatter == Formatter::Json {
         let plugin = |name| json!({ "name": name, "version": RABBITMQ_VERSION, "enabled": "enabled", "running": true });

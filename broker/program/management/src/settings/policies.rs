@@ -54,7 +54,11 @@ pub(crate) struct PolicyBody {
 
 impl PolicyBody {
     pub(crate) fn into_policy(self) -> Result<NewPolicy, Refusal> {
-        let apply_to = self.apply_to.as_deref().map_or(Ok(ApplyTo::All), ApplyTo::from_name).map_err(Refusal::bad)?;
+        let apply_to = self
+            .apply_to
+            .as_deref()
+            .map_or(Ok(ApplyTo::All), ApplyTo::from_name)
+            .map_err(|error| Refusal::bad(error.to_string()))?;
         let definition = definition_of(&self.definition).map_err(|error| Refusal::bad(error.to_string()))?;
         Ok(NewPolicy { pattern: self.pattern, apply_to, priority: self.priority, definition })
     }

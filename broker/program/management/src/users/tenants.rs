@@ -281,7 +281,8 @@ pub(crate) fn details_from(object: &Json) -> Result<Option<VhostDetails>, Refusa
         Some(Json::Array(tags)) => tags.iter().filter_map(|tag| tag.as_str().map(str::to_owned)).collect(),
         _ => Vec::new(),
     };
-    let default_queue_type = QueueType::from_default(&text("default_queue_type")).map_err(Refusal::bad)?;
+    let default_queue_type =
+        QueueType::from_default(&text("default_queue_type")).map_err(|error| Refusal::bad(error.to_string()))?;
     let tags = tags.into_iter().filter(|tag| !tag.is_empty()).collect();
     Ok(Some(VhostDetails { description: text("description"), tags, default_queue_type }))
 }

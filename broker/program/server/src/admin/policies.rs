@@ -66,7 +66,7 @@ async fn put_policy<P: PolicyCalls>(
 ) -> Answer<P::Put> {
     let body: Policy = parse(&body)?;
     let bad = |error: String| Refusal::new(AdminErrorKind::BadRequest, error, "correct the policy and send it again");
-    let apply_to = ApplyTo::from_name(&body.apply_to).map_err(bad)?;
+    let apply_to = ApplyTo::from_name(&body.apply_to).map_err(|error| bad(error.to_string()))?;
     let definition = definition_of(&body.definition).map_err(|error| bad(error.to_string()))?;
     let policy = NewPolicy { pattern: body.pattern, apply_to, priority: body.priority, definition };
     admin.ask(&headers, AdminAction::PutPolicy { kind: P::KIND, vhost, name, policy }).await?;

@@ -6,6 +6,7 @@ use super::machine::MetaMachine;
 use super::state::{GroupInfo, Placement, QueueInfo, Vhost};
 use super::topology::transients::Transients;
 use crate::ids::{GroupId, MemberId, QueueId};
+use crate::invariant::Inconsistency;
 use std::collections::{BTreeMap, BTreeSet};
 
 type Checked = Result<(), String>;
@@ -19,16 +20,20 @@ impl MetaMachine {
     ///
     /// # Errors
     /// Describes the first broken invariant.
-    pub fn check_invariants(&self) -> Checked {
+    pub fn check_invariants(&self) -> Result<(), Inconsistency> {
         for (id, queue) in &self.queues {
-            self.check_queue(*id, queue).map_err(|broken| format!("queue {id}: {broken}"))?;
+            self.check_queue(*id, queue).map_err(|found| Inconsistency::Queue { id: *id, found })?;
         }
         for (name, vhost) in &self.vhosts {
-            self.check_vhost(name, vhost).map_err(|broken| format!("vhost '{name}': {broken}"))?;
+            self.check_vhost(name, vhost).map_err(|found| Inconsistency::Vhost { name: name.clone(), found })?;
         }
         for (id, group) in &self.groups {
-            self.check_group(*id, group).map_err(|broken| format!("group {id}: {broken}"))?;
+            self.check_group(*id, group).map_err(|found| Inconsistency::Group { id: *id, found })?;
         }
+        self.check_bookkeeping().map_err(Inconsistency::Bookkeeping)
+    }
+
+    fn check_bookkeeping(&self) -> Checked {
         let last_member = self.members.keys().next_back().map_or(0, |id| id.0);
         ensure(last_member <= self.last_member, || format!("member {last_member} has an unassigned id"))?;
         let ended = self.members.values().filter_map(|member| member.boot).find(|boot| self.sequences.has_ended(*boot));

@@ -18,6 +18,7 @@ use super::topology::queues::Declarer;
 use super::topology::transients::Transients;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
 use crate::ids::{BootId, GroupId, MemberId, QueueId};
+use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
 use crate::queue::QueueSettings;
 use crate::router::Router;
@@ -452,7 +453,7 @@ impl Machine for MetaMachine {
         self.version
     }
 
-    fn check_invariants(&self) -> Result<(), String> {
+    fn check_invariants(&self) -> Result<(), Inconsistency> {
         MetaMachine::check_invariants(self)
     }
 }

@@ -36,14 +36,14 @@ pub use cluster::canary::CANARY_VHOST;
 pub use cluster::global_parameters::CLUSTER_NAME;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};
-pub use groups::balance::Relocation;
+pub use groups::balance::{RebalanceBlocked, Relocation};
 pub use groups::placement::{Chosen, Load, Wish, place};
 pub use groups::replication::MAX_REPLICAS;
 pub use links::federation::Upstreams;
 pub use links::parameters::{Author, Component, Creation, LinkCommand, LinkParameter, ParameterName, Pause};
 pub use machine::MetaMachine;
 pub use pattern::names::{Spelling, has_wildcard_word};
-pub use pattern::{ClientIdInKeys, Pattern};
+pub use pattern::{ClientIdInKeys, Pattern, PatternError};
 pub use protocols::mqtt;
 pub use protocols::topics::{EXISTS, KAFKA_TOPIC, TopicCommand, TopicSettings};
 pub use safekeeping::archiving::{ArchiveCommand, ArchiveRecord, HandOver, HandOverStage, Promotion, Superseded};
@@ -52,6 +52,7 @@ pub use safekeeping::next_incarnation::{FROM_A_COPY, FROM_NOTHING, NextIncarnati
 pub use safekeeping::recovery::{Adopted, Reborn, Recovery, SEEDED_GENERATION, SOURCE_GENERATION};
 pub use safekeeping::restore::{Refounded, Restoration, restored_incarnation};
 pub use settings::policies::{ApplyTo, EffectivePolicy, NewPolicy, Policy, PolicyKind, keys_not_honoured};
+pub use settings::policy_error::PolicyError;
 pub use settings::policy_keys::Promote;
 pub use settings::queue_limits::DeadLetterTarget;
 pub use settings::streams::{PARTITION_ORDER, StreamRules, interval_ms};
@@ -65,7 +66,7 @@ pub use topology::internal_queues::names::{GROUPS_QUEUE, name_in_restored_vhost}
 pub use topology::internal_queues::{
     InternalQueue, QueueOperation, QueueRule, RestoreRule, TOPICS_EXCHANGE, Treatment,
 };
-pub use topology::queue_types::{Capabilities, QueueType};
+pub use topology::queue_types::{Capabilities, QueueType, UnknownDefaultType};
 pub use topology::queues::queue_settings;
 pub use topology::super_streams::{MOST_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};
 pub use topology::tracing::TRACE_EXCHANGE;

@@ -4,6 +4,7 @@ use super::held::Held;
 use super::machine::QueueMachine;
 use super::state::Queue;
 use crate::ids::{ConsumerId, MessageRef, QueueId};
+use crate::invariant::Inconsistency;
 use std::collections::{BTreeMap, BTreeSet};
 
 impl QueueMachine {
@@ -11,7 +12,7 @@ impl QueueMachine {
     ///
     /// # Errors
     /// Describes the first broken invariant.
-    pub fn check_invariants(&self) -> Result<(), String> {
+    pub fn check_invariants(&self) -> Result<(), Inconsistency> {
         let mut places: BTreeSet<MessageRef> = BTreeSet::new();
         let mut live: BTreeMap<u64, u32> = BTreeMap::new();
         let mut place = |queue: QueueId, message: Held, what: &str| {
@@ -24,38 +25,43 @@ impl QueueMachine {
         let mut letters: BTreeMap<QueueId, u64> = BTreeMap::new();
         self.dead_letters.all().for_each(|(queue, ..)| *letters.entry(queue).or_default() += 1);
         for (id, queue) in &self.queues {
-            queue.check_invariants(*id, &mut place).map_err(|broken| format!("queue {id}: {broken}"))?;
+            let broken = |found| Inconsistency::Queue { id: *id, found };
+            queue.check_invariants(*id, &mut place).map_err(broken)?;
             if self.dead_letters_of(*id) != letters.get(id).copied().unwrap_or_default() {
-                return Err(format!("queue {id}: its count of dead letters is wrong"));
+                return Err(broken("its count of dead letters is wrong".to_owned()));
             }
             if self.deleted.recent().any(|deleted| deleted == *id) {
-                return Err(format!("queue {id} exists, but is recorded as deleted"));
+                return Err(Inconsistency::Bookkeeping(format!("queue {id} exists, but is recorded as deleted")));
             }
             if let Some((consumer, _)) =
                 queue.positions().find(|(consumer, _)| self.sequences.has_ended(consumer.boot()))
             {
-                return Err(format!("queue {id}: {consumer:?} has outlived its boot"));
+                return Err(broken(format!("{consumer:?} has outlived its boot")));
             }
             if let Some((consumer, _)) = queue.positions().find(|(consumer, _)| !self.users.may_use(*consumer, *id)) {
-                return Err(format!("queue {id}: {consumer:?} is missing in the index of users"));
+                return Err(broken(format!("{consumer:?} is missing in the index of users")));
             }
         }
         for (queue, number, message) in self.dead_letters.all() {
-            place(queue, message, "a dead letter")?;
+            place(queue, message, "a dead letter").map_err(Inconsistency::Bookkeeping)?;
             if !self.queues.contains_key(&queue) || number == 0 || number > self.dead_letters.last() {
-                return Err(format!("dead letter {number} of queue {queue}: there is no such queue or number"));
+                return Err(Inconsistency::Bookkeeping(format!(
+                    "dead letter {number} of queue {queue}: there is no such queue or number"
+                )));
             }
         }
         for (id, stream) in self.streams() {
-            stream.check_invariants().map_err(|broken| format!("stream {id}: {broken}"))?;
+            stream.check_invariants(id)?;
             stream.indexes().for_each(|index| *live.entry(index).or_default() += 1);
             if let Some(consumer) = stream.consumers().find(|consumer| self.sequences.has_ended(consumer.boot())) {
-                return Err(format!("stream {id}: {consumer:?} has outlived its boot"));
+                return Err(Inconsistency::Stream { id, found: format!("{consumer:?} has outlived its boot") });
             }
         }
         match self.live.counts().eq(live) {
             true => Ok(()),
-            false => Err("the index of live messages does not agree with the messages".to_owned()),
+            false => Err(Inconsistency::Bookkeeping(
+                "the index of live messages does not agree with the messages".to_owned(),
+            )),
         }
     }
 }

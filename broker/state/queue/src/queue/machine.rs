@@ -15,6 +15,7 @@ use super::state::{EndedBy, Queue};
 use super::users::Users;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Message, Positioned};
 use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, MessageRef, QueueId, SessionId};
+use crate::invariant::Inconsistency;
 use crate::machine::{ApplyMeta, Machine};
 use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
@@ -834,7 +835,7 @@ impl Machine for QueueMachine {
         self.version
     }
 
-    fn check_invariants(&self) -> Result<(), String> {
+    fn check_invariants(&self) -> Result<(), Inconsistency> {
         QueueMachine::check_invariants(self)
     }
 }

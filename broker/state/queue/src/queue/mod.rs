@@ -47,5 +47,5 @@ pub use lost_messages::{LostBatch, LostRecord};
 pub use machine::{Outstanding, QueueMachine};
 pub use stream::{
     BatchHeader, Cleaned, ClosedChunk, MOST_NAMES, NamedConsumer, Pack, Packer, Payload, RECORD_TIMESTAMP, Stream,
-    StreamMessage, StreamStart, StreamSummary, filter_value, stored_size,
+    StreamDamage, StreamMessage, StreamStart, StreamSummary, filter_value, stored_size,
 };

@@ -161,12 +161,12 @@ fn rebalancing_respects_policies_and_waits_for_missing_members() {
     assert_eq!(rest(&mut group), []);
     group.lead(MetaCommand::DeletePolicy { kind, vhost, name });
     group.lead(MetaCommand::BootEnded { boot: BootId(200) });
-    let why = group.machine.relocations(4).expect_err("a member is missing");
+    let why = group.machine.relocations(4).expect_err("a member is missing").to_string();
     assert!(why.contains("'m2'"), "{why}");
     group.lead(MetaCommand::BootStarted { member: MemberId(2), boot: BootId(201) });
     let next = group.machine.relocations(1).expect("all are there");
     relocate(&mut group, &next[0]);
-    let why = group.machine.relocations(4).expect_err("one is on its way");
+    let why = group.machine.relocations(4).expect_err("one is on its way").to_string();
     assert!(why.contains("on their way"), "{why}");
     let before = group.machine.group(next[0].group).cloned();
     relocate(&mut group, &next[0]);
@@ -209,7 +209,7 @@ fn leaders_are_balanced_over_all_members_that_can_lead() {
     assert_eq!(even_leaders_out(&mut group, &anybody).len(), 10);
     assert_eq!(leaders(&group), [(1, 10), (2, 10), (3, 10)].into());
     group.lead(MetaCommand::BootEnded { boot: BootId(200) });
-    let why = group.machine.next_lead(&anybody).expect_err("a member is missing");
+    let why = group.machine.next_lead(&anybody).expect_err("a member is missing").to_string();
     assert!(why.contains("'m2'"), "{why}");
 }
 

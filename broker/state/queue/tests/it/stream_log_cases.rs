@@ -156,7 +156,9 @@ fn a_changed_payload_is_found() {
     let mut log = two_chunks();
     let changed: Vec<u8> = [&log.payloads[&3][..log.payloads[&3].len() - 1], b"B"].concat();
     log.payloads.insert(3, changed.into());
-    assert!(log.check().is_err_and(|error| error.starts_with("offsets 0 to 2: the messages have the checksum")));
+    assert!(
+        log.check().is_err_and(|error| error.to_string().starts_with("offsets 0 to 2: the messages have the checksum"))
+    );
 }
 
 #[test]

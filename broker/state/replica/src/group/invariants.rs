@@ -4,6 +4,7 @@
 use holdfast_journal::EntryReader;
 use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::invariant::Inconsistency;
 
 use crate::group::Group;
 use crate::host::Host;
@@ -14,18 +15,21 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     ///
     /// # Errors
     /// Describes the first invariant that is violated.
-    pub fn check_invariants(&self, group: GroupId) -> Result<(), String> {
+    pub fn check_invariants(&self, group: GroupId) -> Result<(), Inconsistency> {
         let Some(Replica::Running(running)) = self.replicas.get(&group) else {
             return match self.cx.active.contains(&group) {
-                true => Err(format!("the clock of group {group} runs, and its replica does not")),
+                true => Err(Inconsistency::Bookkeeping(format!(
+                    "the clock of group {group} runs, and its replica does not"
+                ))),
                 false => Ok(()),
             };
         };
         if running.id != group || running.quiesced == self.cx.active.contains(&group) {
-            return Err(format!("group {group} is awake and quiesced, or neither"));
+            return Err(Inconsistency::Bookkeeping(format!("group {group} is awake and quiesced, or neither")));
         }
-        let checked = running.check_indexes().and_then(|()| running.machine.check_invariants());
-        checked.map_err(|broken| format!("group {group}: {broken}"))
+        let broken = |found| Inconsistency::Group { id: group, found };
+        running.check_indexes().map_err(broken)?;
+        running.machine.check_invariants().map_err(|in_machine| broken(in_machine.to_string()))
     }
 }
 

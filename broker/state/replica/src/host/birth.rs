@@ -25,6 +25,7 @@ use crate::host::replica::Replica;
 use crate::log::GroupLog;
 use crate::log::history::History;
 use crate::membership::conf::StoredConf;
+use crate::recovery::copy_error::CopyError;
 use crate::repair::outdated::Unfit;
 use holdfast_queue::time::Instant;
 
@@ -385,7 +386,7 @@ pub(crate) fn first_known_term(
     checkpoint: &Checkpoint,
     compacted: u64,
     entries: &[holdfast_journal::RecoveredEntry],
-) -> Result<((u64, u64), usize), String> {
+) -> Result<((u64, u64), usize), CopyError> {
     if compacted == checkpoint.index {
         return Ok(((checkpoint.index, checkpoint.term), 0));
     }
@@ -393,6 +394,6 @@ pub(crate) fn first_known_term(
         Some(first) if compacted < checkpoint.index && first.index == compacted + 1 => {
             Ok(((first.index, first.term), 1))
         }
-        _ => Err(format!("its log does not reach its checkpoint at index {}", checkpoint.index)),
+        _ => Err(CopyError::LogMissesCheckpoint { index: checkpoint.index }),
     }
 }

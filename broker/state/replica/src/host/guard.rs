@@ -27,15 +27,22 @@ pub fn is_guarded() -> bool {
     GUARDED.get()
 }
 
+/// A panic that was caught.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Panic {
+    pub message: String,
+}
+
 /// Runs `call`, and returns the panic's message if it panics.
-pub(crate) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, String> {
+pub(crate) fn guarded<T>(call: impl FnOnce() -> T) -> Result<T, Panic> {
     let before = GUARDED.replace(true);
     let outcome = catch_unwind(AssertUnwindSafe(call));
     GUARDED.set(before);
     outcome.map_err(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
-        text.unwrap_or_else(|| "a panic without a message".to_owned())
+        Panic { message: text.unwrap_or_else(|| "a panic without a message".to_owned()) }
     })
 }
 
@@ -76,12 +83,12 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             }
             // raft-rs panics when it cannot read an entry that it needs. It has not handed out a Ready yet, and the
             // machine is unchanged. So the replica can continue with a new raft-rs node.
-            Err(why) if !unreadable.is_empty() && !group.applying => {
-                self.begin_running_repair(id, &unreadable, why, true);
+            Err(panic) if !unreadable.is_empty() && !group.applying => {
+                self.begin_running_repair(id, &unreadable, panic.message, true);
                 None
             }
-            Err(why) => {
-                self.panicked(id, why);
+            Err(panic) => {
+                self.panicked(id, panic.message);
                 None
             }
         }
@@ -133,7 +140,7 @@ mod tests {
     fn a_guarded_panic_returns_its_message() {
         assert!(!is_guarded());
         assert_eq!(guarded(|| u32::from(is_guarded())), Ok(1));
-        assert_eq!(guarded(|| panic!("no {}", "sense")).map(|(): ()| 0), Err("no sense".to_owned()));
+        assert_eq!(guarded(|| panic!("no {}", "sense")).map(|(): ()| 0), Err(Panic { message: "no sense".to_owned() }));
         assert!(!is_guarded());
     }
 }

@@ -20,7 +20,7 @@ use crate::api::HostOutput;
 use crate::group::Group;
 use crate::host::Host;
 use crate::host::context::Context;
-use crate::host::guard::guarded;
+use crate::host::guard::{Panic, guarded};
 use crate::host::replica::Replica;
 use crate::log::bodies::{Bodies, has_bodies};
 use crate::membership::conf::StoredConf;
@@ -45,7 +45,7 @@ pub struct Encoded {
 
 enum Done {
     /// The encoded state, or the reason why encoding failed. Only a defect of the machine makes it fail.
-    State(Box<StateLabel>, Result<State, String>),
+    State(Box<StateLabel>, Result<State, Panic>),
     Payloads(Read),
 }
 
@@ -176,8 +176,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     ///
     /// # Panics
     /// If encoding failed. The replica is then out of service, as after a panic of its own code.
-    fn encoded(&mut self, label: StateLabel, state: Result<State, String>, cx: &mut Context<M::Effect>) {
-        let written = |state: Result<State, String>| {
+    fn encoded(&mut self, label: StateLabel, state: Result<State, Panic>, cx: &mut Context<M::Effect>) {
+        let written = |state: Result<State, Panic>| {
             state.unwrap_or_else(|why| panic!("the state at index {} cannot be written down: {why}", label.index))
         };
         if let Some(preparing) = self.preparing.take_if(|preparing| preparing.id == label.id) {

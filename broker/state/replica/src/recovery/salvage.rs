@@ -16,7 +16,7 @@ use raft::eraftpb::ConfState;
 use crate::api::{HOST_PAYLOAD, MembershipChange};
 use crate::host::birth::first_known_term;
 use crate::membership::conf::{StoredConf, decode_change};
-use crate::repair::outdated::Unfit;
+use crate::recovery::copy_error::CopyError;
 
 /// The voters of a membership. A joint membership has two lists, and every decision needs a majority of each.
 pub type VoterHalves = Vec<Vec<ReplicaId>>;
@@ -61,7 +61,7 @@ impl<M: Machine> GroupCopy<M> {
     ///
     /// # Errors
     /// If the copy cannot be used.
-    pub fn read<R: EntryReader>(recovered: RecoveredGroup, reader: &R) -> Result<Self, String> {
+    pub fn read<R: EntryReader>(recovered: RecoveredGroup, reader: &R) -> Result<Self, CopyError> {
         Self::read_up_to(recovered, reader, u64::MAX, Tail::Sure)
     }
 
@@ -71,16 +71,16 @@ impl<M: Machine> GroupCopy<M> {
     /// # Errors
     /// If the copy cannot be used. Its log may end before `up_to`, or its checkpoint may be of a later state, which
     /// cannot be undone.
-    pub fn read_cut<R: EntryReader>(recovered: RecoveredGroup, reader: &R, up_to: u64) -> Result<Self, String> {
+    pub fn read_cut<R: EntryReader>(recovered: RecoveredGroup, reader: &R, up_to: u64) -> Result<Self, CopyError> {
         let state = recovered.hard_state.map(|state| HardState { commit: state.commit.min(up_to), ..state });
         let checkpointed = recovered.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.index);
         if checkpointed > up_to {
-            return Err(format!("its checkpoint is of index {checkpointed}, above {up_to}"));
+            return Err(CopyError::CheckpointAfterCut { index: checkpointed, cut: up_to });
         }
         let copy = Self::read_up_to(RecoveredGroup { hard_state: state, ..recovered }, reader, up_to, Tail::Sure)?;
         match copy.last_index == up_to {
             true => Ok(copy),
-            false => Err(format!("its log ends at {}, below {up_to}", copy.last_index)),
+            false => Err(CopyError::EndsBeforeCut { last: copy.last_index, cut: up_to }),
         }
     }
 
@@ -89,16 +89,16 @@ impl<M: Machine> GroupCopy<M> {
         reader: &R,
         up_to: u64,
         tail: Tail,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, CopyError> {
         if let Some(corruption) = recovered.corruption {
-            return Err(corruption.why);
+            return Err(CopyError::Corrupt { why: corruption.why });
         }
         let (Some(state), Some(checkpoint)) = (recovered.hard_state, recovered.checkpoint) else {
-            return Err("its hard state or its first checkpoint is not on disk".into());
+            return Err(CopyError::NoFirstRecords);
         };
-        let stored = StoredConf::decode(&checkpoint.conf).map_err(|_| "its membership cannot be read".to_owned())?;
-        let machine =
-            M::restore(&checkpoint.machine).map_err(|error| Unfit::unreadable("its checkpoint", &error).why)?;
+        let stored = StoredConf::decode(&checkpoint.conf).map_err(|_| CopyError::UnreadableMembership)?;
+        let machine = M::restore(&checkpoint.machine)
+            .map_err(|error| CopyError::Undecodable { part: "its checkpoint".to_owned(), error })?;
         first_known_term(&checkpoint, recovered.compacted, &recovered.entries)?;
         let commit = state.commit.max(checkpoint.index);
         let mut copy = Self {
@@ -120,20 +120,20 @@ impl<M: Machine> GroupCopy<M> {
                 continue;
             }
             if entry.index != copy.last_index + 1 || entry.term < copy.last_term {
-                return Err(format!("its log is not whole at index {}", entry.index));
+                return Err(CopyError::Gap { index: entry.index });
             }
             if tail == Tail::Doubtful && entry.index == commit + 1 {
                 copy.machine.doubt_the_rest();
             }
             (copy.last_index, copy.last_term) = (entry.index, entry.term);
-            let payload = reader.read(entry.location).map_err(|error| error.to_string())?;
+            let payload = reader.read(entry.location)?;
             copy.apply(&payload)?;
         }
         if copy.term < copy.last_term {
-            return Err(format!("its term {} is older than its log's {}", copy.term, copy.last_term));
+            return Err(CopyError::TermBehindLog { term: copy.term, last_term: copy.last_term });
         }
         if commit > copy.last_index {
-            return Err(format!("its log ends at {} although {commit} was committed", copy.last_index));
+            return Err(CopyError::EndsBeforeCommit { last: copy.last_index, commit });
         }
         copy.machine.take_dead();
         copy.sort_payloads();
@@ -153,7 +153,7 @@ impl<M: Machine> GroupCopy<M> {
         });
     }
 
-    fn apply(&mut self, payload: &Bytes) -> Result<(), String> {
+    fn apply(&mut self, payload: &Bytes) -> Result<(), CopyError> {
         match payload.first() {
             // A leader's first entry has no payload, and changes nothing.
             None => {}
@@ -173,7 +173,10 @@ impl<M: Machine> GroupCopy<M> {
                 if let Err(error) = self.machine.apply(&meta, payload, &mut Vec::new())
                     && error.is_of_newer_build()
                 {
-                    return Err(Unfit::unreadable(&format!("entry {} of its log", self.last_index), &error).why);
+                    return Err(CopyError::Undecodable {
+                        part: format!("entry {} of its log", self.last_index),
+                        error,
+                    });
                 }
             }
         }
@@ -184,13 +187,13 @@ impl<M: Machine> GroupCopy<M> {
     ///
     /// # Errors
     /// If a payload is missing, so that the copy is not complete.
-    pub fn live_payloads(&self) -> Result<Vec<(u64, Location)>, String> {
+    pub fn live_payloads(&self) -> Result<Vec<(u64, Location)>, CopyError> {
         let mut known = self.payloads.iter();
         let mut place = |index: u64| {
             let found = known.find(|(at, _)| *at >= index).filter(|(at, _)| *at == index);
-            found.copied().ok_or_else(|| match index <= self.missing_up_to {
-                true => "it waits to be synchronised: it has no messages from before it came".to_owned(),
-                false => format!("the contents of entry {index} are not on disk"),
+            found.copied().ok_or(match index <= self.missing_up_to {
+                true => CopyError::Unsynchronised,
+                false => CopyError::MissingPayload { index },
             })
         };
         self.machine.live_indexes().into_iter().map(&mut place).collect()
@@ -253,7 +256,7 @@ impl GroupCopy<AnyMachine> {
         group: &RecoveredGroup,
         reader: &R,
         tail: Tail,
-    ) -> Result<(Self, Option<Loss>), String> {
+    ) -> Result<(Self, Option<Loss>), CopyError> {
         let (why, is_partial) = match Self::read_up_to(group.clone(), reader, u64::MAX, tail) {
             Ok(copy) => match copy.live_payloads() {
                 Ok(_) => return Ok((copy, None)),
@@ -261,19 +264,19 @@ impl GroupCopy<AnyMachine> {
             },
             Err(why) => (why, false),
         };
-        let (copy, loss) = Self::read_damaged(group.clone(), reader, why)?;
+        let (copy, loss) = Self::read_damaged(group.clone(), reader, why.to_string())?;
         Ok((copy, Some(Loss { is_partial, ..loss })))
     }
 
     /// Reads a damaged copy. A queue continues after lost entries. The metadata end before the first lost entry, since
     /// later entries may refer to something that the lost entry created.
-    fn read_damaged<R: EntryReader>(group: RecoveredGroup, reader: &R, why: String) -> Result<(Self, Loss), String> {
-        let unusable = |error: String| format!("{why}; {error}");
-        let checkpoint = group.checkpoint.ok_or_else(|| unusable("it has no checkpoint".into()))?;
+    fn read_damaged<R: EntryReader>(group: RecoveredGroup, reader: &R, why: String) -> Result<(Self, Loss), CopyError> {
+        let unusable = |obstacle| CopyError::BeyondSalvage { damage: why.clone(), obstacle: Box::new(obstacle) };
+        let checkpoint = group.checkpoint.ok_or_else(|| unusable(CopyError::NoCheckpoint))?;
         let conf = StoredConf::decode(&checkpoint.conf);
-        let conf = conf.map_err(|_| unusable("its membership cannot be read".into()))?;
+        let conf = conf.map_err(|_| unusable(CopyError::UnreadableMembership))?;
         let machine = AnyMachine::restore(&checkpoint.machine);
-        let machine = machine.map_err(|error| unusable(format!("its checkpoint cannot be read: {error}")))?;
+        let machine = machine.map_err(|error| unusable(CopyError::UnreadableCheckpoint(error)))?;
         let state = group.hard_state.unwrap_or_default();
         let mut copy = Self {
             key: group.key,

@@ -404,7 +404,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let (begun, news) = match repair.rebuild.take() {
             Some(rebuild) => {
                 let begin = || repair.group.rebuilt(rebuild.checkpoint.flatten(), &self.cx);
-                (guarded(begin).unwrap_or_else(|why| Err(why.into())), HostOutput::Rebuilt { group: id })
+                (guarded(begin).unwrap_or_else(|panic| Err(panic.message.into())), HostOutput::Rebuilt { group: id })
             }
             None => {
                 let begun = repair.restarted(&self.cx).map_err(Unfit::from);

@@ -7,6 +7,8 @@ use holdfast_manifests::identity::IdentityError;
 use holdfast_manifests::manifest::InvalidNonce;
 use holdfast_queue::codec::DecodeError;
 use holdfast_queue::ids::GroupId;
+use holdfast_queue::queue::StreamDamage;
+use holdfast_replica::CopyError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum HoldError {
@@ -31,8 +33,8 @@ pub enum HoldError {
 /// Why a group's state cannot be computed from its copy.
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
-    #[error("{0}")]
-    Copy(String),
+    #[error(transparent)]
+    Copy(#[from] CopyError),
     #[error("message {index} is not there")]
     MissingMessage { index: u64 },
     #[error(transparent)]
@@ -40,5 +42,5 @@ pub enum StateError {
     #[error("message {index}: {error}")]
     MalformedMessage { index: u64, error: DecodeError },
     #[error("stream '{name}' in vhost '{vhost}': {why}")]
-    Stream { vhost: String, name: String, why: String },
+    Stream { vhost: String, name: String, why: StreamDamage },
 }

@@ -228,7 +228,7 @@ fn state_at<R: EntryReader>(
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<StateEntry, StateError> {
-    state_of(&GroupCopy::read_cut(group, reader, index).map_err(StateError::Copy)?, reader, streams, visit)
+    state_of(&GroupCopy::read_cut(group, reader, index)?, reader, streams, visit)
 }
 
 /// Returns the state of a group's copy in the form of the manifest, and passes each message to `visit`.
@@ -238,7 +238,7 @@ pub(crate) fn state_of<R: EntryReader>(
     streams: Streams,
     visit: &mut dyn FnMut(&QueueEntry, &Message),
 ) -> Result<StateEntry, StateError> {
-    let places: BTreeMap<u64, _> = copy.live_payloads().map_err(StateError::Copy)?.into_iter().collect();
+    let places: BTreeMap<u64, _> = copy.live_payloads()?.into_iter().collect();
     let mut state = StateEntry { machine_sha256: hex(&Sha256::digest(copy.machine.snapshot())), queues: Vec::new() };
     let Some(machine) = copy.machine.queue() else { return Ok(state) };
     let ids: Vec<QueueId> = machine.queues().map(|(id, _)| id).collect();

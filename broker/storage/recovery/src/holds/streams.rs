@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use holdfast_journal::{EntryReader, Location};
 use holdfast_manifests::manifest::{QueueEntry, StreamEntry, hex};
 use holdfast_queue::codec::Message;
-use holdfast_queue::queue::Stream;
+use holdfast_queue::queue::{Stream, StreamDamage};
 use sha2::{Digest, Sha256};
 
 /// Completes the entry of a stream, which has the names.
@@ -27,13 +27,13 @@ pub(super) fn read<R: EntryReader>(
     places: &BTreeMap<u64, Location>,
     reader: &R,
     visit: &mut dyn FnMut(&Message),
-) -> Result<(), String> {
+) -> Result<(), StreamDamage> {
     let (first, mut unvisited) = (stream.first_offset(), stream.payloads_from(0).peekable());
     stream.check(|index| {
         let place = places.get(&index).ok_or("it is not there")?;
-        let entry = reader.read(*place).map_err(|error| error.to_string())?;
+        let entry = reader.read(*place)?;
         while let Some(payload) = unvisited.next_if(|payload| payload.index == index) {
-            let messages = payload.messages(&entry).map_err(|error| error.to_string())?;
+            let messages = payload.messages(&entry)?;
             messages.iter().filter(|one| one.offset >= first).for_each(|one| visit(&one.message));
         }
         Ok(entry)

@@ -89,7 +89,8 @@ impl Part<'_> {
         let recovered = found.groups.iter().find(|recovered| is_it(&recovered.key));
         let recovered = recovered.ok_or_else(|| unusable("it is not there".into()))?;
         let tail = if group.may_lose() { Tail::Doubtful } else { Tail::Sure };
-        let (mut copy, loss) = GroupCopy::salvage(recovered, reader, tail).map_err(unusable)?;
+        let (mut copy, loss) =
+            GroupCopy::salvage(recovered, reader, tail).map_err(|error| unusable(error.to_string()))?;
         let planned = group.copies.iter().find(|copy| copy.member == self.me.0).and_then(FoundCopy::unreadable);
         let lost = |loss: &Loss| loss.entries + loss.messages.values().sum::<u64>();
         if let Some(loss) = loss.filter(|loss| Some(lost(loss)) > planned) {
@@ -111,7 +112,7 @@ impl Part<'_> {
         let key = group_key(GroupId(group.group), group.next_incarnation(self.nonce));
         let mut batch = Vec::new();
         let mut bytes = 0;
-        let live = copy.live_payloads().map_err(unusable)?;
+        let live = copy.live_payloads().map_err(|error| unusable(error.to_string()))?;
         let places: Vec<Location> = live.iter().map(|(_, location)| *location).collect();
         for ((index, _), payload) in live.iter().zip(reader.read_all(&places)) {
             let payload = payload.map_err(|error| unusable(error.to_string()))?;

@@ -168,7 +168,13 @@ fn survey_copy<R: EntryReader>(group: &RecoveredGroup, reader: &R) -> (CopySurve
         Ok(read) => read,
         Err(why) => {
             let commit = group.hard_state.map_or(0, |state| state.commit);
-            let damaged = CopySurvey { group: number, incarnation, commit, damage: Some(why), ..CopySurvey::default() };
+            let damaged = CopySurvey {
+                group: number,
+                incarnation,
+                commit,
+                damage: Some(why.to_string()),
+                ..CopySurvey::default()
+            };
             return (damaged, None);
         }
     };

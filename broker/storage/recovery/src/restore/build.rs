@@ -166,7 +166,10 @@ impl<T: FileSystem> Builder<'_, T> {
                 .ok_or_else(|| "it is not there".to_owned())
                 // The messages need no check here: the whole new journal is compared with the manifest before it is
                 // used.
-                .and_then(|recovered| GroupCopy::<AnyMachine>::read_cut(recovered, &reader, place.index));
+                .and_then(|recovered| {
+                    GroupCopy::<AnyMachine>::read_cut(recovered, &reader, place.index)
+                        .map_err(|error| error.to_string())
+                });
             match copy {
                 Ok(copy) => {
                     self.carry_over(group, copy, &reader)?;
@@ -207,7 +210,7 @@ impl<T: FileSystem> Builder<'_, T> {
             }
         }
         let key = group_key(place.group, incarnation);
-        let live = copy.live_payloads().map_err(unreadable)?;
+        let live = copy.live_payloads().map_err(|error| unreadable(error.to_string()))?;
         let places: Vec<Location> = live.iter().map(|(_, location)| *location).collect();
         for ((index, _), payload) in live.iter().zip(reader.read_all(&places)) {
             let payload = payload.map_err(|error| unreadable(error.to_string()))?;

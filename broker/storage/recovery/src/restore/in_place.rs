@@ -70,7 +70,10 @@ impl<F: FileSystem> OpenCopy<F> {
         let recovered = self.groups.remove(&group_key(place.group, place.incarnation));
         let copy = recovered
             .ok_or_else(|| "it is not there".to_owned())
-            .and_then(|recovered| GroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index))
+            .and_then(|recovered| {
+                GroupCopy::<AnyMachine>::read_cut(recovered, &self.reader, place.index)
+                    .map_err(|error| error.to_string())
+            })
             .and_then(|copy| is_as_listed(&copy, &self.reader, &group.state).map(|()| copy));
         copy.map_err(|why| backup(format!("{} in the copy of member {}: {why}", queues_of(&[group]), self.member)))
     }
@@ -93,7 +96,8 @@ impl<F: FileSystem> OpenCopy<F> {
     /// Fails if they differ from the manifest.
     pub fn queues(&mut self, group: &GroupEntry) -> Result<Vec<OpenQueue<Reader<F>>>, RestoreError> {
         let mut copy = self.take(group)?;
-        let places: BTreeMap<u64, Location> = copy.live_payloads().map_err(backup)?.into_iter().collect();
+        let places: BTreeMap<u64, Location> =
+            copy.live_payloads().map_err(|error| backup(error.to_string()))?.into_iter().collect();
         let AnyMachine::Queue(machine) = &mut copy.machine else { return Err(backup("it is no group of queues")) };
         machine.forget_gateways();
         let open = |queue: &holdfast_manifests::manifest::QueueEntry| {

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_access::{Groups, Identity, Source};
+use holdfast_access::{Groups, Identity, IdentityError, Source};
 use holdfast_admin::authentication::Ldap as Settings;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
@@ -63,8 +63,8 @@ pub enum DirectoryError {
     Down(#[from] ServerDown),
     #[error(transparent)]
     Rejected(#[from] Rejection),
-    #[error("{0}")]
-    NoIdentity(String),
+    #[error(transparent)]
+    NoIdentity(IdentityError),
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_access::{Identity, KeySet, ScopeRules, Source, Token, TokenError, TokenRules, excerpt};
+use holdfast_access::{Identity, KeySet, KeySetError, ScopeRules, Source, Token, TokenError, TokenRules, excerpt};
 use holdfast_admin::authentication::{self as settings, OnExpiry, RightsFrom, ServiceAccounts};
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
@@ -61,7 +61,7 @@ enum RefreshError {
     #[error("{url} names the issuer {named}: `url` must be the same")]
     WrongIssuer { url: String, named: String },
     #[error("{origin} {why}")]
-    NoKeySet { origin: String, why: String },
+    NoKeySet { origin: String, why: KeySetError },
     #[error("its key set has no signing key with {}", KeySet::SUPPORTED)]
     NoSigningKey,
     #[error("{file} has no field `issuer`")]

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use holdfast_access::{Identity, LoginAttempt, MAX_TOKEN_BYTES, Token};
+use holdfast_access::{Identity, IdentityError, LoginAttempt, MAX_TOKEN_BYTES, Token};
 use holdfast_admin::authentication::Authentication;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -67,8 +67,8 @@ pub(super) enum LoginError {
     Ldap(DirectoryError),
     #[error("this member cannot look up users now")]
     UsersUnavailable,
-    #[error("{0}")]
-    NotAdmitted(String),
+    #[error(transparent)]
+    NotAdmitted(IdentityError),
     #[error(transparent)]
     Interrupted(#[from] Interrupted),
 }

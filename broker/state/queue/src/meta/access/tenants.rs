@@ -257,10 +257,7 @@ impl MetaMachine {
             return Err(Refusal { code: 404, text: format!("no user '{}'", permission.user) });
         }
         self.vhost_mut(&permission.vhost)?;
-        let compiled = |text| {
-            Pattern::of_permission(&permission.as_validated(text, self.version))
-                .map_err(|text| Refusal { code: 406, text })
-        };
+        let compiled = |text| Pattern::of_permission(&permission.as_validated(text, self.version));
         for pattern in [compiled(&permission.write)?, compiled(&permission.read)?] {
             self.check_pattern(&pattern)?;
         }

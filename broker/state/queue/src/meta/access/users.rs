@@ -4,7 +4,7 @@ use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::meta::command::NewUser;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
-use crate::meta::pattern::Pattern;
+use crate::meta::pattern::{Pattern, PatternError};
 use crate::meta::state::UserInfo;
 use crate::version::MachineVersion;
 
@@ -41,7 +41,7 @@ pub(in crate::meta) struct Grant {
 impl Grant {
     /// # Errors
     /// Says which pattern is not a regular expression, and why.
-    pub(in crate::meta) fn new(configure: &str, write: &str, read: &str) -> Result<Grant, String> {
+    pub(in crate::meta) fn new(configure: &str, write: &str, read: &str) -> Result<Grant, PatternError> {
         let pattern = Pattern::of_permission;
         Ok(Grant { configure: pattern(configure)?, write: pattern(write)?, read: pattern(read)? })
     }
@@ -163,7 +163,7 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Outcome {
         let [configure, write, read] = patterns;
-        let grant = Grant::new(configure, write, read).map_err(|text| Refusal { code: 406, text })?;
+        let grant = Grant::new(configure, write, read)?;
         for pattern in [&grant.configure, &grant.write, &grant.read] {
             self.check_pattern(pattern)?;
         }

@@ -42,6 +42,17 @@ pub struct Relocation {
     pub why: String,
 }
 
+/// Why no replica or leader should move now.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RebalanceBlocked {
+    #[error("member '{name}' is missing or on its way out")]
+    MemberUnavailable { name: String },
+    #[error("something is being restored in vhost '{vhost}'")]
+    Restoring { vhost: String },
+    #[error("groups are on their way already")]
+    GroupsMoving,
+}
+
 /// A member that can hold replicas.
 struct Seat<'a> {
     name: &'a str,
@@ -71,7 +82,7 @@ impl MetaMachine {
     /// # Errors
     /// Says why nothing should move now: a member is down or leaving, a restore is running, or groups are already being
     /// moved.
-    pub fn relocations(&self, at_most: usize) -> Result<Vec<Relocation>, String> {
+    pub fn relocations(&self, at_most: usize) -> Result<Vec<Relocation>, RebalanceBlocked> {
         self.check_calm()?;
         let mut seats = self.seats();
         let mut found: Vec<Relocation> = Vec::new();
@@ -89,15 +100,15 @@ impl MetaMachine {
     }
 
     /// Fails, with the reason, if nothing should be moved now.
-    pub(in crate::meta) fn check_calm(&self) -> Result<(), String> {
+    pub(in crate::meta) fn check_calm(&self) -> Result<(), RebalanceBlocked> {
         if let Some(member) = self.members.values().find(|it| it.standing != Standing::Present || it.boot.is_none()) {
-            return Err(format!("member '{}' is missing or on its way out", member.name));
+            return Err(RebalanceBlocked::MemberUnavailable { name: member.name.clone() });
         }
         if let Some((vhost, _)) = self.restores.iter().find(|(_, marks)| marks.values().any(|mark| !mark.complete)) {
-            return Err(format!("something is being restored in vhost '{vhost}'"));
+            return Err(RebalanceBlocked::Restoring { vhost: vhost.clone() });
         }
         if !self.unsettled.is_empty() {
-            return Err("groups are on their way already".to_owned());
+            return Err(RebalanceBlocked::GroupsMoving);
         }
         Ok(())
     }

@@ -11,7 +11,7 @@
 
 use crate::ids::{GroupId, MemberId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
-use crate::meta::groups::balance::{Relocation, tolerated};
+use crate::meta::groups::balance::{RebalanceBlocked, Relocation, tolerated};
 use crate::meta::groups::placement::{Chosen, Wish, zone_rank};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::GroupInfo;
@@ -23,7 +23,10 @@ impl MetaMachine {
     ///
     /// # Errors
     /// As for [`MetaMachine::relocations`].
-    pub fn next_lead(&self, may_lead: &dyn Fn(GroupId, MemberId) -> bool) -> Result<Option<Relocation>, String> {
+    pub fn next_lead(
+        &self,
+        may_lead: &dyn Fn(GroupId, MemberId) -> bool,
+    ) -> Result<Option<Relocation>, RebalanceBlocked> {
         self.check_calm()?;
         if let Some(misplaced) = self.next_in_wrong_zone(may_lead) {
             return Ok(Some(misplaced));

@@ -3,6 +3,7 @@
 use crate::arguments::{Arguments, Value};
 use crate::meta::machine::MetaMachine;
 use crate::meta::pattern::Pattern;
+use crate::meta::settings::policy_error::PolicyError;
 use crate::meta::state::Vhost;
 use crate::meta::topology::internal_queues::QueueOperation;
 
@@ -22,7 +23,7 @@ pub enum Upstreams {
 impl Upstreams {
     /// # Errors
     /// The definition has several keys of federation, or a pattern that is not a regular expression.
-    pub(in crate::meta) fn of(definition: &Arguments) -> Result<Option<Upstreams>, String> {
+    pub(in crate::meta) fn of(definition: &Arguments) -> Result<Option<Upstreams>, PolicyError> {
         let texts = [UPSTREAM, UPSTREAM_SET, UPSTREAM_PATTERN].map(|key| definition.get(key).and_then(Value::as_text));
         Ok(Some(match texts {
             [None, None, None] => return Ok(None),
@@ -30,7 +31,7 @@ impl Upstreams {
             [None, Some("all"), None] => Upstreams::Matching(Pattern::everything()),
             [None, Some(set), None] => Upstreams::Set(set.to_owned()),
             [None, None, Some(pattern)] => Upstreams::Matching(Pattern::new(pattern)?),
-            _ => return Err(format!("only one of {UPSTREAM}, {UPSTREAM_SET} and {UPSTREAM_PATTERN} may be given")),
+            _ => return Err(PolicyError::SeveralUpstreamKeys),
         }))
     }
 }

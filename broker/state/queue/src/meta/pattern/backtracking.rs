@@ -4,13 +4,13 @@ use std::sync::OnceLock;
 
 use fancy_regex::{CompileError, Error, Expr, Regex, RegexBuilder};
 
-use super::{invalid, quoted, too_large};
+use super::error::{PatternError, invalid};
 
 /// Maximum number of steps for matching a pattern with look-around or back-references. A pattern that needs more steps
 /// counts as not matching, since some patterns would run practically for ever.
-const MOST_STEPS: usize = 10_000;
+pub(super) const MOST_STEPS: usize = 10_000;
 /// A pattern that runs out of steps for this name is refused. It would do so for most names.
-const USUAL_NAME: &str = "orders.eu-west.created_1";
+pub(super) const USUAL_NAME: &str = "orders.eu-west.created_1";
 
 /// The largest pattern that can be set, besides one for each byte of its text. A character or a class counts 1.
 const MOST_SIZE: usize = 1_000;
@@ -32,8 +32,8 @@ pub(super) struct Backtracking {
 impl Backtracking {
     /// # Errors
     /// Why the text is not a regular expression.
-    pub(super) fn new(text: &str) -> Result<Backtracking, String> {
-        let ascii = compile(&with_ascii_classes(text)).or_else(|_| compile(text))?;
+    pub(super) fn new(text: &str) -> Result<Backtracking, PatternError> {
+        let ascii = compile(&with_ascii_classes(text)).or_else(|_| compile(text)).map_err(|why| invalid(text, &why))?;
         Ok(Backtracking { text: text.to_owned(), ascii, as_written: OnceLock::new() })
     }
 
@@ -50,14 +50,8 @@ impl Backtracking {
         regex.is_match(name).unwrap_or(false)
     }
 
-    pub(super) fn check_steps(&self) -> Result<(), String> {
-        self.ascii.is_match(USUAL_NAME).map(drop).map_err(|_| {
-            format!(
-                "the pattern {} needs more than {MOST_STEPS} steps for a name such as '{USUAL_NAME}'; do not repeat what is \
-                 itself repeated",
-                quoted(&self.text)
-            )
-        })
+    pub(super) fn check_steps(&self) -> Result<(), PatternError> {
+        self.ascii.is_match(USUAL_NAME).map(drop).map_err(|_| PatternError::TooManySteps { text: self.text.clone() })
     }
 }
 
@@ -89,7 +83,7 @@ fn with_ascii_classes(text: &str) -> String {
 }
 
 /// Refuses a pattern that is too large to be set, without compiling it.
-pub(super) fn check_size(text: &str) -> Result<(), String> {
+pub(super) fn check_size(text: &str) -> Result<(), PatternError> {
     // The parser allocates a bit for each group up to the highest number that a reference names.
     let is_huge = |rest: &str| {
         let number = rest.trim_start_matches(['<', '\'', '+', '-']);
@@ -100,7 +94,7 @@ pub(super) fn check_size(text: &str) -> Result<(), String> {
     }
     let tree = Expr::parse_tree(text).map_err(|error| invalid(text, &error.to_string()))?;
     let size = Groups::default().size_of(&tree.expr).map_err(|why| invalid(text, why))?;
-    if size > MOST_SIZE + text.len() { Err(too_large(text)) } else { Ok(()) }
+    if size > MOST_SIZE + text.len() { Err(PatternError::TooManyRepetitions { text: text.to_owned() }) } else { Ok(()) }
 }
 
 /// The capturing groups that a walk through a pattern has met.

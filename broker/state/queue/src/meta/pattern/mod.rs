@@ -5,6 +5,7 @@
 
 mod backtracking;
 mod client_id;
+mod error;
 pub(super) mod names;
 mod plain;
 
@@ -14,6 +15,7 @@ use super::links::federation::UPSTREAM_PATTERN;
 use crate::arguments::Value;
 use backtracking::Backtracking;
 pub use client_id::ClientIdInKeys;
+pub use error::PatternError;
 use names::Spelling;
 use plain::Plain;
 
@@ -41,31 +43,12 @@ enum Matcher {
 }
 
 impl Matcher {
-    fn new(text: &str) -> Result<Matcher, String> {
+    fn new(text: &str) -> Result<Matcher, PatternError> {
         if let Some(plain) = Plain::new(text) {
             return Ok(Matcher::Plain(plain));
         }
-        Backtracking::new(text).map(|regex| Matcher::Perl(Box::new(regex))).map_err(|why| invalid(text, &why))
+        Backtracking::new(text).map(|regex| Matcher::Perl(Box::new(regex)))
     }
-}
-
-/// The beginning of a pattern, for error texts.
-fn quoted(text: &str) -> String {
-    match text.char_indices().nth(255) {
-        Some((end, _)) => format!("'{}…'", &text[..end]),
-        None => format!("'{text}'"),
-    }
-}
-
-fn invalid(text: &str, why: &str) -> String {
-    format!("{} is not a regular expression: {why}", quoted(text))
-}
-
-fn too_large(text: &str) -> String {
-    format!(
-        "the pattern {} is too large once its repetitions are written out; use smaller counts in {{…}}, or * and + instead",
-        quoted(text)
-    )
 }
 
 impl MetaCommand {
@@ -78,9 +61,9 @@ impl MetaCommand {
         let checked = match self {
             MetaCommand::PutPolicy { name, policy, .. } => {
                 let of_upstreams = policy.definition.get(UPSTREAM_PATTERN).and_then(Value::as_text);
-                check(&policy.pattern)
+                return check(&policy.pattern)
                     .and_then(|()| of_upstreams.map_or(Ok(()), |text| Pattern::bounded(text).map(drop)))
-                    .map_err(|why| format!("policy '{name}': {why}"))
+                    .map_err(|why| Refusal { code: 406, text: format!("policy '{name}': {why}") });
             }
             MetaCommand::SetPermissions { configure, write, read, .. } => {
                 [configure, write, read].into_iter().try_for_each(check)
@@ -92,19 +75,15 @@ impl MetaCommand {
             }
             _ => Ok(()),
         };
-        checked.map_err(|text| Refusal { code: 406, text })
+        checked.map_err(Refusal::from)
     }
 }
 
-fn check_length(text: &str) -> Result<(), String> {
+fn check_length(text: &str) -> Result<(), PatternError> {
     if text.len() <= MOST_TEXT_BYTES {
         return Ok(());
     }
-    Err(format!(
-        "the pattern {} is too large: it has {} bytes; at most {MOST_TEXT_BYTES} are allowed",
-        quoted(text),
-        text.len()
-    ))
+    Err(PatternError::TooLong { text: text.to_owned() })
 }
 
 #[cfg(test)]
@@ -117,12 +96,12 @@ impl Pattern {
     /// Creates a pattern from a user's text. An empty one matches everything; one that begins with `(?i)` ignores case.
     ///
     /// # Errors
-    /// A sentence that says why the text is not a regular expression, or that matching it would cost too much.
-    pub fn bounded(text: &str) -> Result<Pattern, String> {
+    /// The text is not a regular expression, or matching it would cost too much.
+    pub fn bounded(text: &str) -> Result<Pattern, PatternError> {
         check_length(text)?;
         match plain::is_small(text) {
             Some(true) => {}
-            Some(false) => return Err(too_large(text)),
+            Some(false) => return Err(PatternError::TooManyRepetitions { text: text.to_owned() }),
             None => backtracking::check_size(text)?,
         }
         let pattern = Pattern::new(text)?;
@@ -135,8 +114,8 @@ impl Pattern {
     /// Creates the pattern of a permission. An empty one matches only the empty name.
     ///
     /// # Errors
-    /// A sentence that says why the text is not a regular expression.
-    pub(super) fn of_permission(text: &str) -> Result<Pattern, String> {
+    /// The text is not a regular expression.
+    pub(super) fn of_permission(text: &str) -> Result<Pattern, PatternError> {
         if text.is_empty() {
             return Ok(Pattern { text: String::new(), matcher: Matcher::new("^$")? });
         }
@@ -146,8 +125,8 @@ impl Pattern {
     /// Creates any other pattern. An empty one matches everything.
     ///
     /// # Errors
-    /// A sentence that says why the text is not a regular expression.
-    pub(super) fn new(text: &str) -> Result<Pattern, String> {
+    /// The text is not a regular expression.
+    pub(super) fn new(text: &str) -> Result<Pattern, PatternError> {
         let matcher = match text {
             ANYTHING | "" => Matcher::Everything,
             _ => Matcher::new(text)?,
@@ -269,7 +248,7 @@ mod tests {
             ("(?<!a+)b", "constant size"),
         ];
         for (text, reason) in cases {
-            let why = Pattern::bounded(text).expect_err(text);
+            let why = Pattern::bounded(text).expect_err(text).to_string();
             assert!(why.contains(reason) && !why.contains("not supported") && why.len() < 500, "{why}");
         }
     }

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `policies` | storing, matching and merging |
 //! | `policy_keys` | the keys and their permitted values |
+//! | `policy_error` | why a policy is rejected |
 //! | `queue_limits` | the settings of a queue |
 //! | `streams` | the settings of a stream |
 
 pub(super) mod policies;
+pub(super) mod policy_error;
 pub(super) mod policy_keys;
 pub(super) mod queue_limits;
 pub(super) mod streams;

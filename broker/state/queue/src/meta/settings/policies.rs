@@ -7,6 +7,7 @@ use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::links::federation::Upstreams;
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::Pattern;
+use crate::meta::settings::policy_error::PolicyError;
 use crate::meta::settings::policy_keys::{self, Promote, Replication};
 use crate::meta::state::{QueueInfo, Vhost};
 use crate::meta::topology::exchanges::ALTERNATE;
@@ -51,11 +52,11 @@ impl ApplyTo {
 
     /// # Errors
     /// Lists the permitted names.
-    pub fn from_name(name: &str) -> Result<ApplyTo, String> {
+    pub fn from_name(name: &str) -> Result<ApplyTo, PolicyError> {
         let found = Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, kind)| *kind);
         found.ok_or_else(|| {
             let names = Self::NAMES.map(|(name, _)| name);
-            format!("apply-to must be one of: {}, not '{name}'", names.join(", "))
+            PolicyError::UnknownApplyTo { name: name.to_owned(), known: names.into() }
         })
     }
 }
@@ -105,18 +106,18 @@ pub struct Policy {
 }
 
 impl Policy {
-    fn new(name: &str, asked: NewPolicy, is_operator: bool, version: MachineVersion) -> Result<Policy, String> {
+    fn new(name: &str, asked: NewPolicy, is_operator: bool, version: MachineVersion) -> Result<Policy, PolicyError> {
         for (what, text) in [("name", name), ("pattern", asked.pattern.as_str())] {
             if text.len() > MAX_TEXT_BYTES {
-                return Err(format!("the {what} has {} bytes; at most {MAX_TEXT_BYTES} are allowed", text.len()));
+                return Err(PolicyError::TooLong { what, bytes: text.len(), most: MAX_TEXT_BYTES });
             }
         }
         if name.is_empty() {
-            return Err("the policy needs a name".to_owned());
+            return Err(PolicyError::NoName);
         }
         policy_keys::check(&asked.definition, is_operator, version)?;
         if asked.apply_to == ApplyTo::Streams && Replication::of(&asked.definition).manual_sync {
-            return Err("streams do not have ha-sync-mode manual: a new replica always gets all messages".to_owned());
+            return Err(PolicyError::ManualSyncOfStreams);
         }
         Ok(Policy { pattern: Pattern::new(&asked.pattern)?, upstreams: Upstreams::of(&asked.definition)?, asked })
     }

@@ -3,6 +3,7 @@
 use crate::arguments::{Arguments, Value};
 use crate::meta::groups::replication::MAX_REPLICAS;
 use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
+use crate::meta::settings::policy_error::PolicyError;
 use crate::meta::settings::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
 use crate::version::MachineVersion;
 
@@ -184,19 +185,23 @@ impl Kind {
 ///
 /// # Errors
 /// Says what is wrong and what is permitted.
-pub(in crate::meta) fn check(definition: &Arguments, is_operator: bool, version: MachineVersion) -> Result<(), String> {
+pub(in crate::meta) fn check(
+    definition: &Arguments,
+    is_operator: bool,
+    version: MachineVersion,
+) -> Result<(), PolicyError> {
     for (at, (name, value)) in definition.iter().enumerate() {
         let known = |key: &&Key| !is_operator || key.merge != Merge::UserOnly;
         let Some(key) = keys_of(version).filter(known).find(|key| key.name == name) else {
             let kind = if is_operator { "an operator policy" } else { "a policy" };
             let names: Vec<&str> = keys_of(version).filter(known).map(|key| key.name).collect();
-            return Err(format!("'{name}' is not a key of {kind}; there are: {}", names.join(", ")));
+            return Err(PolicyError::UnknownKey { key: name.to_owned(), kind, known: names });
         };
         if definition.0[..at].iter().any(|(earlier, _)| earlier == name) {
-            return Err(format!("'{name}' is given twice"));
+            return Err(PolicyError::RepeatedKey { key: key.name });
         }
-        if let Some(why) = key.kind.broken_by(value) {
-            return Err(format!("{name} {why}, not '{value}'"));
+        if let Some(rule) = key.kind.broken_by(value) {
+            return Err(PolicyError::InvalidValue { key: key.name, rule, value: value.to_string() });
         }
     }
     check_replicas(definition)
@@ -208,31 +213,29 @@ fn group_size(definition: &Arguments) -> Option<i64> {
     size.and_then(Value::as_integer).filter(|size| *size > 0)
 }
 
-fn check_replicas(definition: &Arguments) -> Result<(), String> {
+fn check_replicas(definition: &Arguments) -> Result<(), PolicyError> {
     let mode = definition.get("ha-mode").and_then(Value::as_text);
     let params = definition.get("ha-params");
     let in_range = |count: i64| (1..=i64::from(MAX_REPLICAS)).contains(&count);
     let replicas = match (mode, params) {
-        (None, Some(_)) => return Err("ha-params needs ha-mode (exactly or nodes)".to_owned()),
-        (Some("all"), Some(_)) => return Err("ha-mode all takes no ha-params".to_owned()),
+        (None, Some(_)) => return Err(PolicyError::ParamsWithoutMode),
+        (Some("all"), Some(_)) => return Err(PolicyError::ParamsWithModeAll),
         (None, None) => group_size(definition),
         (Some("all"), None) => None,
         (Some("exactly"), _) => match params.and_then(Value::as_integer).filter(|count| in_range(*count)) {
             Some(count) => Some(count),
-            None => return Err(format!("ha-mode exactly needs ha-params: a number from 1 to {MAX_REPLICAS}")),
+            None => return Err(PolicyError::NoReplicaCount),
         },
         _ => match params {
             Some(Value::Array(names)) if in_range(names.len() as i64) => Some(names.len() as i64),
-            _ => return Err(format!("ha-mode nodes needs ha-params: a list of 1 to {MAX_REPLICAS} member names")),
+            _ => return Err(PolicyError::NoMemberNames),
         },
     };
     let min_in_sync = definition.get("min-in-sync-replicas").and_then(Value::as_integer);
     if let (Some(replicas), Some(min_in_sync)) = (replicas, min_in_sync)
         && min_in_sync > replicas
     {
-        return Err(format!(
-            "min-in-sync-replicas is {min_in_sync}, but the queue is to have {replicas} replicas: no publish could be taken"
-        ));
+        return Err(PolicyError::TooFewReplicas { min_in_sync, replicas });
     }
     Ok(())
 }

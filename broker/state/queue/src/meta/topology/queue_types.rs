@@ -77,6 +77,12 @@ const QUEUE_ARGUMENTS: (&[&str], &str) = (
     "streams do not have it",
 );
 
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the default queue type must be one of: {}, not `{name}`", QueueType::ALL.map(QueueType::name).join(", "))]
+pub struct UnknownDefaultType {
+    name: String,
+}
+
 impl QueueType {
     pub const ALL: [QueueType; 3] = [QueueType::Classic, QueueType::Quorum, QueueType::Stream];
     /// The argument of a declaration that names the type.
@@ -141,15 +147,12 @@ impl QueueType {
     ///
     /// # Errors
     /// Lists the permitted names.
-    pub fn from_default(text: &str) -> Result<Option<QueueType>, String> {
+    pub fn from_default(text: &str) -> Result<Option<QueueType>, UnknownDefaultType> {
         if text.is_empty() || text == QueueType::UNDEFINED {
             return Ok(None);
         }
         let found = QueueType::ALL.into_iter().find(|kind| [kind.name(), kind.capabilities().module].contains(&text));
-        found.map(Some).ok_or_else(|| {
-            let names = QueueType::ALL.map(QueueType::name).join(", ");
-            format!("the default queue type must be one of: {names}, not `{text}`")
-        })
+        found.map(Some).ok_or_else(|| UnknownDefaultType { name: text.to_owned() })
     }
 
     /// The type of a queue whose declaration was accepted with these arguments.
@@ -228,7 +231,7 @@ mod tests {
             ("log", Err("the default queue type must be one of: classic, quorum, stream, not `log`".to_owned())),
         ];
         for (text, wanted) in cases {
-            assert_eq!(QueueType::from_default(text), wanted, "{text}");
+            assert_eq!(QueueType::from_default(text).map_err(|error| error.to_string()), wanted, "{text}");
         }
     }
 

@@ -4,7 +4,19 @@ use super::chunk::Chunk;
 use super::payload::crc_with;
 use super::state::Stream;
 use crate::codec::{Codec, Writer};
+use crate::ids::QueueId;
+use crate::invariant::Inconsistency;
 use bytes::Bytes;
+use std::error::Error;
+
+/// The first chunk of a stream whose messages are not as they were stored.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum StreamDamage {
+    #[error("offsets {first} to {last}, entry {index}: {why}")]
+    Unreadable { first: u64, last: u64, index: u64, why: String },
+    #[error("offsets {first} to {last}: the messages have the checksum {found:08x}, not {expected:08x}")]
+    Changed { first: u64, last: u64, found: u32, expected: u32 },
+}
 
 impl Stream {
     /// A checksum of all messages and their offsets, from the checksums of the chunks. Packing does not change it.
@@ -19,25 +31,35 @@ impl Stream {
     ///
     /// # Errors
     /// Names the first offsets whose messages cannot be read or have changed.
-    pub fn check(&self, mut read: impl FnMut(u64) -> Result<Bytes, String>) -> Result<(), String> {
+    pub fn check(&self, mut read: impl FnMut(u64) -> Result<Bytes, Box<dyn Error>>) -> Result<(), StreamDamage> {
         let mut head = Vec::new();
         for chunk in &self.chunks {
-            let offsets = || format!("offsets {} to {}", chunk.first, chunk.end() - 1);
+            let (first, last) = (chunk.first, chunk.end() - 1);
             let mut crc = 0;
             for payload in self.payloads_of(chunk) {
                 let entry = read(payload.index);
-                let messages = entry.and_then(|entry| payload.messages(&entry).map_err(|error| error.to_string()));
-                let messages = messages.map_err(|why| format!("{}, entry {}: {why}", offsets(), payload.index))?;
+                let messages = entry.and_then(|entry| payload.messages(&entry).map_err(Box::from));
+                let messages = messages.map_err(|why| StreamDamage::Unreadable {
+                    first,
+                    last,
+                    index: payload.index,
+                    why: why.to_string(),
+                })?;
                 crc = messages.iter().fold(crc, |crc, one| crc_with(crc, &one.message, &mut head));
             }
             if let Some(expected) = chunk.crc.filter(|expected| *expected != crc) {
-                return Err(format!("{}: the messages have the checksum {crc:08x}, not {expected:08x}", offsets()));
+                return Err(StreamDamage::Changed { first, last, found: crc, expected });
             }
         }
         Ok(())
     }
 
-    pub(in crate::queue) fn check_invariants(&self) -> Result<(), String> {
+    pub(in crate::queue) fn check_invariants(&self, id: QueueId) -> Result<(), Inconsistency> {
+        self.check_chunks().map_err(|found| Inconsistency::Stream { id, found })?;
+        self.check_names(id)
+    }
+
+    fn check_chunks(&self) -> Result<(), String> {
         let mut payloads = self.payloads.iter();
         let (mut end, mut last_ms) = (0, 0);
         let mut before = self.chunks.front().map_or(0, |chunk| chunk.before);
@@ -68,6 +90,6 @@ impl Stream {
         if bytes != self.bytes || !self.worth_packing().eq(self.loose.iter().copied()) {
             return Err("its size or its list of chunks to pack does not agree with the chunks".to_owned());
         }
-        self.check_names()
+        Ok(())
     }
 }

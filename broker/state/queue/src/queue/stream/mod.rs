@@ -36,6 +36,7 @@ mod retention;
 mod state;
 
 pub use batch::{BatchHeader, RECORD_TIMESTAMP};
+pub use checks::StreamDamage;
 pub use compaction::{Cleaned, ClosedChunk};
 pub use filter::filter_value;
 pub use named::{MOST_NAMES, NamedConsumer};

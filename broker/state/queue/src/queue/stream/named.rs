@@ -10,6 +10,7 @@
 use super::state::Stream;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
 use crate::ids::{ConsumerId, QueueId};
+use crate::invariant::Inconsistency;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use crate::queue::incarnations::last_number_before;
@@ -225,19 +226,20 @@ impl Stream {
         self.names.last_turn = last_number_before(incarnation).max(self.names.last_turn);
     }
 
-    pub(super) fn check_names(&self) -> Result<(), String> {
+    pub(super) fn check_names(&self, id: QueueId) -> Result<(), Inconsistency> {
+        let broken = |found| Err(Inconsistency::Stream { id, found });
         for (name, of) in &self.names.names {
             let is_right = match of.turn {
                 Some(turn) => of.consumers.contains(&turn.consumer) && turn.number <= self.names.last_turn,
                 None => of.consumers.is_empty(),
             };
             if !is_right || of.stored > self.next {
-                return Err(format!("the name '{name}' has the state {of:?}"));
+                return broken(format!("the name '{name}' has the state {of:?}"));
             }
         }
         match self.names.name_of == name_of_each(&self.names.names) {
             true => Ok(()),
-            false => Err("the index of named consumers does not agree with the names".to_owned()),
+            false => broken("the index of named consumers does not agree with the names".to_owned()),
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use super::*;
 use holdfast_queue::meta::StreamRules;
-use holdfast_queue::queue::{Pack, QueueMachine, Stream, StreamMessage};
+use holdfast_queue::queue::{Pack, QueueMachine, Stream, StreamDamage, StreamMessage};
 
 pub const UNLIMITED: StreamRules = StreamRules { max_age_ms: None, max_bytes: None, filter_bytes: 16, partition: None };
 pub const HOUR_MS: u64 = 3_600_000;
@@ -101,8 +101,8 @@ impl StreamLog {
         Some(packer.finish())
     }
 
-    pub fn check(&self) -> Result<(), String> {
-        self.stream().check(|index| self.payloads.get(&index).cloned().ok_or("it is gone".to_owned()))
+    pub fn check(&self) -> Result<(), StreamDamage> {
+        self.stream().check(|index| self.payloads.get(&index).cloned().ok_or("it is gone".into()))
     }
 }
 

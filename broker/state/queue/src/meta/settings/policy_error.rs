@@ -1,0 +1,39 @@
+//! Why a policy is rejected. The machine stores these texts in its replies, so they are part of its state.
+
+use crate::meta::groups::replication::MAX_REPLICAS;
+use crate::meta::links::federation::{UPSTREAM, UPSTREAM_PATTERN, UPSTREAM_SET};
+use crate::meta::pattern::PatternError;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PolicyError {
+    #[error("the policy needs a name")]
+    NoName,
+    #[error("the {what} has {bytes} bytes; at most {most} are allowed")]
+    TooLong { what: &'static str, bytes: usize, most: usize },
+    #[error(transparent)]
+    Pattern(#[from] PatternError),
+    #[error("apply-to must be one of: {}, not '{name}'", .known.join(", "))]
+    UnknownApplyTo { name: String, known: Vec<&'static str> },
+    #[error("'{key}' is not a key of {kind}; there are: {}", .known.join(", "))]
+    UnknownKey { key: String, kind: &'static str, known: Vec<&'static str> },
+    #[error("'{key}' is given twice")]
+    RepeatedKey { key: &'static str },
+    #[error("{key} {rule}, not '{value}'")]
+    InvalidValue { key: &'static str, rule: String, value: String },
+    #[error("ha-params needs ha-mode (exactly or nodes)")]
+    ParamsWithoutMode,
+    #[error("ha-mode all takes no ha-params")]
+    ParamsWithModeAll,
+    #[error("ha-mode exactly needs ha-params: a number from 1 to {MAX_REPLICAS}")]
+    NoReplicaCount,
+    #[error("ha-mode nodes needs ha-params: a list of 1 to {MAX_REPLICAS} member names")]
+    NoMemberNames,
+    #[error(
+        "min-in-sync-replicas is {min_in_sync}, but the queue is to have {replicas} replicas: no publish could be taken"
+    )]
+    TooFewReplicas { min_in_sync: i64, replicas: i64 },
+    #[error("streams do not have ha-sync-mode manual: a new replica always gets all messages")]
+    ManualSyncOfStreams,
+    #[error("only one of {UPSTREAM}, {UPSTREAM_SET} and {UPSTREAM_PATTERN} may be given")]
+    SeveralUpstreamKeys,
+}
