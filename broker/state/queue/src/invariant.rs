@@ -102,3 +102,33 @@ fn record(violation: Violation) {
         tracing::error!(count, "{violation}. This is a bug in Holdfast; please report it");
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::{pipe, read_to_string};
+    use std::panic::catch_unwind;
+    use std::sync::Arc;
+
+    use super::*;
+
+    /// One test, because the count belongs to the process.
+    #[test]
+    fn each_violation_is_counted_and_few_are_logged() {
+        let check = |messages: u32| invariant!(messages > 0, "there is a message");
+        check(1);
+        assert!(take_violation().is_none());
+        assert_eq!(catch_unwind(|| check(0)).is_err(), cfg!(debug_assertions));
+        assert_eq!(catch_unwind(|| impossible!("a later one")).is_err(), cfg!(debug_assertions));
+        let first = take_violation().expect("two were recorded");
+        assert_eq!((first.text, violations()), ("there is a message", 2));
+
+        let (output, input) = pipe().expect("a pipe");
+        let reading = std::thread::spawn(|| read_to_string(output).expect("text"));
+        let log = tracing_subscriber::fmt().with_writer(Arc::new(input)).finish();
+        tracing::subscriber::with_default(log, || (2..1000).for_each(|_| record(first)));
+        let logged = reading.join().expect("the log");
+        assert_eq!(violations(), 1000);
+        assert_eq!(logged.lines().count(), 14 + 5, "the 3rd to the 16th, and five powers of two");
+        assert!(logged.lines().all(|line| line.contains("ERROR") && line.contains("there is a message")), "{logged}");
+    }
+}

@@ -20,6 +20,7 @@
 
 use crate::codec::{Codec, DecodeError, Origin, Reader, Writer};
 use crate::ids::BootId;
+use crate::invariant;
 use std::collections::{BTreeMap, VecDeque};
 
 /// Number of ended boots that a group remembers.
@@ -106,7 +107,9 @@ impl<R: Clone> Sequences<R> {
     /// Stores the reply to a request until its gateway has received it.
     pub fn remember(&mut self, boot: BootId, seq: u64, reply: R) {
         if let Some(sequence) = self.boots.get_mut(&boot) {
-            sequence.replies.insert(seq, reply);
+            invariant!(seq <= sequence.last, "only an admitted request has a reply");
+            let earlier = sequence.replies.insert(seq, reply);
+            invariant!(earlier.is_none(), "a request is applied once, and so has one reply");
         }
     }
 

@@ -4,6 +4,7 @@ use super::held::Held;
 use super::incarnations::last_number_before;
 use super::rotation::RotationSlot;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::invariant;
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
 use bytes::Bytes;
 
@@ -100,8 +101,12 @@ impl Consumer {
 
     /// Adds a message to the unsettled deliveries and returns its delivery number.
     pub(super) fn take(&mut self, message: Held) -> u64 {
+        // The consumer of a `basic.get` is cancelled from the start, and gets one message.
+        invariant!(self.has_room() || self.cancelled && self.last == 0, "a delivery stays within credit and prefetch");
+        let unsettled = self.unacked.len();
         self.last += 1;
         self.unacked.insert(Unsettled { number: self.last, message });
+        invariant!(self.unacked.len() == unsettled + 1, "a delivery number is used once");
         self.last
     }
 }

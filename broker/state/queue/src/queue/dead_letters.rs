@@ -631,7 +631,7 @@ mod tests {
         }
         assert_eq!(letters.next().count() as u64, DEAD_LETTER_WINDOW);
         assert_eq!(letters.stored(&[Span { first: 2, last: 4 }]), [2, 3, 4]);
-        assert_eq!(letters.stored(&[Span::one(3)]), [], "it is stored before");
+        assert_eq!(letters.stored(&[Span::one(3)]), [0_u64; 0], "it is stored before");
         assert_eq!((letters.gone_through(), letters.next().last().map(|it| it.number)), (0, Some(DEAD_LETTER_WINDOW)));
         letters.stored(&[Span { first: 0, last: 1 }]);
         assert_eq!(

@@ -19,6 +19,7 @@ use super::properties::{Wishes, delay_ms};
 use super::state::Queue;
 use crate::codec::{Message, codec_struct};
 use crate::ids::{ConsumerId, MessageRef, QueueId};
+use crate::invariant;
 use crate::version::MachineVersion;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -115,7 +116,8 @@ impl QueueMachine {
         let deadline_ms = queue.deadline_ms().unwrap_or_default();
         let before_ms = std::mem::replace(&mut queue.noted_deadline_ms, deadline_ms);
         if deadline_ms != before_ms {
-            self.deadlines.remove(&(before_ms, id));
+            let was_listed = self.deadlines.remove(&(before_ms, id));
+            invariant!(was_listed == (before_ms > 0), "a queue is listed under the deadline that it has noted");
             if deadline_ms > 0 {
                 self.deadlines.insert((deadline_ms, id));
             }

@@ -2,6 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
+use crate::{impossible, invariant};
 
 /// An entry with live messages: ready, unsettled or dead-lettered ones.
 #[derive(Clone, Copy, Debug, Default)]
@@ -51,7 +52,11 @@ impl LiveIndexes {
 
     /// Removes `count` messages of an entry. True if they were the entry's last ones.
     pub(super) fn remove(&mut self, index: u64, count: u32) -> bool {
-        let Some(entry) = self.entries.get_mut(&index) else { return false };
+        let Some(entry) = self.entries.get_mut(&index) else {
+            impossible!("the entry of a message is live until the message is released");
+            return false;
+        };
+        invariant!(count <= entry.count, "a message is released once");
         entry.count = entry.count.saturating_sub(count);
         let last = entry.count == 0;
         if last {

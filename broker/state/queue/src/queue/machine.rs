@@ -21,6 +21,7 @@ use crate::sequences::{Admission, Sequences};
 use crate::snapshot;
 use crate::time::Stamp;
 use crate::version::MachineVersion;
+use crate::{impossible, invariant};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -494,8 +495,10 @@ impl QueueMachine {
                 }
             }
             QueueCommand::EndRestore { queue, messages } => self.end_restore(queue, messages),
-            // Never reached, because `apply_command` handles all other commands itself.
-            _ => QueueReply::NoSuchQueue,
+            _ => {
+                impossible!("`apply_command` handles all other commands itself");
+                QueueReply::NoSuchQueue
+            }
         }
     }
 
@@ -573,11 +576,13 @@ impl QueueMachine {
 
     pub(super) fn remove(&mut self, id: QueueId, effects: &mut Vec<QueueEffect>) {
         let Some(queue) = self.queues.remove(&id) else { return };
-        self.deadlines.remove(&(queue.noted_deadline_ms, id));
+        let was_listed = self.deadlines.remove(&(queue.noted_deadline_ms, id));
+        invariant!(was_listed == (queue.noted_deadline_ms > 0), "a deleted queue leaves no deadline behind");
         let mut gone = Vec::new();
         queue.dissolve(&mut gone, effects);
         self.mqtt.queue_deleted(id);
         gone.extend(self.dead_letters.forget(id));
+        invariant!(self.dead_letters_of(id) == 0, "dead letters are deleted with their queue");
         self.release(&gone);
         self.deleted.insert(id);
         effects.push(QueueEffect::QueueDeleted { queue: id });
@@ -710,6 +715,7 @@ impl Machine for QueueMachine {
         if let Some(at_ms) = self.next_deadline_ms().filter(is_news) {
             effects.push(QueueEffect::Deadline { at_ms });
         }
+        invariant!(self.dead_letters.last() >= dead_letters, "the numbers of dead letters never go back");
         if self.dead_letters.last() > dead_letters {
             effects.push(QueueEffect::DeadLetters { last: self.dead_letters.last() });
         }

@@ -5,6 +5,7 @@ use super::group_time::Jump;
 use super::held::Held;
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::MessageRef;
+use crate::invariant;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use crate::packed::{Packed, PackedMap, Record, difference, follow, put_varint};
@@ -95,10 +96,13 @@ impl ReadyLine {
         if message.ready_ms > 0 {
             return self.resting.insert(Resting(message));
         }
-        match message.priority {
-            0 => self.line.insert(message),
-            priority => self.higher.entry(priority).or_default().insert(message),
-        }
+        let line = match message.priority {
+            0 => &mut self.line,
+            priority => self.higher.entry(priority).or_default(),
+        };
+        let before = line.len();
+        line.insert(message);
+        invariant!(line.len() == before + 1, "a message that enters a line is not there yet");
         if message.due_ms > 0 {
             self.due.insert(Due::of(&message));
         }
@@ -183,7 +187,9 @@ impl ReadyLine {
     /// Takes the message that is due first, if that is at `up_to_ms` or earlier.
     pub(super) fn pop_due(&mut self, up_to_ms: u64) -> Option<Held> {
         let due = self.due.first().filter(|due| due.due_ms <= up_to_ms)?;
-        self.remove(due.priority, &due.at)
+        let message = self.remove(due.priority, &due.at);
+        invariant!(message.is_some(), "each message in the index of due times is ready");
+        message
     }
 
     /// Group time at which the first message is due.
@@ -229,6 +235,7 @@ impl ReadyLine {
         }
         let line = self.higher.get_mut(&priority)?;
         let message = line.pop_first();
+        invariant!(message.is_some(), "the line of a priority is removed with its last message");
         if line.is_empty() {
             self.higher.remove(&priority);
         }
@@ -257,11 +264,13 @@ impl ReadyLine {
 
     fn taken(&mut self, message: &Held) {
         if message.due_ms > 0 {
-            self.due.remove(&Due::of(message).key());
+            let indexed = self.due.remove(&Due::of(message).key());
+            invariant!(indexed.is_some(), "each ready message that expires is in the index of due times");
         }
         self.bytes -= u64::from(message.size);
         self.counted_bytes -= message.counted_bytes();
         self.body_bytes -= message.body_bytes();
+        invariant!(!self.is_empty() || self.counted_bytes == 0, "empty lines count no bytes towards the length limit");
     }
 
     /// Number of messages, delayed ones included.

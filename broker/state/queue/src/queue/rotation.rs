@@ -2,6 +2,7 @@
 
 use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::ConsumerId;
+use crate::{impossible, invariant};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};
 
@@ -59,12 +60,17 @@ impl Class {
             }
             self.left -= 1;
         }
+        invariant!(self.left == 0, "an empty line has no vacant slots");
         None
     }
 
     fn remove(&mut self, number: u64) {
-        let Ok(at) = self.line.binary_search_by_key(&number, |(number, _)| *number) else { return };
+        let Ok(at) = self.line.binary_search_by_key(&number, |(number, _)| *number) else {
+            impossible!("a consumer's slot is in the line of its priority");
+            return;
+        };
         if self.line[at].1.take().is_none() {
+            impossible!("a slot is given up once");
             return;
         }
         self.left += 1;

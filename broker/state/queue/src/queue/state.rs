@@ -20,6 +20,7 @@ use crate::codec::{Codec, DecodeError, Reader, Writer};
 use crate::ids::{ConsumerId, GroupId, MessageRef, QueueId};
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
+use crate::{impossible, invariant};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
@@ -150,6 +151,7 @@ impl Queue {
         }
         self.active += 1;
         self.exclusive += usize::from(consumer.exclusive);
+        invariant!(self.exclusive == 0 || self.active == 1, "an exclusive consumer is the only active one");
         self.consumers.insert(id, consumer);
         (self.leaving, self.lease_ends_ms) = (false, 0);
         self.offer(id);
@@ -162,6 +164,7 @@ impl Queue {
         let consumer = self.consumers.get_mut(id).filter(|consumer| !consumer.cancelled)?;
         let last = consumer.last;
         consumer.cancelled = true;
+        invariant!(self.active > 0, "a consumer counts as active until it is cancelled");
         self.active -= 1;
         self.exclusive -= usize::from(consumer.exclusive);
         self.rotation.remove(consumer.priority, std::mem::take(&mut consumer.place));
@@ -208,9 +211,11 @@ impl Queue {
             true => consumer.unacked.remove(&span.first)?.message,
             false => consumer.unacked.remove_first_in(span.first, span.last)?.message,
         };
+        invariant!(self.unacked > consumer.unacked.len() as u64, "a queue counts each consumer's unsettled deliveries");
         self.unacked -= 1;
         self.unacked_bytes -= u64::from(message.size);
         self.unacked_body_bytes -= message.body_bytes();
+        invariant!(self.unacked > 0 || self.unacked_bytes == 0, "the last settlement leaves no unsettled bytes");
         Some(message)
     }
 
@@ -325,9 +330,10 @@ impl Queue {
             }
         }
         match ended_by {
-            EndedBy::Client => self.recover(range, now_ms, departed),
-            EndedBy::Broker => self.take_back(range),
+            EndedBy::Client => self.recover(range.clone(), now_ms, departed),
+            EndedBy::Broker => self.take_back(range.clone()),
         }
+        invariant!(!self.has_consumer_in(&range), "no consumer outlives its channel");
         ended
     }
 
@@ -463,12 +469,19 @@ impl Queue {
         }
         while !self.ready.is_empty() {
             let Some(id) = self.rotation.next() else { break };
-            let Some(consumer) = self.consumers.get_mut(&id) else { continue };
+            let Some(consumer) = self.consumers.get_mut(&id) else {
+                impossible!("each consumer in the rotation exists");
+                continue;
+            };
+            invariant!(consumer.place.is_taken(), "a consumer in the rotation knows its slot");
             consumer.place = RotationSlot::default();
             if !consumer.has_room() {
                 continue;
             }
-            let Some(message) = self.ready.pop() else { break };
+            let Some(message) = self.ready.pop() else {
+                impossible!("a line that is not empty has a next message");
+                break;
+            };
             let number = consumer.take(message);
             if consumer.has_room() {
                 consumer.place = self.rotation.push(consumer.priority, id);
@@ -521,6 +534,7 @@ impl Queue {
     }
 
     pub(super) fn count_unacked(&mut self, message: &Held, now_ms: u64) {
+        invariant!(message.ready_ms == 0, "a message is not delivered during its backoff");
         self.delivered(message.redelivered, now_ms);
         self.unacked += 1;
         self.unacked_bytes += u64::from(message.size);
@@ -542,6 +556,7 @@ impl Queue {
     fn forget_if_done(&mut self, id: &ConsumerId) {
         if self.consumers.get(id).is_some_and(|consumer| consumer.cancelled && consumer.unacked.is_empty()) {
             self.consumers.remove(id);
+            invariant!(self.unacked == 0 || !self.consumers.is_empty(), "each unsettled delivery has a consumer");
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::dead_letters::DeathReason;
 use super::held::Held;
 use crate::ids::QueueId;
+use crate::{impossible, invariant};
 use std::collections::BTreeMap;
 
 /// A number of messages and their size.
@@ -64,8 +65,12 @@ impl Tallies {
     }
 
     pub(super) fn remove(&mut self, queue: QueueId, reason: DeathReason, message: &Held) {
-        let Some(tally) = self.0.get_mut(&queue) else { return };
+        let Some(tally) = self.0.get_mut(&queue) else {
+            impossible!("a queue with a dead letter has a tally");
+            return;
+        };
         let part = tally.part(reason);
+        invariant!(part.messages > 0, "a dead letter is counted under its reason");
         *part = part.minus(Amount::of(message));
         if tally.all().messages == 0 {
             self.0.remove(&queue);

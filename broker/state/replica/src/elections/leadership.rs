@@ -1,11 +1,11 @@
 //! The leader's lease, and the transfer of leadership.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{MemberId, ReplicaId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, invariant};
 use raft::ProgressState;
 use tracing::info;
 
@@ -57,6 +57,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if self.announced.me_leading && !(self.withheld.is_empty() && self.has_lease(cx.now, cx)) {
             self.withheld.push_back(output);
         } else {
+            invariant!(self.withheld.is_empty(), "no output overtakes one that is withheld");
             cx.outbox.push_back(output);
         }
     }

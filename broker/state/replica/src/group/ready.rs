@@ -12,7 +12,7 @@ use holdfast_journal::{BatchId, EntryReader, Op};
 use holdfast_queue::ids::{GroupId, ReplicaId};
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::{ApplyMeta, Machine};
+use holdfast_queue::{ApplyMeta, Machine, invariant};
 use raft::eraftpb::{Entry, EntryType, Message, MessageType};
 use raft::{GetEntriesContext, ProgressState, Ready, StateRole};
 use tracing::{debug, error, info};
@@ -97,6 +97,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             batch = Some(self.collect_snapshot(ready.snapshot(), cx));
         }
         for entry in ready.entries() {
+            invariant!(entry.index > self.applied, "an applied entry is never replaced");
             let payload = entry_payload(entry).clone();
             let (index, term) = (entry.index, entry.term);
             batch = Some(cx.writes.push(Op::Entry { key: self.key, index, term, payload }));
@@ -112,7 +113,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn push_hard_state(&mut self, cx: &mut Context<M::Effect>) -> BatchId {
         let state = self.raw.raft.hard_state();
         let (term, vote, commit) = (state.term, state.vote, state.commit);
-        self.written_state = state;
+        let before = std::mem::replace(&mut self.written_state, state);
+        invariant!(term >= before.term, "the term on disk never goes back");
+        invariant!(term > before.term || before.vote == 0 || vote == before.vote, "a replica votes once in a term");
+        invariant!(commit >= before.commit, "the commit index on disk never goes back");
         let batch = cx.writes.push(Op::HardState { key: self.key, term, vote, commit });
         self.last_write = Some(batch);
         batch
@@ -154,10 +158,15 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         match after {
             After::Ready { number, vote, snapshot, messages, .. } => {
                 if let Some(vote) = vote {
+                    invariant!(vote.0 <= self.written_state.term, "only a term that was written becomes durable");
                     self.durable_vote = vote;
                 }
                 self.raw.on_persist_ready(number);
                 if let Some(index) = snapshot {
+                    invariant!(
+                        index <= self.applied,
+                        "a snapshot's machine is in place before the snapshot is durable"
+                    );
                     self.installing = false;
                     self.checkpoint = index;
                     self.change_known.here = self.change_known.here.max(self.change_known.in_snapshot);
@@ -178,6 +187,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Sends a message of raft-rs. A snapshot message only starts a transfer. Messages that raft-rs would forward to
     /// the leader are dropped.
     fn send_message(&mut self, message: Message, cx: &mut Context<M::Effect>) {
+        use MessageType::{MsgAppend, MsgAppendResponse, MsgRequestVote, MsgRequestVoteResponse};
+        let is_binding =
+            matches!(message.get_msg_type(), MsgAppend | MsgAppendResponse | MsgRequestVote | MsgRequestVoteResponse);
+        invariant!(
+            !is_binding || message.term <= self.durable_vote.0,
+            "votes and appends leave only in a durable term"
+        );
         let to = ReplicaId::from_raft_id(message.to);
         match message.get_msg_type() {
             MessageType::MsgSnapshot => self.begin_sending(to, &message, cx),
@@ -207,9 +223,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn apply_all(&mut self, committed: Vec<Entry>, cx: &mut Context<M::Effect>) {
         let Some(last) = committed.last().map(|entry| entry.index) else { return };
+        invariant!(last <= self.raw.raft.raft_log.persisted, "raft-rs hands out only entries that are durable here");
         let applied = self.applied;
         for entry in committed.iter().filter(|entry| entry.index > applied) {
-            debug_assert_eq!(entry.index, self.applied + 1);
             self.applying = true;
             match entry.get_entry_type() {
                 EntryType::EntryNormal => self.apply_payload(entry, cx),
@@ -248,6 +264,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn apply_payload(&mut self, entry: &Entry, cx: &mut Context<M::Effect>) {
         let (index, term) = (entry.index, entry.term);
+        invariant!(index == self.applied + 1, "entries are applied in order, each once");
+        invariant!(index <= self.commit(), "only committed entries are applied");
         self.applied = index;
         self.add_to_history(entry, cx);
         self.applied_since.0 += 1;
@@ -275,6 +293,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 error!(group = %self.id, index, %error, "a malformed payload was committed; it changes nothing");
             }
         }
+        invariant!(self.machine.version() >= version, "no entry lowers a machine's version");
         #[cfg(feature = "mutants")]
         cx.maybe_panic(self);
         let leading = self.announced.me_leading;
@@ -289,6 +308,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         let before = std::mem::replace(&mut self.announced, now);
+        invariant!(now.term >= before.term, "leaderships are announced in the order of their terms");
         if now.leader != 0 {
             (self.campaigns, self.late_votes) = (0, LateVotes::default());
             self.may_lack_entries = false;

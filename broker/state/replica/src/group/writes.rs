@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use holdfast_journal::{Batch, BatchId, GroupKey, Op, Written, WrittenRecord};
 use holdfast_queue::ids::ReplicaId;
+use holdfast_queue::invariant;
 use holdfast_queue::time::Instant;
 use raft::eraftpb::Message;
 
@@ -121,7 +122,7 @@ impl Writes {
     }
 
     pub fn number_from(&mut self, first: BatchId) {
-        debug_assert!(self.outstanding.is_empty());
+        invariant!(self.outstanding.is_empty(), "batches are numbered before the first one is filled");
         self.pending.id = first;
     }
 
@@ -188,6 +189,7 @@ impl Writes {
     /// Returns the pending batch for the journal, if there is anything to write.
     pub fn take_batch(&mut self, now: Instant) -> Option<Batch> {
         let outstanding = self.outstanding.get_mut(&self.pending.id)?;
+        invariant!(outstanding.handed_out.is_none(), "a batch goes to the journal once");
         outstanding.handed_out = Some(now);
         let next = Batch { id: BatchId(self.pending.id.0 + 1), ops: Vec::new() };
         Some(std::mem::replace(&mut self.pending, next))
@@ -206,6 +208,7 @@ impl Writes {
             && entry.get().written.is_some()
         {
             let (batch, outstanding) = entry.remove_entry();
+            invariant!(batch < self.pending.id, "only a batch that went to the journal is finished");
             let mut records = outstanding.written.unwrap_or_default();
             if !outstanding.forgotten.is_empty() {
                 records.retain(|record| !outstanding.forgotten.contains(&record.key));

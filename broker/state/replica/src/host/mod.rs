@@ -26,9 +26,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use holdfast_journal::{Batch, BatchId, EntryReader, GroupKey, Location, Op, Written};
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{BootId, GroupId, Incarnation, MemberId, ReplicaId};
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, invariant};
 use tracing::{info, trace};
 
 use crate::api::{
@@ -126,7 +126,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Sets this member's id. A joining member learns its id only after its start. Allowed only while there are no
     /// groups.
     pub fn set_me(&mut self, me: MemberId) {
-        debug_assert!(self.replicas.is_empty());
+        invariant!(self.replicas.is_empty(), "a member learns its id before it has replicas");
         self.cx.me = me;
     }
 

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};
-use holdfast_queue::Machine;
 use holdfast_queue::time::Duration;
+use holdfast_queue::{Machine, impossible, invariant};
 use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::debug;
@@ -42,7 +42,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         let index = self.applied;
-        let Ok(term) = self.log().term(index) else { return };
+        let Ok(term) = self.log().term(index) else {
+            impossible!("the log knows the term of the last applied entry");
+            return;
+        };
         // raft-rs panics at a start if the applied index is above the durable commit index, so the commit index is
         // written first.
         //
@@ -65,6 +68,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         let StateLabel { id, index, term, conf } = label;
+        invariant!(index <= self.written_state.commit, "a checkpoint is written after a commit index that covers it");
         debug!(group = %self.id, index, bytes = machine.len(), "checkpoint");
         let op = Op::CheckpointAside { key: self.key, id, index, term, conf: conf.encode(), machine };
         self.last_write = Some(cx.writes.push(op));
@@ -74,6 +78,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// pending: it may be from an earlier replica under the same key.
     pub fn checkpoint_stored(&mut self, id: u64, stored: bool, cx: &mut Context<M::Effect>) {
         let Some((_, index)) = self.checkpoint_pending.take_if(|(pending, _)| *pending == id) else { return };
+        invariant!(index <= self.applied, "a stored checkpoint covers only applied entries");
         if stored {
             self.checkpoint = self.checkpoint.max(index);
             self.checkpoint_lost = false;
@@ -122,6 +127,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if up_to <= prefix || !worthwhile || !self.log().is_durable_to(up_to) {
             return;
         }
+        invariant!(up_to <= self.applied, "only applied entries are compacted");
         // Only payloads above the old prefix are listed, not those of the whole queue. The journal already knows which
         // payloads below the old prefix are dead, since each was reported when it died.
         let above = self.log().compacted();
@@ -201,6 +207,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// up. After a restart, the machine then applies the log up to this index before it needs any payload.
     pub fn push_applied_lazily(&mut self, cx: &mut Context<M::Effect>) {
         if self.written_state.commit < self.applied {
+            invariant!(self.applied <= self.log().last(), "a commit index is written after its entries");
             self.written_state.commit = self.applied;
             let HardState { term, vote, commit, .. } = self.written_state;
             cx.writes.push_lazily(Op::HardState { key: self.key, term, vote, commit }, cx.now);

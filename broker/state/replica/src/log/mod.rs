@@ -21,6 +21,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use holdfast_journal::{BatchId, EntryReader, Location, ReadError};
+use holdfast_queue::{impossible, invariant};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{RaftState, Storage};
 
@@ -164,11 +165,13 @@ impl<R: EntryReader> GroupLog<R> {
     }
 
     pub fn set_compacted(&mut self, index: u64) {
+        invariant!(index <= self.prefix.0, "the journal's log starts at or below the prefix");
         self.compacted = index;
     }
 
     /// Records the place of the entry at the prefix. The journal's log must start just before that entry.
     pub fn set_at_prefix(&mut self, location: Location) {
+        invariant!(self.compacted + 1 == self.prefix.0, "the entry at the prefix is the journal's first");
         self.at_prefix = Some(location);
     }
 
@@ -227,10 +230,12 @@ impl<R: EntryReader> GroupLog<R> {
     /// Appends entries that are about to be written. Drops the entries that they replace (Raft §5.3).
     pub fn append(&mut self, entries: &[Entry], write: BatchId) {
         let Some(first) = entries.first() else { return };
+        invariant!(first.index > self.prefix.0, "a compacted entry is never replaced");
         self.truncate(first.index);
         for entry in entries {
             let payload = to_keep(entry_payload(entry));
             self.push_slot(entry.term, u32::try_from(payload.len()).unwrap_or(u32::MAX), None);
+            invariant!(entry.index == self.last(), "the log has no gaps");
             self.writing.push_back((self.last(), write));
             self.payloads.push_back(Some(payload));
         }
@@ -262,9 +267,12 @@ impl<R: EntryReader> GroupLog<R> {
         }
         self.writing.remove(at);
         let slot = self.position(index).and_then(|position| self.slots.get_mut(position));
-        if let Some(slot) = slot {
-            slot.place = Some((location.segment, location.offset));
-        }
+        let Some(slot) = slot else {
+            impossible!("an entry is not compacted before it is durable");
+            return true;
+        };
+        invariant!(slot.place.is_none(), "an entry becomes durable once");
+        slot.place = Some((location.segment, location.offset));
         true
     }
 
@@ -308,7 +316,10 @@ impl<R: EntryReader> GroupLog<R> {
     /// Compacts the log up to `index`. Of the payloads in `above + 1..=index`, only those in `live` (ascending) are
     /// kept. Bodies outside this range stay, as in the journal. Returns the indexes of `live` whose payloads are here.
     pub fn compact(&mut self, above: u64, index: u64, mut live: Vec<u64>) -> Vec<u64> {
-        let Ok(term) = self.term(index) else { return Vec::new() };
+        let Ok(term) = self.term(index) else {
+            impossible!("a compaction ends at an entry of the log");
+            return Vec::new();
+        };
         self.sorting = true;
         let mut bodies = Bodies::default();
         let mut before = Seeker::new(self.bodies.from(above + 1));
@@ -363,6 +374,7 @@ impl<R: EntryReader> GroupLog<R> {
     pub fn reset(&mut self, index: u64, term: u64, mut bodies: Bodies) {
         self.sorting = true;
         self.truncate(self.prefix.0 + 1);
+        invariant!(self.bytes == 0 && self.payloads.is_empty(), "an emptied log holds no payloads");
         self.terms.clear();
         bodies.extend(self.bodies.from(index + 1));
         (self.prefix, self.compacted) = ((index, term), index);
@@ -461,7 +473,7 @@ impl<R: EntryReader> GroupLog<R> {
 
     /// Drops all payloads from memory. They must be durable, since they are read from disk from now on.
     pub fn drop_cached(&mut self) {
-        debug_assert!(self.writing.is_empty());
+        invariant!(self.writing.is_empty(), "only durable payloads leave memory");
         self.payloads = VecDeque::new();
     }
 

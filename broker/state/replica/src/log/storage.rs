@@ -1,6 +1,7 @@
 //! The interface by which raft-rs reads the log.
 
 use holdfast_journal::EntryReader;
+use holdfast_queue::{impossible, invariant};
 use raft::eraftpb::{Entry, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
@@ -31,6 +32,7 @@ impl<R: EntryReader> Storage for GroupLog<R> {
         let (mut found, mut on_disk) = (Vec::new(), Vec::new());
         for index in low..high {
             let Some(slot) = self.slot(index) else {
+                impossible!("each index between the prefix and the end has a slot");
                 return Err(Error::Store(StorageError::Unavailable));
             };
             // Add the size of the entry's other fields, about as raft-rs counts them.
@@ -80,6 +82,7 @@ impl<R: EntryReader> Storage for GroupLog<R> {
         }
         let runs = self.terms.partition_point(|(first, _)| *first <= index);
         let run = runs.checked_sub(1).and_then(|at| self.terms.get(at));
+        invariant!(run.is_some(), "each entry above the prefix has a term");
         run.map(|(_, term)| *term).ok_or(Error::Store(StorageError::Unavailable))
     }
 

@@ -1,8 +1,8 @@
 //! Membership changes: checks the proposed ones, and applies the committed ones.
 
 use holdfast_journal::EntryReader;
-use holdfast_queue::Machine;
 use holdfast_queue::ids::ReplicaId;
+use holdfast_queue::{Machine, invariant};
 use raft::eraftpb::Entry;
 use tracing::{error, info, warn};
 
@@ -129,6 +129,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     pub fn apply_change(&mut self, entry: &Entry, cx: &mut Context<M::Effect>) {
+        invariant!(entry.index == self.applied + 1, "a membership change is applied in the order of the log");
+        invariant!(entry.index <= self.commit(), "only a committed membership change takes effect");
         self.applied = entry.index;
         self.add_to_history(entry, cx);
         self.applied_since.0 += 1;

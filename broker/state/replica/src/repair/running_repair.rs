@@ -26,9 +26,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Op};
-use holdfast_queue::Machine;
 use holdfast_queue::ids::{GroupId, ReplicaId};
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, invariant};
 use raft::Storage;
 use raft::eraftpb::HardState;
 use tracing::{info, warn};
@@ -176,8 +176,8 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
         }
         let entries: Vec<_> = rewritten.into_iter().map(|(index, term, payload)| entry(index, term, payload)).collect();
         self.group.log_mut().append(&entries, batch);
-        // The batch is still being filled, so `after` returns nothing to handle.
-        let _ = cx.writes.after(batch, After::Repaired { key });
+        let waits = cx.writes.after(batch, After::Repaired { key }).is_ok();
+        invariant!(waits, "a batch that is being filled is not finished");
         self.writing = true;
         Ok(true)
     }

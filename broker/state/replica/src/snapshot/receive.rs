@@ -7,10 +7,10 @@
 
 use bytes::{Bytes, BytesMut};
 use holdfast_journal::{BatchId, EntryReader, Location, Op};
-use holdfast_queue::Machine;
 use holdfast_queue::codec::DecodeError;
 use holdfast_queue::ids::ReplicaId;
 use holdfast_queue::time::Instant;
+use holdfast_queue::{Machine, invariant};
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType, Snapshot, SnapshotMetadata};
 use tracing::{info, warn};
@@ -348,6 +348,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let Some(install) = install.map(|install| *install) else {
             panic!("raft takes a snapshot at {index} that was not received")
         };
+        invariant!(index >= self.applied, "a snapshot never takes a machine back");
         let (key, conf, live) = (self.key, install.conf.encode(), install.live);
         self.changed_at = install.conf.changed_at;
         self.missing_up_to = install.conf.missing_up_to;

@@ -1,6 +1,7 @@
 //! The cluster and its members.
 
 use crate::ids::{BootId, GroupId, Incarnation, MemberId, SessionId};
+use crate::invariant;
 use crate::meta::access::users::Grant;
 use crate::meta::command::{ExpectedMember, NewMember, NewUser};
 use crate::meta::effect::{Change, MetaReply, Refusal};
@@ -109,6 +110,7 @@ impl MetaMachine {
             self.last_member += 1;
             MemberId(self.last_member)
         });
+        invariant!(known.is_some() == self.members.contains_key(&id), "a member's id is never reused");
         let member = self.members.entry(id).or_default();
         member.uuid = new.uuid;
         member.name = new.name;

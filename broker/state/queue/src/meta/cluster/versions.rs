@@ -1,6 +1,7 @@
 //! The machine version of the cluster (see [`MachineVersion`]). Group 0 changes it first, and the other groups follow.
 
 use crate::ids::GroupId;
+use crate::invariant;
 use crate::meta::effect::{Change, MetaReply};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::version::MachineVersion;
@@ -29,7 +30,8 @@ impl MetaMachine {
             if self.version < MachineVersion::SHOVEL_IDS && version >= MachineVersion::SHOVEL_IDS {
                 self.identify_earlier_shovels();
             }
-            self.outgrown.insert(self.version, self.last_group);
+            let earlier = self.outgrown.insert(self.version, self.last_group);
+            invariant!(earlier.is_none(), "the cluster never returns to an earlier machine version");
             self.version = version;
             for vhost in self.vhosts.keys().cloned().collect::<Vec<_>>() {
                 self.add_trace_exchange(&vhost);

@@ -2,6 +2,7 @@
 
 use crate::arguments::{Arguments, Value};
 use crate::ids::{QueueId, SessionId};
+use crate::invariant;
 use crate::machine::ApplyMeta;
 use crate::meta::command::{Binding, Destination};
 use crate::meta::effect::{Change, MetaReply, Refusal};
@@ -86,7 +87,8 @@ impl MetaMachine {
         for queue in queues {
             self.drop_queue(queue, changes);
         }
-        if self.vhosts.remove(name).is_some() {
+        if let Some(deleted) = self.vhosts.remove(name) {
+            invariant!(deleted.queues.is_empty(), "no queue outlives its virtual host");
             self.namesakes.vhost_deleted(name, self.version);
         }
         self.tenants.vhost_deleted(name);
@@ -298,6 +300,7 @@ impl MetaMachine {
         binding.arguments.0.sort();
         let all = &mut self.vhost_mut(vhost)?.bindings;
         let Some(bindings) = all.get_mut(&binding.destination) else { return Ok(MetaReply::Done) };
+        invariant!(!bindings.is_empty(), "a destination's list is removed with its last binding");
         let removed = bindings.remove(&binding);
         if bindings.is_empty() {
             all.remove(&binding.destination);

@@ -14,6 +14,7 @@ use crate::meta::topology::queue_types::{NamedType, QueueType};
 use crate::queue::QueueSettings;
 use crate::snapshot;
 use crate::version::MachineVersion;
+use crate::{impossible, invariant};
 
 /// Arguments that must be equal when an existing queue is declared again. Differences in other arguments are ignored,
 /// as in RabbitMQ.
@@ -141,13 +142,15 @@ impl MetaMachine {
         let placement = self.place_queue(meta, queue, &asked, by, changes)?;
         self.last_queue = queue.0;
         self.router.add_queue(&asked.vhost, &asked.name, queue);
-        self.vhost_mut(&asked.vhost)?.queues.insert(asked.name.clone(), queue);
+        let namesake = self.vhost_mut(&asked.vhost)?.queues.insert(asked.name.clone(), queue);
+        invariant!(namesake.is_none(), "a name leads to one queue");
         if let Some(policy) = self.match_policies(&asked) {
             self.effective.insert(queue, policy);
         }
         let info = QueueInfo { placement, ..asked };
         self.transients.add(queue, &info);
-        self.queues.insert(queue, info);
+        let replaced = self.queues.insert(queue, info);
+        invariant!(replaced.is_none(), "a queue's id is never reused");
         if let Placement::Replicated { group } = placement {
             self.await_copies_of_new(group);
         }
@@ -164,7 +167,10 @@ impl MetaMachine {
         known: &QueueSettings,
         changes: &mut Vec<Change>,
     ) -> Result<(), Refusal> {
-        let Some(present) = self.queues.get(&id) else { return Ok(()) };
+        let Some(present) = self.queues.get(&id) else {
+            impossible!("an adopted queue exists when it is declared");
+            return Ok(());
+        };
         let (auto_delete, arguments) = (asked.auto_delete, asked.arguments.clone());
         let declared = QueueInfo { auto_delete, arguments, ..present.clone() };
         if self.version >= MachineVersion::STREAMS && declared.is_stream() != present.is_stream() {
@@ -205,13 +211,15 @@ impl MetaMachine {
         let Some(chosen) = self.place(&wish) else {
             return Err(Refusal { code: 541, text: "the cluster has no members".to_owned() });
         };
+        invariant!(chosen.voters.contains(&chosen.leader), "the first leader of a group is one of its voters");
         self.last_group += 1;
         let group = GroupId(self.last_group);
         let incarnation = Incarnation { counter: 1, nonce: self.nonce(meta, group) };
         let founded = GroupInfo::founded(incarnation, &chosen.voters, chosen.leader);
         let info = GroupInfo { queues: [queue].into(), ..founded };
         placement::count(&mut self.loads, &info);
-        self.groups.insert(group, info);
+        let replaced = self.groups.insert(group, info);
+        invariant!(replaced.is_none(), "a group's id is never reused");
         changes.push(Change::GroupCreated { group });
         Ok(Placement::Replicated { group })
     }
@@ -243,9 +251,8 @@ impl MetaMachine {
         self.mqtt.queue_deleted(&queue);
         self.effective.remove(&id);
         self.undeclared.remove(&id);
-        if let Some(vhost) = self.vhosts.get_mut(&queue.vhost) {
-            vhost.queues.remove(&queue.name);
-        }
+        let named = self.vhosts.get_mut(&queue.vhost).and_then(|vhost| vhost.queues.remove(&queue.name));
+        invariant!(named == Some(id), "a queue's virtual host lists it under its name");
         self.drop_bindings_to(&queue.vhost, &Destination::Queue { name: queue.name.clone() });
         self.router.remove_queue(&queue.vhost, &queue.name);
         self.forget_restore(&queue.vhost, &queue.name);
@@ -260,9 +267,14 @@ impl MetaMachine {
     }
 
     fn leave_group(&mut self, queue: QueueId, id: GroupId, changes: &mut Vec<Change>) {
-        let Some(group) = self.groups.get_mut(&id) else { return };
-        group.queues.remove(&queue);
+        let Some(group) = self.groups.get_mut(&id) else {
+            impossible!("a group exists as long as its queues");
+            return;
+        };
+        let was_listed = group.queues.remove(&queue);
+        invariant!(was_listed, "a group lists its queues");
         if group.queues.is_empty() {
+            invariant!(id != GroupId::META, "the metadata group is never destroyed");
             let incarnation = group.incarnation;
             placement::discount(&mut self.loads, group);
             self.groups.remove(&id);

@@ -1,6 +1,7 @@
 //! An index of transient queues by boot and connection.
 
 use crate::ids::{BootId, QueueId, SessionId};
+use crate::invariant;
 use crate::meta::state::{Placement, QueueInfo};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +27,8 @@ impl Transients {
 
     pub(in crate::meta) fn remove(&mut self, id: QueueId, queue: &QueueInfo) {
         if let Some(key) = key(id, queue) {
-            self.0.remove(&key);
+            let was_indexed = self.0.remove(&key);
+            invariant!(was_indexed, "each transient queue is in the index");
         }
     }
 

@@ -6,6 +6,7 @@ use super::packing::Pack;
 use super::payload::Payload;
 use super::state::{Arrival, Stream};
 use crate::codec::codec_struct;
+use crate::invariant;
 
 const MOST_PASSES: usize = 64;
 
@@ -109,12 +110,17 @@ impl Stream {
         }
         let (count, bytes) = (u32::try_from(end - first).ok()?, u32::try_from(pack.contents.len()).ok()?);
         let old: Vec<Payload> = run.iter().flat_map(|chunk| self.payloads_in(*chunk)).collect();
+        invariant!(
+            old.last().is_some_and(|last| last.end() == end),
+            "the payloads of compacted chunks reach their end"
+        );
         let (arrived_ms, last_ms) = (old.last()?.arrived_ms, run.last()?.last_ms);
         self.payloads.insert(Payload { first, count, index: arrival.index, skip: arrival.position, bytes, arrived_ms });
         self.payloads.remove_each(&old[1..].iter().map(|payload| payload.first).collect::<Vec<_>>(), |_| true);
         let times =
             messages.iter().map(|it| it.message.indexed_timestamp(arrival.version).unwrap_or(it.arrived_ms as i64));
         let place = self.chunks.partition_point(|chunk| chunk.first < first);
+        invariant!(self.chunks[place].first == first, "compaction replaces whole chunks");
         self.chunks.drain(place + 1..place + run.len());
         self.chunks[place] = Chunk {
             first,

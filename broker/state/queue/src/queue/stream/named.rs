@@ -15,6 +15,7 @@ use crate::invariant::Inconsistency;
 use crate::mutants::{Mutant, is_planted};
 use crate::queue::incarnations::last_number_before;
 use crate::queue::{QueueEffect, QueueReply};
+use crate::{impossible, invariant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
@@ -121,7 +122,8 @@ impl Stream {
         name_of.insert(consumer, name.to_owned());
         let of =
             names.entry(name.to_owned()).or_insert_with(|| Name { stored: start.min(self.next), ..Name::default() });
-        of.consumers.insert(consumer);
+        let is_new = of.consumers.insert(consumer);
+        invariant!(is_new, "each consumer of a name is in the index of consumers");
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::TwoActiveOfName) {
             of.turn = None;
@@ -137,7 +139,8 @@ impl Stream {
         let mut changed = BTreeSet::new();
         for (consumer, name) in leaving.iter().filter_map(|consumer| name_of.remove_entry(consumer)) {
             if let Some(of) = names.get_mut(&name) {
-                of.consumers.remove(&consumer);
+                let was_there = of.consumers.remove(&consumer);
+                invariant!(was_there, "each consumer in the index is listed under its name");
                 of.turn.take_if(|turn| turn.consumer == consumer);
             }
             changed.insert(name);
@@ -200,7 +203,12 @@ impl Stream {
     /// Gives a free turn to the consumer that is due, or asks for the turn back.
     fn choose(&mut self, queue: QueueId, name: &str, effects: &mut Vec<QueueEffect>) {
         let Names { names, last_turn, .. } = &mut self.names;
-        let Some(of) = names.get_mut(name) else { return };
+        let Some(of) = names.get_mut(name) else {
+            impossible!("a name is not deleted while it has consumers");
+            return;
+        };
+        invariant!(of.turn.is_none_or(|turn| of.consumers.contains(&turn.consumer)), "a turn ends with its consumer");
+        invariant!(of.turn.is_none_or(|turn| turn.number <= *last_turn), "the numbers of turns never go back");
         let place = (self.rules.partition.unwrap_or_default() as usize).checked_rem(of.consumers.len());
         let Some(due) = place.and_then(|place| of.consumers.iter().nth(place)).copied() else { return };
         match &mut of.turn {

@@ -5,6 +5,7 @@
 use super::payload::{Payload, StreamMessage};
 use super::state::{Arrival, Stream};
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::invariant;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use crate::packed::{difference, follow};
@@ -123,7 +124,9 @@ impl Stream {
     pub(super) fn take_pack(&mut self, pack: &Pack, arrival: Arrival) -> Option<Vec<u64>> {
         let place = self.chunks.binary_search_by_key(&pack.first, |chunk| chunk.first).ok()?;
         let chunk = self.chunks.get(place).filter(|_| self.loose.contains(&pack.first))?;
+        invariant!(self.open_since_ms.is_none() || place + 1 < self.chunks.len(), "the open chunk is never packed");
         let old: Vec<Payload> = self.payloads_of(chunk).collect();
+        invariant!(old.last().is_some_and(|last| last.end() == chunk.end()), "a chunk ends with its last payload");
         let is_same = pack.runs().eq(old.iter().map(|payload| (payload.count, payload.arrived_ms)))
             && pack.contents.len() == chunk.bytes as usize
             && Some(crc32c::crc32c(&pack.contents)) == chunk.crc;

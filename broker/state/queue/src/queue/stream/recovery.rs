@@ -5,6 +5,7 @@
 
 use super::chunk::Chunk;
 use super::state::Stream;
+use crate::invariant;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 use crate::packed::PackedMap;
@@ -82,6 +83,8 @@ impl Stream {
                 false => self.chunks.extend(runs),
             }
         }
+        let stray = payloads.next();
+        invariant!(stray.is_none(), "each payload belongs to a chunk");
         drop(payloads);
         self.payloads = left;
         self.derive();

@@ -10,6 +10,7 @@
 use super::reading::StreamStart;
 use super::state::Stream;
 use crate::MachineVersion;
+use crate::invariant;
 #[cfg(feature = "mutants")]
 use crate::mutants::{Mutant, is_planted};
 
@@ -43,6 +44,10 @@ impl Stream {
             && self.deadline_ms().is_some_and(|at_ms| at_ms <= up_to_ms)
             && let Some(chunk) = self.chunks.pop_front()
         {
+            invariant!(
+                self.payloads.first().is_some_and(|payload| payload.first == chunk.first),
+                "the first chunk begins with the first payload"
+            );
             gone.extend((0..chunk.payloads).filter_map(|_| self.payloads.pop_first()).map(|payload| payload.index));
             *may_move = may_move.saturating_sub(chunk.payloads as usize);
             self.bytes -= u64::from(chunk.bytes);
@@ -52,6 +57,7 @@ impl Stream {
             }
         }
         if self.chunks.is_empty() {
+            invariant!(self.payloads.is_empty() && self.bytes == 0, "payloads are dropped with their chunks");
             self.open_since_ms = None;
         }
     }
@@ -60,6 +66,7 @@ impl Stream {
     pub(super) fn trim(&mut self, before: StreamStart) -> u64 {
         let messages = self.messages();
         self.floor = self.locate(before);
+        invariant!(self.floor <= self.next, "only assigned offsets are trimmed");
         messages - self.messages()
     }
 

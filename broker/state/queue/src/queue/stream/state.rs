@@ -9,6 +9,7 @@ use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
 use crate::meta::StreamRules;
 use crate::packed::PackedMap;
 use crate::version::MachineVersion;
+use crate::{impossible, invariant};
 use std::collections::{BTreeSet, VecDeque};
 
 codec_struct! {
@@ -84,14 +85,20 @@ impl Stream {
     pub(super) fn append(&mut self, message: &Message, arrival: Arrival) -> bool {
         let Arrival { index, position, now_ms, is_adrift, version } = arrival;
         let (offset, bytes) = (self.next, stored_size(message));
+        invariant!(offset >= self.floor, "a new message is above all trimmed ones");
         let (timestamp, count) = (message.indexed_timestamp(version), message.offsets());
         if !self.has_room(bytes, count, arrival) {
             self.close_chunk();
+            invariant!(self.chunks.back().is_none_or(|last| last.end() <= offset), "chunks do not overlap");
             let before = self.chunks.back().map_or(0, |last| last.before + u64::from(last.count));
             self.chunks.push_back(Chunk { first: offset, crc: Some(0), before, ..Chunk::default() });
             self.open_since_ms = Some(now_ms);
         }
-        let Some(chunk) = self.chunks.back_mut() else { return false };
+        let Some(chunk) = self.chunks.back_mut() else {
+            impossible!("a stream has an open chunk when it appends");
+            return false;
+        };
+        invariant!(chunk.end() == offset, "the open chunk ends at the stream's next offset");
         let goes_on = |last: &Payload| chunk.count > 0 && last.index == index && self.next_position == position;
         let last = self.payloads.last().filter(goes_on).and_then(|last| self.payloads.get_mut(&last.first));
         let is_new = last.is_none();
@@ -108,6 +115,7 @@ impl Stream {
         }
         chunk.count += count;
         chunk.payloads += u32::from(is_new);
+        invariant!(chunk.payloads <= CHUNK_PAYLOADS, "a full chunk takes no more payloads");
         chunk.bytes += bytes;
         chunk.crc = chunk.crc.map(|crc| crc_with(crc, message, &mut self.head));
         chunk.last_ms = now_ms;
