@@ -31,6 +31,7 @@
 //! | `copies` | copies of the disks that run beside their originals |
 //! | `diverged` | a cluster that starts from disks which were copied at different times |
 //! | `mutants` | planted bugs that the simulator must find |
+//! | `assertions` | fails a run in which an assertion of the broker is violated |
 //! | `panics` | which panics a run expects, and does not print |
 //! | `replicas` | replication and journal alone, for many more leader changes in the same time |
 //!
@@ -38,6 +39,7 @@
 //! the same code give the same run, event by event. `tests/regressions.rs` names the bugs that were found.
 
 pub mod archive;
+mod assertions;
 pub mod backups;
 pub mod campaign;
 pub mod client;

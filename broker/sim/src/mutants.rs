@@ -762,6 +762,7 @@ pub fn plant(mutation: Option<Mutation>) {
             _ => None,
         });
     }
+    crate::assertions::begin_run();
     crate::panics::begin_run(mutation.is_some());
 }
 

@@ -134,7 +134,7 @@ pub(crate) fn in_world(
     let mut world = World::new(rng, plan, mutation).map_err(|Violation(what)| fail(what, None))?;
     world.trace.live = live.is_some();
     world.watched = live.and_then(|watch| watch.group);
-    play(&mut world, rng).map_err(|Violation(what)| fail(what, Some(&world)))
+    crate::assertions::judge(play(&mut world, rng), mutation).map_err(|Violation(what)| fail(what, Some(&world)))
 }
 
 fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {

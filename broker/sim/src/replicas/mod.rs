@@ -105,7 +105,7 @@ fn run(seed: u64, mutation: Option<Mutation>, draws: &mut Draws, live: bool) -> 
     crate::mutants::plant(mutation);
     let mut world = Replicas::new(seed, draws);
     world.trace.live = live;
-    let played = world.play();
+    let played = crate::assertions::judge(world.play(), mutation);
     let lines = || world.trace.lines().map(str::to_owned).collect();
     played.map_err(|Violation(what)| (crate::panics::with_places(what), lines()))?;
     Ok(world.outcome)

@@ -51,7 +51,8 @@ pub fn play(seed: u64, plan: &Plan, mutation: Option<Mutation>, live: Option<Wat
         |what, trace| Box::new(Failure { seed, what: crate::panics::with_places(what), trace, drawn: Vec::new() });
     let mut rng = Rng::new(seed);
     let mut regions = Regions::new(&mut rng, plan, mutation, live).map_err(|Violation(what)| fail(what, Vec::new()))?;
-    play_in(&mut regions, plan, &mut rng).map_err(|Violation(what)| fail(what, regions.trace()))
+    crate::assertions::judge(play_in(&mut regions, plan, &mut rng), mutation)
+        .map_err(|Violation(what)| fail(what, regions.trace()))
 }
 
 fn play_in(regions: &mut Regions, plan: &Plan, rng: &mut Rng) -> Result<Summary, Violation> {

@@ -227,6 +227,7 @@ async fn a_log_that_is_full_closed_or_never_read_stops_nothing() {
         socket.read_to_string(&mut metrics).unwrap();
         let dropped = metrics.lines().find_map(|line| line.strip_prefix("holdfast_log_lines_dropped_total "));
         assert_eq!(dropped.map(|count| count != "0"), Some(drops));
+        assert!(metrics.contains("\nholdfast_invariant_violations_total 0\n"), "{metrics}");
         single.stop(Signal::TERM).await;
     }
 }

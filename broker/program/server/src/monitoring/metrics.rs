@@ -159,6 +159,11 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         "Audit log lines that could not be written",
         super::audit::DROPPED_LINES.clone(),
     );
+    registry.register(
+        "holdfast_invariant_violations",
+        "Assertions that failed, which only a bug can cause",
+        ConstCounter::new(holdfast_queue::invariant::violations()),
+    );
     let times = [
         ("holdfast_journal_wait", "From handing a batch over to the begin of its write", &m.journal_wait_seconds),
         ("holdfast_journal_sync", "One write and fdatasync of everything that had arrived", &m.sync_seconds),
