@@ -65,6 +65,7 @@ mod synchronising;
 mod tenants;
 mod test_cluster;
 mod transactions;
+mod typed_errors;
 mod versions;
 mod waiting_letters;
 mod waits;
