@@ -1,3 +1,4 @@
+mod gate;
 mod names;
 mod scopes;
 mod tokens;
