@@ -62,7 +62,11 @@ fn may_use(by: &str, of: &str) -> bool {
 }
 
 fn sources() -> Sources {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("src");
+    sources_in("src")
+}
+
+fn sources_in(folder: &str) -> Sources {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder);
     let (mut folders, mut sources) = (vec![root.clone()], Sources::new());
     while let Some(folder) = folders.pop() {
         for path in fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
@@ -330,11 +334,10 @@ const OF_CLIENTS: &[(&str, &[&str])] = &[
 ];
 const MOST_METHODS: usize = 85;
 
-/// The tokens in all `impl` blocks of a type of `clients`.
+/// The tokens in all `impl` blocks of a type.
 fn implementation<'a>(name: &str, sources: &'a Sources) -> Vec<&'a str> {
     let start = format!("\nimpl {name} {{\n");
-    let files = sources.iter().filter(|(file, _)| module_of(file)[0] == "clients");
-    let blocks = files.flat_map(|(_, code)| code.split(&start).skip(1));
+    let blocks = sources.values().flat_map(|code| code.split(&start).skip(1));
     blocks.flat_map(|rest| tokens(rest.split("\n}\n").next().unwrap())).collect()
 }
 
@@ -342,7 +345,7 @@ fn implementation<'a>(name: &str, sources: &'a Sources) -> Vec<&'a str> {
 fn the_types_of_clients_stay_small_and_get_only_those_below_them() {
     let sources = sources();
     let names: Vec<&str> = OF_CLIENTS.iter().map(|(name, _)| *name).chain(["Clients"]).collect();
-    for name in &names {
+    for name in names.iter().chain(&["Cluster"]) {
         let methods = implementation(name, &sources).iter().filter(|token| **token == "fn").count();
         assert!((1..=MOST_METHODS).contains(&methods), "`{name}` has {methods} methods: give new state its own type");
     }
@@ -351,6 +354,136 @@ fn the_types_of_clients_stay_small_and_get_only_those_below_them() {
             let is_borrowed = matches!(pair[0], "&" | "mut") && names.contains(&pair[1]);
             assert!(!is_borrowed || allowed.contains(&pair[1]), "a method of `{name}` gets `{}`", pair[1]);
         }
+    }
+}
+
+/// Code that only some files may have.
+struct Reserved {
+    code: &'static [&'static str],
+    /// The rule holds below this path in `broker`, except below those of `only_in`.
+    within: &'static str,
+    only_in: &'static [&'static str],
+    instead: &'static str,
+}
+
+const A_CALLER_IS_A_TYPE: &[Reserved] = &[
+    Reserved {
+        code: &["holdfast_mqtt", "holdfast_stomp", "holdfast_amqp1", "Protocol::", "Dialect::", "begins_amqp1"],
+        within: "engine/src/",
+        only_in: &["engine/src/clients/adapters/", "engine/src/member/listeners.rs", "engine/src/seam/dialects.rs"],
+        instead: "add a field to `Needs`, or move the code to the protocol's adapter",
+    },
+    Reserved {
+        code: &[
+            "endpoint.peer ==",
+            "endpoint.peer !=",
+            "endpoint.protocol ==",
+            "endpoint.protocol !=",
+            "endpoint.protocol.starts_with",
+            ".protocol() ==",
+            ".protocol() !=",
+            ".web_name()",
+            ".dialect().is_some()",
+            ".dialect().is_none()",
+        ],
+        within: "engine/src/",
+        only_in: &[],
+        instead: "ask `Caller` or `Needs`",
+    },
+];
+
+const ONE_GATE: &[Reserved] = &[
+    Reserved {
+        code: &["meta.may(", "meta.may_enter(", ".may_use_topic(", ".may_use_all_topics(", "scopes.may("],
+        within: "",
+        only_in: &["state/access/", "state/queue/"],
+        instead: "ask the `Gate`",
+    },
+    Reserved {
+        code: &[".queue_named("],
+        within: "engine/src/clients/",
+        // The other two only schedule a call, which then passes the gate.
+        only_in: &[
+            "engine/src/clients/gate/",
+            "engine/src/clients/connections/flow.rs",
+            "engine/src/clients/topology/deletions.rs",
+        ],
+        instead: "use `ClientGate::queue`",
+    },
+    Reserved {
+        code: &[".router()"],
+        within: "engine/src/clients/",
+        // Traces are the broker's own messages.
+        only_in: &["engine/src/clients/gate/", "engine/src/clients/commands/firehose.rs"],
+        instead: "use `gate::route` with a permit",
+    },
+];
+
+const INTERNAL_QUEUES_HAVE_A_KIND: &[Reserved] = &[Reserved {
+    code: &["RETAINED_QUEUE", "GROUPS_QUEUE", "BACKLOG_PREFIX"],
+    within: "",
+    // All but the first only export, declare or look up their own queue.
+    only_in: &[
+        "state/queue/src/meta/topology/internal_queues/",
+        "state/queue/src/meta/mod.rs",
+        "state/queue/src/meta/protocols/",
+        "engine/src/clients/adapters/mqtt/mod.rs",
+        "engine/src/kafka/forwarded.rs",
+    ],
+    instead: "ask the table of `InternalQueue`",
+}];
+
+const A_TYPE_HAS_A_FOLDER: &[Reserved] = &[
+    Reserved {
+        code: &["impl Cluster {"],
+        within: "engine/src/",
+        only_in: &["engine/src/cluster/"],
+        instead: "write a function that takes what it reads",
+    },
+    Reserved {
+        code: &["impl Clients {"],
+        within: "engine/src/",
+        only_in: &["engine/src/clients/dispatch/", "engine/src/clients/mod.rs"],
+        instead: "add the method to the type whose state it changes",
+    },
+];
+
+/// `sources` have their paths in `broker`.
+fn broken_rules(sources: &Sources) -> Vec<String> {
+    let spaced = |code: &str| format!(" {} ", tokens(code).join(" "));
+    let mut faults = Vec::new();
+    for (file, text) in sources.iter().filter(|(file, _)| file.contains("/src/")) {
+        let text = spaced(text);
+        let all =
+            [A_CALLER_IS_A_TYPE, ONE_GATE, INTERNAL_QUEUES_HAVE_A_KIND, A_TYPE_HAS_A_FOLDER].into_iter().flatten();
+        for rule in all.filter(|it| file.starts_with(it.within) && !it.only_in.iter().any(|at| file.starts_with(at))) {
+            let found = rule.code.iter().filter(|code| text.contains(&spaced(code)));
+            faults.extend(found.map(|code| format!("{file} has `{code}`: {}", rule.instead)));
+        }
+    }
+    faults
+}
+
+#[test]
+fn there_is_one_way_in() {
+    let faults = broken_rules(&sources_in(".."));
+    assert!(faults.is_empty(), "{}", faults.join("\n"));
+}
+
+#[test]
+fn another_way_in_is_found() {
+    let cases = [
+        ("engine/src/clients/consumers/mod.rs", r#"if client.endpoint.protocol == "MQTT" {}"#, 1),
+        ("engine/src/clients/consumers/mod.rs", "use holdfast_mqtt::Mqtt;", 1),
+        ("engine/src/clients/adapters/dialects.rs", "use holdfast_mqtt::Mqtt;", 0),
+        ("engine/src/kafka/writes.rs", "meta\n.may(user, vhost, Write, name)", 1),
+        ("engine/src/clients/adapters/mqtt/mod.rs", "meta.router().route(&will)", 1),
+        ("program/management/src/lib.rs", "if name == RETAINED_QUEUE {}", 1),
+        ("program/management/src/lib.rs", "// name == RETAINED_QUEUE", 0),
+        ("engine/src/leaders/mod.rs", "impl Cluster {}", 1),
+    ];
+    for (file, code, faults) in cases {
+        assert_eq!(broken_rules(&[(file.to_owned(), code.to_owned())].into()).len(), faults, "{file}: {code}");
     }
 }
 
