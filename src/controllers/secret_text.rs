@@ -12,14 +12,14 @@ pub fn text(bytes: &[u8]) -> Option<&str> {
 }
 
 /// Its text continues "the value …", and does not quote the value.
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{problem}: write one line of UTF-8, of at most {longest} bytes")]
 pub struct NotOneLine {
     problem: LineProblem,
     longest: usize,
 }
 
-#[derive(Clone, Debug, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum LineProblem {
     #[error("is not UTF-8")]
     NotUtf8,

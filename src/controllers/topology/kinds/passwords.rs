@@ -28,7 +28,7 @@ pub struct Imported {
 }
 
 /// Why a Secret gives no credentials to import.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the key {key} of Secret {secret} (importCredentialsSecret) {problem}")]
 pub struct UnusableImport {
     secret: String,
@@ -36,7 +36,7 @@ pub struct UnusableImport {
     problem: KeyProblem,
 }
 
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 enum KeyProblem {
     #[error("is missing: add it")]
     Missing,
