@@ -1,5 +1,6 @@
 """Logins with a real OpenLDAP server, which accepts an empty password as Active Directory does."""
 
+import contextlib
 import signal
 import socketserver
 import subprocess
@@ -160,3 +161,19 @@ class Directory(WithBroker):
         self.assert_serves_stored_users()
         self.start(urls=[*urls, self.ldap], insecure=True)
         self.connect("right", "ann")
+
+    def test_an_endless_response_is_cut_off(self) -> None:
+        class Endless(socketserver.BaseRequestHandler):
+            def handle(self) -> None:
+                self.request.recv(1000)
+                with contextlib.suppress(OSError):
+                    # A message of 1 GiB begins.
+                    self.request.sendall(bytes.fromhex("308440000000") + bytes(20 << 20))
+                    self.request.recv(1)
+
+        server = self.enterContext(socketserver.TCPServer(("127.0.0.1", 0), Endless))
+        threading.Thread(target=server.serve_forever).start()
+        self.addCleanup(server.shutdown)
+        self.start(urls=[f"ldap://127.0.0.1:{server.server_address[1]}"], insecure=True)
+        self.assert_refused("right", "has sent more than 2 MiB", "ann")
+        self.assert_serves_stored_users()

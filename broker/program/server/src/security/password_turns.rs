@@ -3,15 +3,20 @@
 //! - One at a time for each user and door. Wrong passwords for one user do not hold up other users.
 //! - Of these, the newest first. A log-in does not wait for the wrong passwords that came before it.
 //! - One at a time for the management API, which leaves one for AMQP.
+//! - The passwords that wait have a limit. Beyond it, the longest lines lose their oldest.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
+use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use holdfast_queue::holdings::{Ledger, Owner};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 /// Hashes computed at the same time.
 const AT_A_TIME: usize = 2;
+/// For all logins that wait. Their clients may be gone, so the limit of connections does not bound them.
+const MOST_WAITING_BYTES: u64 = 16 << 20;
+/// What one takes besides its password.
+const LOGIN_BYTES: u64 = 2 << 10;
 
 /// Where a log-in has arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -23,7 +28,22 @@ pub enum Door {
 /// A door, and the hash of a user.
 type Key = (Door, String);
 /// For each line that somebody is in front of, those who wait in it.
-type Lines = Arc<Mutex<HashMap<Key, Vec<oneshot::Sender<Front>>>>>;
+type Lines = Arc<Mutex<Waiting>>;
+
+#[derive(Default)]
+struct Waiting {
+    lines: HashMap<Key, VecDeque<Login>>,
+    ledger: Ledger,
+}
+
+struct Login {
+    sender: oneshot::Sender<Front>,
+    bytes: u64,
+}
+
+fn owner_of((_, hash): &Key) -> Owner<'_> {
+    Owner { vhost: "", user: hash }
+}
 
 pub struct Turns {
     lines: Lines,
@@ -52,22 +72,22 @@ impl Default for Turns {
 
 impl Turns {
     /// Waits until no other password is checked against this hash at this door.
-    pub async fn front(&self, door: Door, hash: &str) -> Option<Front> {
+    /// `None` if the login has had to give way.
+    pub async fn front(&self, door: Door, hash: &str, password_bytes: usize) -> Option<Front> {
         let (sender, receiver) = oneshot::channel();
-        match self.lines.lock().unwrap_or_else(PoisonError::into_inner).entry((door, hash.to_owned())) {
-            Entry::Vacant(line) => {
-                let key = Some(line.key().clone());
-                line.insert(Vec::new());
-                return Some(Front { lines: self.lines.clone(), key });
+        {
+            let (key, bytes) = ((door, hash.to_owned()), LOGIN_BYTES + password_bytes as u64);
+            let mut waiting = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+            let Waiting { lines, ledger } = &mut *waiting;
+            let Some(line) = lines.get_mut(&key) else {
+                lines.insert(key.clone(), VecDeque::new());
+                return Some(Front { lines: self.lines.clone(), key: Some(key) });
+            };
+            while !ledger.admits(owner_of(&key), bytes, MOST_WAITING_BYTES) {
+                ledger.release(owner_of(&key), line.pop_front()?.bytes);
             }
-            Entry::Occupied(line) => {
-                let waiting = line.into_mut();
-                if waiting.len() == waiting.capacity() {
-                    waiting.retain(|sender| !sender.is_closed());
-                    waiting.reserve(waiting.len());
-                }
-                waiting.push(sender);
-            }
+            ledger.charge(owner_of(&key), bytes);
+            line.push_back(Login { sender, bytes });
         }
         receiver.await.ok()
     }
@@ -84,13 +104,14 @@ impl Turns {
 impl Drop for Front {
     fn drop(&mut self) {
         while let Some(key) = self.key.take() {
-            let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-            let Some(next) = lines.get_mut(&key).and_then(Vec::pop) else {
-                lines.remove(&key);
+            let mut waiting = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some(next) = waiting.lines.get_mut(&key).and_then(VecDeque::pop_back) else {
+                waiting.lines.remove(&key);
                 return;
             };
-            drop(lines);
-            if let Err(mut unwanted) = next.send(Self { lines: self.lines.clone(), key: Some(key) }) {
+            waiting.ledger.release(owner_of(&key), next.bytes);
+            drop(waiting);
+            if let Err(mut unwanted) = next.sender.send(Self { lines: self.lines.clone(), key: Some(key) }) {
                 self.key = unwanted.key.take();
             }
         }
@@ -104,13 +125,30 @@ mod tests {
     use futures::future::BoxFuture;
 
     fn ask<'a>(turns: &'a Turns, door: Door, user: &'a str) -> BoxFuture<'a, Turn> {
-        async move { turns.turn(door, turns.front(door, user).await.unwrap()).await }.boxed()
+        async move { turns.turn(door, turns.front(door, user, 0).await.unwrap()).await }.boxed()
     }
 
     fn waiting<'a>(turns: &'a Turns, door: Door, user: &'a str) -> BoxFuture<'a, Turn> {
         let mut asked = ask(turns, door, user);
         assert!((&mut asked).now_or_never().is_none());
         asked
+    }
+
+    #[test]
+    fn a_flood_of_logins_loses_its_oldest_and_no_other_user_does() {
+        let turns = Turns::default();
+        let wait = |user, bytes| {
+            let mut login = turns.front(Door::Amqp, user, bytes).boxed();
+            assert!((&mut login).now_or_never().is_none());
+            login
+        };
+        let fronts = ["ann", "bob"].map(|user| turns.front(Door::Amqp, user, 0).now_or_never());
+        let mut flood: Vec<_> = (0..160).map(|_| wait("ann", (1 << 20) - LOGIN_BYTES as usize)).collect();
+        let (newest, other) = (flood.pop().unwrap(), wait("bob", 10));
+        let refused = flood.iter_mut().filter_map(FutureExt::now_or_never).count();
+        assert_eq!(refused, 160 - 16);
+        drop(fronts);
+        assert!(newest.now_or_never().flatten().is_some() && other.now_or_never().flatten().is_some());
     }
 
     #[test]
@@ -137,6 +175,6 @@ mod tests {
         assert!((&mut old).now_or_never().is_none());
         assert!(new.now_or_never().is_some());
         assert!(old.now_or_never().is_some());
-        assert!(turns.lines.lock().unwrap().is_empty());
+        assert!(turns.lines.lock().unwrap().lines.is_empty());
     }
 }

@@ -95,7 +95,7 @@ impl Passwords {
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }
-        let Some(front) = self.turns.front(door, &hash).await else { return false };
+        let Some(front) = self.turns.front(door, &hash, password.len()).await else { return false };
         if let Some(is_right) = self.remembers(&hash, &digest) {
             return is_right;
         }

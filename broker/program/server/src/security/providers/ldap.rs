@@ -5,11 +5,14 @@ use std::panic::AssertUnwindSafe;
 use futures::FutureExt;
 use holdfast_access::excerpt;
 use holdfast_admin::authentication::{Ldap as Settings, LdapSearch, USERNAME};
-use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, dn_escape, ldap_escape};
+use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry, StdStream, dn_escape, ldap_escape};
 use tokio::task::JoinSet;
+use url::Url;
 
-use super::{TimedOut, files};
+use super::{TimedOut, bounded_socket, files};
 
+/// For all responses to one login. That is enough for about 10,000 groups.
+const MOST_RESPONSE_BYTES: u64 = 2 << 20;
 const INVALID_CREDENTIALS: u32 = 49;
 const MEMBER_OF: &str = "memberOf";
 /// Asks for no attribute (RFC 4511).
@@ -92,8 +95,21 @@ impl<'a> Server<'a> {
     pub async fn connect(settings: &'a Settings, url: &str) -> Result<Self, Failure> {
         let tls = files::tls(settings.ca_file.as_deref())?;
         let options = LdapConnSettings::new().set_config(tls).set_starttls(!settings.insecure);
-        let (connection, ldap) = LdapConnAsync::with_settings(options, url).await?;
+        let address = Url::parse(url).map_err(LdapError::from)?;
+        let port = address.port().unwrap_or(if address.scheme() == "ldaps" { 636 } else { 389 });
+        let host = address.host_str().filter(|host| !host.is_empty()).unwrap_or("localhost");
+        let (socket, relay) =
+            bounded_socket::connect(host, port, MOST_RESPONSE_BYTES).await.map_err(LdapError::from)?;
         let mut driver = JoinSet::new();
+        driver.spawn(async move {
+            if relay.await {
+                let most = MOST_RESPONSE_BYTES >> 20;
+                tracing::warn!("{address} has sent more than {most} MiB for one login: narrow the LDAP searches");
+            }
+            Ok(())
+        });
+        let (connection, ldap) =
+            LdapConnAsync::with_settings(options.set_std_stream(StdStream::Tcp(socket)), url).await?;
         driver.spawn(connection.drive());
         let mut server = Self { settings, ldap, _driver: driver };
         if !server.bind_as_reader().await? {

@@ -7,6 +7,7 @@
 //! - `https`, `files`: how providers are reached.
 //! - `status`: whether each provider works.
 
+mod bounded_socket;
 mod directory;
 mod files;
 mod https;

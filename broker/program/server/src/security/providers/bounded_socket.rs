@@ -1,0 +1,34 @@
+//! A connection that ends after a number of bytes from its server. `ldap3` buffers responses of any size, and takes only
+//! real sockets, so it gets one end of a relay on loopback. TLS passes through unchanged.
+
+use std::io;
+use std::net::Ipv4Addr;
+
+use tokio::io::{AsyncReadExt, copy};
+use tokio::net::{TcpListener, TcpStream};
+
+/// Returns the socket, and the work that carries its bytes. That ends with `true` if the server has sent too much.
+pub(super) async fn connect(
+    host: &str,
+    port: u16,
+    most_bytes: u64,
+) -> io::Result<(std::net::TcpStream, impl Future<Output = bool> + use<>)> {
+    let mut server = TcpStream::connect(format!("{host}:{port}")).await?;
+    let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let near = TcpStream::connect(listener.local_addr()?).await?;
+    let (mut far, from) = listener.accept().await?;
+    if from != near.local_addr()? {
+        return Err(io::Error::other("another process has connected to the relay"));
+    }
+    [&server, &near, &far].into_iter().try_for_each(|socket| socket.set_nodelay(true))?;
+    let relay = async move {
+        let ((responses, mut to_server), (mut requests, mut to_client)) = (server.split(), far.split());
+        let mut responses = responses.take(most_bytes);
+        tokio::select! {
+            _ = copy(&mut responses, &mut to_client) => {}
+            _ = copy(&mut requests, &mut to_server) => {}
+        }
+        responses.limit() == 0
+    };
+    Ok((near.into_std()?, relay))
+}
