@@ -188,7 +188,10 @@ impl Member {
                 self.cluster.identity_written(batch, &mut self.cx);
             }
             Input::Upkeep(upkeep) => self.cluster.journal_upkeep(upkeep, &mut self.cx),
-            Input::Memory(memory) => self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx),
+            Input::Memory(memory) => {
+                self.clients.connections.charges.memory_seen(memory);
+                self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx);
+            }
             Input::WriteFailed { error } => {
                 self.cx
                     .outputs
@@ -331,6 +334,7 @@ impl Member {
                 &mut self.cx,
             );
             self.leaders.stream_ends.tick(self.cx.now);
+            self.clients.tick_charges(&mut self.cluster, &mut self.cx);
             self.clients.connections.tick_clients(&self.cx);
             self.clients.consumers.tick_shared_prefetches(
                 &mut self.clients.connections,
@@ -358,6 +362,7 @@ impl Member {
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
             self.safekeeping.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
+            self.tick_causes();
             self.cluster.alarms.combine(&mut self.cluster.network, &mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);
             self.leaders.tick_history(&self.cluster, &self.cx);

@@ -148,6 +148,8 @@ pub enum Output {
     /// Stop reading from a client, or continue. The member pauses clients that publish faster than the cluster accepts
     /// messages.
     ClientPause { conn: ConnId, paused: bool },
+    /// Follows a `ClientClose` whose unsent bytes must be dropped.
+    ClientReset { conn: ConnId },
     /// For the management API: which messages the next `ClientSend`s deliver.
     ClientPositions { conn: ConnId, positions: Vec<holdfast_session::TaggedPosition> },
 

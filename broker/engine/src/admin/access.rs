@@ -123,6 +123,16 @@ impl Member {
                     self.cluster.metadata(),
                 )));
             }
+            ManagementAction::Holdings | ManagementAction::FreeHoldings { .. }
+                if self.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::HOLDINGS) =>
+            {
+                let error = "holdings are known once all members run this release";
+                return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
+            }
+            ManagementAction::Holdings => {
+                self.gather(Question::Holdings, Wanted::Holdings { request });
+                return Ok(None);
+            }
             ManagementAction::OwnQueues => {
                 return now(ManagementReply::OwnQueues(self.own_queues()));
             }
@@ -257,6 +267,9 @@ impl Member {
         self.cluster.need_service(&self.cx)?;
         let command = match action {
             ManagementAction::Purge { vhost, name } => return self.purge(request, &vhost, &name).map(|()| None),
+            ManagementAction::FreeHoldings { kind, vhost, user } => {
+                return self.free_holdings(request, kind, &vhost, user.as_deref());
+            }
             ManagementAction::ChangeStream { vhost, name, user, change } => {
                 return self.change_stream(request, (&vhost, &name, &user), change).map(|()| None);
             }

@@ -161,6 +161,7 @@ pub mod manage {
         Consumers { vhost: String, name: String } -> admin::ClientsReport: ManagementReply::Clients(report) => report;
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Links { vhosts: Vhosts } -> Vec<admin::LinkReport>: ManagementReply::Links(links) => links;
+        Holdings -> Vec<(String, admin::Held)>: ManagementReply::Holdings(all) => all;
         OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
         LinkParameters { vhosts: Vhosts, only: Option<(Component, String)> } -> Vec<(ParameterName, LinkParameter)>:
             ManagementReply::LinkParameters(parameters) => parameters;

@@ -39,6 +39,8 @@ impl ManagementAction {
             | Self::AccessOf { vhosts: Which::All, .. }
             | Self::Exchanges { .. }
             | Self::Bindings { .. }
+            | Self::Holdings
+            | Self::FreeHoldings { .. }
             | Self::OwnLinks
             | Self::OwnQueues
             | Self::Queues { name: None, .. }

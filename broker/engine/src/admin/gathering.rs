@@ -25,7 +25,7 @@ use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
-use crate::figures::{ReaderCounts, Uses};
+use crate::figures::{Held, ReaderCounts, Uses};
 use crate::leaders::peeks::Peek;
 use crate::member::Member;
 use crate::protocol::report::{Question, ReportPart};
@@ -51,6 +51,9 @@ pub(crate) enum Wanted {
         queues: Vec<QueueId>,
     },
     Counters {
+        request: AdminRequestId,
+    },
+    Holdings {
         request: AdminRequestId,
     },
     Totals {
@@ -105,6 +108,7 @@ struct Gathering {
     exchanges: ExchangeCounts,
     history: BTreeMap<u64, Sample>,
     uses: Vec<Uses>,
+    holdings: Vec<(MemberId, Held)>,
     risks: BTreeSet<ZoneRisk>,
     repairs: Vec<RepairReport>,
     messages: Vec<WaitingMessage>,
@@ -128,6 +132,7 @@ impl Gathering {
             .into_iter()
             .for_each(|(queue, readers)| *self.readers.entry(queue).or_default() += readers);
         self.uses.extend(part.uses);
+        self.holdings.extend(part.holdings.into_iter().map(|held| (from, held)));
         self.risks.extend(part.risks);
         self.repairs.extend(part.repairs);
         self.messages.extend(part.messages);
@@ -201,6 +206,7 @@ impl Member {
             exchanges: ExchangeCounts::new(),
             history: BTreeMap::new(),
             uses: Vec::new(),
+            holdings: Vec::new(),
             risks: BTreeSet::new(),
             repairs: Vec::new(),
             messages: Vec::new(),
@@ -342,6 +348,10 @@ impl AdminState {
                 Wanted::Counters { request } => {
                     let counters = gathering.counters.into_iter().map(|(member, counters)| (name(member), counters));
                     (*request, ManagementReply::Counters(counters.collect()))
+                }
+                Wanted::Holdings { request } => {
+                    let all = gathering.holdings.into_iter().map(|(member, held)| (name(member), held));
+                    (*request, ManagementReply::Holdings(all.collect()))
                 }
                 Wanted::Totals { request, vhosts } => {
                     (*request, ManagementReply::Totals(vhost_totals(vhosts, Some(answers), cluster.metadata(), cx)))

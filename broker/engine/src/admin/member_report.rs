@@ -58,6 +58,14 @@ impl Member {
                 }
             }
             Question::Counters => parts[0].details.counters = Some(self.cx.counters()),
+            Question::Holdings => {
+                for held in self.holdings() {
+                    next(&mut parts, 32 + held.vhost.len() + held.user.len());
+                    if let Some(part) = parts.last_mut() {
+                        part.holdings.push(held);
+                    }
+                }
+            }
             Question::Links => {
                 for link in self.own_links() {
                     next(&mut parts, link.to_bytes().len());

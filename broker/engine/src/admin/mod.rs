@@ -8,7 +8,8 @@
 //! which requests are much work, and `ask` which reply each request gets. `dry_run` makes changes in a copy of the
 //! metadata. `stream_pages` checks a request for the messages of a stream, `stream_changes` trims one or moves a stored
 //! offset, and `stream_watch` finds the lags of streams and the room that they take. `super_streams` checks the requests
-//! that create and delete super streams. `canary` prepares the queue of this member's canary.
+//! that create and delete super streams. `canary` prepares the queue of this member's canary. `holdings` says
+//! who holds what, and frees it.
 
 mod access;
 mod access_reports;
@@ -18,6 +19,7 @@ mod conditional_delete;
 mod dry_run;
 mod effort;
 pub(crate) mod gathering;
+mod holdings;
 mod imported_bindings;
 mod last_known;
 mod link_parameters;
@@ -49,7 +51,7 @@ pub use crate::figures::{
     MemberFigures, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage,
     Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
-pub use crate::figures::{LagSums, ReaderPlace, StreamRoom};
+pub use crate::figures::{Held, Holding, LagSums, ReaderPlace, StreamRoom};
 pub use ask::Ask;
 pub use dry_run::DryRun;
 pub use effort::Effort;

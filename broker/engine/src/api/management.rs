@@ -11,8 +11,8 @@ use holdfast_queue::meta::{
 
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::figures::{
-    ArchiveStatus, ClientReport, ExchangeFigures, LinkReport, MemberCounters, MemberFigures, MessagePaths, OwnLink,
-    PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    ArchiveStatus, ClientReport, ExchangeFigures, Held, Holding, LinkReport, MemberCounters, MemberFigures,
+    MessagePaths, OwnLink, PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -30,6 +30,14 @@ pub enum ManagementAction {
     AccessOf {
         users: Which,
         vhosts: Which,
+    },
+    /// Asks all members who holds what.
+    Holdings,
+    /// Without a user, for the whole virtual host.
+    FreeHoldings {
+        kind: Holding,
+        vhost: String,
+        user: Option<String>,
     },
     /// Returns whether a user has an operation's permission for the queue or exchange of this name, which need not exist.
     May {
@@ -329,6 +337,8 @@ pub enum ManagementReply {
     Archive(Option<Box<ArchiveStatus>>),
     Access(AccessReport),
     May(bool),
+    /// Each with the name of its member.
+    Holdings(Vec<(String, Held)>),
     Exchanges(Vec<ExchangeDetail>),
     /// Each binding with its virtual host.
     Bindings(Vec<(String, Binding)>),

@@ -2,15 +2,21 @@
 //! `connection.blocked`, and nothing more is read from them.
 //!
 //! As in RabbitMQ, a connection is blocked at its first publish after the alarm began. Clients can therefore still log
-//! in, acknowledge, purge and delete.
+//! in, acknowledge, purge and delete. If some virtual hosts have caused a memory alarm, only their connections are
+//! blocked ([`super::causes`]).
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_journal::{Space, Upkeep};
+use holdfast_queue::holdings::Ledger;
 use holdfast_queue::ids::MemberId;
-use holdfast_queue::time::Instant;
+use holdfast_queue::time::{Duration, Instant};
 
 use crate::api::alarms::Alarms;
 use crate::cluster::Cluster;
+use crate::cluster::causes::{Blocked, Causes};
 use crate::cluster::network::Network;
+use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::Peers;
 use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::replicas::hosts::Hosts;
@@ -22,7 +28,17 @@ use crate::seam::{Memory, Severity};
 /// times in a row.
 const MEMORY_HYSTERESIS_PART: u64 = 20;
 
-#[derive(Clone, Copy, Debug, Default)]
+const FIND_CAUSES_EVERY: Duration = Duration::from_millis(500);
+/// Without news of its causes, an alarm blocks everybody after this time.
+const CAUSES_LAST: Duration = Duration::from_secs(3);
+
+#[derive(Debug)]
+struct Told {
+    causes: Causes,
+    at: Instant,
+}
+
+#[derive(Debug, Default)]
 pub(crate) struct AlarmState {
     /// How much memory this process uses and may use, from the last `Input::Memory`.
     pub(crate) memory: Memory,
@@ -34,6 +50,13 @@ pub(crate) struct AlarmState {
     /// When this member last logged that it refused to create an object for want of memory.
     pub(crate) refused_at: Option<Instant>,
     space: Option<Space>,
+    /// Of this member too.
+    causes: BTreeMap<MemberId, Told>,
+    /// Who has caused this member's present memory alarm.
+    causing: BTreeSet<String>,
+    find_causes_at: Instant,
+    /// By the alarms in `cluster`.
+    blocked: Blocked,
 }
 
 impl AlarmState {
@@ -59,6 +82,9 @@ impl AlarmState {
             };
             cx.event(if high { Severity::Warning } else { Severity::Info }, text);
         }
+        if high != self.own.memory {
+            (self.causing, self.find_causes_at) = (BTreeSet::new(), cx.now);
+        }
         self.own.memory = high;
         self.combine(network, cx);
     }
@@ -72,6 +98,46 @@ impl AlarmState {
             let (used, limit) = (used_bytes >> 20, limit >> 20);
             format!("this member has {used} of {limit} MiB of memory in use: delete queues or close connections that nobody needs")
         })
+    }
+
+    /// Why the publishers of this virtual host must wait.
+    pub(crate) fn reason_for(&self, vhost: &str) -> Option<&'static str> {
+        self.cluster.reason().filter(|_| self.blocked.includes(vhost))
+    }
+
+    /// Whether this virtual host must wait while the member's transient queues are full.
+    pub(crate) fn has_filled_transient(&self, vhost: &str, member: MemberId) -> bool {
+        self.causes.get(&member).is_none_or(|told| told.causes.transient.includes(vhost))
+    }
+
+    pub(crate) fn wants_causes(&self, now: Instant) -> bool {
+        (self.own.memory || self.transient_full) && now >= self.find_causes_at
+    }
+
+    /// Both ledgers have one owner for each virtual host.
+    pub(crate) fn find_causes(&mut self, all: &Ledger, transient: &Ledger, network: &mut Network, cx: &mut Cx) {
+        self.find_causes_at = cx.now + FIND_CAUSES_EVERY;
+        let known = self.causing.len();
+        let memory = Blocked::by_memory(all, self.memory, &mut self.causing);
+        if self.causing.len() > known {
+            let names = Vec::from_iter(&self.causing);
+            cx.event(
+                Severity::Warning,
+                format!("the virtual hosts {names:?} have caused the memory alarm; see /api/holdfast/holdings"),
+            );
+        }
+        let causes = Causes {
+            memory: if self.memory_runs_out().is_some() { Blocked::All } else { memory },
+            transient: Blocked::by_transient_queues(transient, cx.config.budgets.transient_bytes as u64),
+        };
+        for member in network.peers.iter().map(|(member, _)| member).collect::<Vec<_>>() {
+            network.send(member, PeerMessage::AlarmCauses(causes.clone()), cx);
+        }
+        self.causes_told(network.me(), causes, cx.now);
+    }
+
+    pub(crate) fn causes_told(&mut self, by: MemberId, causes: Causes, at: Instant) {
+        self.causes.insert(by, Told { causes, at });
     }
 
     /// The alarms of this member, and of all members that are not suspected.
@@ -99,15 +165,16 @@ impl AlarmState {
             };
             cx.event(severity, format!("the transient queues of this member {text}"));
         }
-        let now = self
-            .alarmed_members(network.me(), &network.peers)
-            .into_iter()
-            .fold(Alarms::default(), |all, (_, alarms)| all.and(alarms));
-        let before = std::mem::replace(&mut self.cluster, now);
-        if !before.any() || now.any() {
-            return;
+        self.causes.retain(|_, told| cx.now.since(told.at) < CAUSES_LAST);
+        let (mut all, mut blocked) = (Alarms::default(), Blocked::NOBODY);
+        for (member, alarms) in self.alarmed_members(network.me(), &network.peers) {
+            let told = self.causes.get(&member).filter(|_| !alarms.disk);
+            (all, blocked) = (all.and(alarms), blocked.and(told.map_or(&Blocked::All, |told| &told.causes.memory)));
         }
-        network.tell_self(ToSelf::AlarmsOver);
+        if self.cluster.any() && self.blocked != blocked {
+            network.tell_self(ToSelf::AlarmsOver);
+        }
+        (self.cluster, self.blocked) = (all, blocked);
     }
 }
 

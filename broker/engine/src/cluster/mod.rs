@@ -12,7 +12,7 @@
 //! | `metadata` | leases, commands to the metadata, and the duties of their leader |
 //! | `network` | peer connections, heartbeats, suspicion, relays; the peer protocol |
 //! | `time` | the time that the members agree on |
-//! | `alarms` | memory and disk alarms of this and other members |
+//! | `alarms`, `causes` | memory and disk alarms of this and other members |
 //! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `service` | whether clients are served: not once the archive is handed over or claimed |
 //! | `admin_requests` | the admin requests that wait for an answer |
@@ -21,6 +21,7 @@
 
 pub(crate) mod admin_requests;
 pub(crate) mod alarms;
+mod causes;
 pub(crate) mod effect_barrier;
 pub(crate) mod gateway;
 pub(crate) mod membership;

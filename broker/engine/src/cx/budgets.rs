@@ -10,7 +10,7 @@ const LEAST_UNCONFIRMED_BYTES: usize = 4 << 20;
 /// The least memory of an idle durable queue on each member that holds it.
 pub(crate) const QUEUE_BYTES: u64 = 8_000;
 /// What a stored offset with a long name takes on each member that holds its stream.
-const STORED_OFFSET_BYTES: usize = 1 << 10;
+pub(crate) const STORED_OFFSET_BYTES: usize = 1 << 10;
 
 /// Limits for all connections of a member together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -4,10 +4,12 @@
 //! |---|---|
 //! | `queues`, `clients`, `members`, `paths`, `links`, `streams` | the figures of each of these |
 //! | `details` | the figures that members of machine version 8 do not know |
+//! | `holdings` | who holds what |
 //! | `rate` | a count, and how fast it grows |
 
 mod clients;
 mod details;
+mod holdings;
 mod links;
 mod members;
 mod paths;
@@ -25,6 +27,7 @@ pub use holdfast_admin_types::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, HandOver, HandOverStage, NamedQueues,
     Promotion, Superseded,
 };
+pub use holdings::{Held, Holding};
 pub use links::{LinkReport, LinkSums, OwnLink};
 pub use members::{MemberFigures, RepairReport, ZoneRisk};
 pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};

@@ -187,6 +187,7 @@ impl Member {
             PeerMessage::Report { number, is_last, part } | PeerMessage::DetailedReport { number, is_last, part } => {
                 self.admin.reported((from, number), is_last, *part, &mut self.shovels, &mut self.cluster, &mut self.cx)
             }
+            PeerMessage::AlarmCauses(causes) => self.cluster.alarms.causes_told(from, causes, self.cx.now),
             PeerMessage::CloseClient { conn, reason } => {
                 self.clients.connections.close_client(ConnId(conn), &reason, &self.cx);
             }
@@ -258,7 +259,7 @@ impl Member {
                     self.leaders.recheck_copies();
                     self.placement.not_quiet(&self.cx);
                 }
-                ToSelf::AlarmsOver => self.clients.connections.unblock_publishers(),
+                ToSelf::AlarmsOver => self.clients.connections.unblock_publishers(&self.cluster.alarms),
                 ToSelf::MemberDrains => self.placement.excuse_leaders(&self.cx),
             }
         }

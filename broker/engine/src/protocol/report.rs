@@ -5,7 +5,7 @@ use holdfast_queue::ids::{ConsumerId, MessageRef, QueueId};
 
 use crate::figures::{
     CertificateDetails, ChannelDeliveries, ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport,
-    ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, MemberCounters, MemberFigures,
+    ConsumerActivity, ConsumerDetails, ConsumerReport, ExchangeFigures, Growth, Held, MemberCounters, MemberFigures,
     MessagePaths, OwnLink, PathDeliveries, PathEnd, QueueFigures, QueueUsage, Rate, ReaderCounts, ReaderPlace,
     RepairReport, Sample, SocketDetails, StreamRoom, TlsDetails, Uses, WaitingMessage, ZoneRisk,
 };
@@ -47,6 +47,8 @@ pub(crate) enum Question {
     Counters,
     /// The shovels and federation links that the member has to run. Needs [`holdfast_queue::MachineVersion::LINKS`].
     Links,
+    /// Who holds what. Needs [`holdfast_queue::MachineVersion::HOLDINGS`].
+    Holdings,
 }
 
 impl Question {
@@ -76,6 +78,8 @@ pub(crate) struct ReportPart {
     pub(crate) paths: Vec<MessagePaths>,
     pub(crate) reach: u64,
     pub(crate) details: PartDetails,
+    /// A part with these has nothing else, and an encoding of its own.
+    pub(crate) holdings: Vec<Held>,
 }
 
 impl Codec for Question {
@@ -96,6 +100,7 @@ impl Codec for Question {
             }
             Self::Counters => out.u8(22),
             Self::Links => out.u8(120),
+            Self::Holdings => out.u8(130),
             Self::Clients => out.u8(3),
             Self::Uses => out.u8(4),
             Self::Member => out.u8(5),
@@ -130,6 +135,7 @@ impl Codec for Question {
             21 => Ok(Self::Consumers(Codec::decode(input)?)),
             22 => Ok(Self::Counters),
             120 => Ok(Self::Links),
+            130 => Ok(Self::Holdings),
             3 => Ok(Self::Clients),
             4 => Ok(Self::Uses),
             5 => Ok(Self::Member),
@@ -194,7 +200,8 @@ macro_rules! fields {
 }
 
 fields! {
-    ReportPart { queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach; details }
+    ReportPart { queues, clients, exchanges, history, uses, members, risks, repairs, messages, paths, reach; details, holdings }
+    Held { kind, vhost, user, bytes }
     MessagePaths { published, filled, routed, delivered }
     ChannelPlace { conn, channel, peer, user, own_name }
     PathDeliveries { delivered, redelivered, acknowledged }

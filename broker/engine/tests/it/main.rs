@@ -34,6 +34,7 @@ mod from_archive;
 mod global_parameters;
 mod growing;
 mod hang_ups;
+mod holdings;
 mod kafka;
 mod large_commits;
 mod large_messages;

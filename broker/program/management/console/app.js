@@ -10,6 +10,7 @@ import * as connections from "./pages/connections.js";
 import * as definitions from "./pages/definitions.js";
 import * as exchanges from "./pages/exchanges.js";
 import * as links from "./pages/links.js";
+import * as memory from "./pages/memory.js";
 import * as policies from "./pages/policies.js";
 import * as queue from "./pages/queue.js";
 import * as queues from "./pages/queues.js";
@@ -46,6 +47,7 @@ const PAGES = [
   { name: "exchanges", title: "Exchanges", make: exchanges.page, one: exchanges.one },
   { name: "connections", title: "Connections", make: connections.page, one: connections.one },
   { name: "channels", title: "Channels", make: connections.channels },
+  { name: "memory", title: "Memory", make: memory.page, tags: ["monitoring", "administrator"] },
   { name: "users", title: "Users and virtual hosts", make: access.page, tags: ["administrator"] },
   { name: "policies", title: "Policies", make: policies.page },
   { name: "links", title: "Links", make: links.page, tags: ["policymaker", "monitoring", "administrator"] },

@@ -110,6 +110,7 @@ fn router(management: Arc<Management>) -> Router {
         .merge(topology::queues::router())
         .merge(topology::super_streams::router())
         .merge(traffic::messages::router())
+        .merge(clients::holdings::router())
         .merge(streams::lists::router())
         .merge(streams::places::router())
         .merge(streams::config::router())

@@ -39,6 +39,11 @@ pub struct HandshakeView {
 }
 
 impl Connection {
+    /// Failed channels count until the client has closed them.
+    pub fn channel_count(&self) -> usize {
+        self.channels.len()
+    }
+
     pub fn view_handshake(&self) -> HandshakeView {
         HandshakeView {
             mechanism: self.shared.client.mechanism,

@@ -89,6 +89,8 @@ impl MachineVersion {
     pub const GUARDED_GROUPS: MachineVersion = MachineVersion(11);
     /// The queue of Kafka's groups does not count towards `max-queues`.
     pub const UNCOUNTED_GROUPS_QUEUE: MachineVersion = MachineVersion(11);
+    /// Members report who holds what, and tell each other which virtual hosts have caused their alarms.
+    pub const HOLDINGS: MachineVersion = MachineVersion(11);
     /// Gateways learn what trims, retention and compaction have removed from a stream.
     pub const TOLD_REMOVALS: MachineVersion = MachineVersion(11);
     /// A stream finds AMQP messages by their [`crate::queue::RECORD_TIMESTAMP`].

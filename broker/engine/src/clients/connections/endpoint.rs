@@ -6,6 +6,7 @@ use holdfast_access::Identity;
 use holdfast_queue::meta::{AccessEra, MetaMachine};
 
 use crate::clients::connections::caller::Caller;
+use crate::clients::connections::charges::Charge;
 use crate::clients::connections::traffic::Traffic;
 use crate::cx::Cx;
 use crate::figures::SocketDetails;
@@ -37,6 +38,9 @@ pub(crate) struct Endpoint {
     pub(in crate::clients) has_entered: bool,
     /// What the sums of its user and virtual host have of it.
     pub(super) counted_channels: Option<u64>,
+    /// Whether it was let into its virtual host.
+    pub(super) is_admitted: bool,
+    pub(super) charge: Charge,
     is_paused: bool,
 }
 

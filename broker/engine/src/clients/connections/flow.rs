@@ -4,7 +4,7 @@
 //! The bytes are added up at each tick, every 50 ms, and only estimated in between. A budget may therefore be exceeded
 //! by the bytes that arrive between two ticks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::ids::{GroupId, SessionId};
@@ -12,11 +12,13 @@ use holdfast_queue::queue::QueueMachine;
 use holdfast_session::{Call, Refusal, Request};
 
 use crate::amqp::messages::OVERHEAD_BYTES;
+use crate::clients::connections::charges::largest_holders;
 use crate::clients::connections::inner::hand_out;
 use crate::clients::connections::sessions::Client;
 use crate::clients::consumers::BACKLOG_BYTES;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
+use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
 use crate::cx::budgets::Budgets;
 use crate::cx::metrics::Metrics;
@@ -47,6 +49,8 @@ pub(crate) struct Flow {
     pub(crate) assembling_bytes: usize,
     /// Bytes of messages that wait behind an unanswered call of their channel.
     pub(crate) waiting_bytes: usize,
+    /// What clients have sent since `assembling_bytes` was added up.
+    pub(in crate::clients) arrived_bytes: usize,
     /// Whether `waiting_bytes` is over its limit.
     crowded: bool,
     pub(crate) backlog_bytes: u64,
@@ -114,6 +118,12 @@ pub(crate) fn is_full_transient(group: GroupId, cluster: &Cluster) -> bool {
     }
 }
 
+/// Tells whether the publishers of this virtual host must wait for such queues.
+fn is_full_for(vhost: &str, group: GroupId, cluster: &Cluster) -> bool {
+    is_full_transient(group, cluster)
+        && cluster.replicas.transient_owner(group).is_some_and(|host| cluster.alarms.has_filled_transient(vhost, host))
+}
+
 impl Client {
     /// The next request of the session, unless too many copies of earlier publishes are under way.
     pub(in crate::clients) fn next_request(&mut self) -> Option<Request> {
@@ -122,14 +132,19 @@ impl Client {
 }
 
 impl Connections {
-    /// Closes the connections with the most bytes in incomplete messages and open transactions, until the rest fits.
-    fn close_largest_uploads(&mut self, cx: &mut Cx) {
+    /// Closes connections of those who have most in incomplete messages and open transactions, until the rest fits.
+    pub(in crate::clients) fn close_largest_uploads(&mut self, cx: &mut Cx) {
         let most = cx.config.budgets.assembling_bytes;
-        let mut clients: Vec<_> = self.connected.awake_mut().collect();
-        clients.sort_by_key(|(_, client)| client.session.assembling_bytes());
-        while self.flow.assembling_bytes > most
-            && let Some((conn, client)) = clients.pop()
-        {
+        self.flow.arrived_bytes = 0;
+        self.flow.assembling_bytes =
+            self.connected.awake().values().map(|client| client.session.assembling_bytes()).sum();
+        if self.flow.assembling_bytes <= most {
+            return;
+        }
+        let sizes =
+            self.connected.awake().iter().map(|(conn, it)| (*conn, &it.endpoint, it.session.assembling_bytes() as u64));
+        for conn in largest_holders(sizes, (self.flow.assembling_bytes - most) as u64) {
+            let Some(client) = self.connected.get_mut(&conn) else { continue };
             let held = client.session.assembling_bytes();
             self.flow.assembling_bytes -= held;
             let text = format!(
@@ -145,7 +160,7 @@ impl Connections {
                 most >> 20
             );
             client.session.close(Refusal::new(ReplyCode::ResourceError, text), cx.now.0);
-            self.touched.insert(*conn);
+            self.touched.insert(conn);
         }
     }
 
@@ -163,6 +178,7 @@ impl Connections {
     pub(crate) fn published_to_transient(&mut self, conn: ConnId, group: GroupId, cluster: &Cluster) {
         if is_full_transient(group, cluster)
             && let Some(client) = self.connected.get_mut(&conn)
+            && is_full_for(&client.endpoint.vhost, group, cluster)
         {
             client.waits_for = Some(group);
         }
@@ -194,6 +210,7 @@ impl Connections {
         let waits = ((client.blocked || client.waits_for.is_some()) && !is_restrained())
             || !client.held.is_empty()
             || client.unfinished >= MOST_COPIES
+            || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
             || (over && unconfirmed > 0)
             || (crowded && client.session.waiting_bytes() > 0);
         let much = waits || unconfirmed >= PAUSE_AT_BYTES || answers >= ANSWERS_BYTES;
@@ -208,12 +225,13 @@ impl Connections {
         }
     }
 
-    /// Tells whether deliveries for this client may be kept in memory. A client that has read everything may always get
-    /// one more delivery.
+    /// Tells whether deliveries for this client may be kept in memory. A client that has read everything may get one
+    /// more delivery, unless its user's other connections leave too much unread.
     pub(crate) fn wants_deliveries(&self, conn: ConnId, cx: &Cx) -> bool {
         let Some(client) = self.connected.get(&conn) else { return false };
         let (backlog, budgets) = (client.backlog(), &cx.config.budgets);
-        backlog == 0 || backlog < budgets.client_share(self.flow.counted_backlog_bytes)
+        (backlog == 0 || backlog < budgets.client_share(self.flow.counted_backlog_bytes))
+            && !self.charges.has_too_much_output(&client.endpoint)
     }
 
     /// Tells whether a delivery may wait in memory until the channel's prefetch has room.
@@ -248,10 +266,10 @@ impl Connections {
         }
     }
 
-    /// Called when no member has an alarm any more.
-    pub(crate) fn unblock_publishers(&mut self) {
+    /// Called when the alarms, or those whom they block, have changed.
+    pub(crate) fn unblock_publishers(&mut self, alarms: &AlarmState) {
         for (conn, client) in self.connected.iter_mut() {
-            if std::mem::take(&mut client.blocked) {
+            if alarms.reason_for(&client.endpoint.vhost).is_none() && std::mem::take(&mut client.blocked) {
                 self.touched.insert(*conn);
             }
         }
@@ -261,6 +279,7 @@ impl Connections {
     pub(crate) fn block_publisher(&mut self, conn: ConnId, cluster: &Cluster) {
         if cluster.alarms.cluster.any()
             && let Some(client) = self.connected.get_mut(&conn)
+            && cluster.alarms.reason_for(&client.endpoint.vhost).is_some()
         {
             client.blocked = true;
             self.touched.insert(conn);
@@ -350,7 +369,6 @@ impl Connections {
         let budgets = cx.config.budgets;
         self.flow.unconfirmed_bytes = unconfirmed_bytes;
         let awake = self.connected.awake();
-        self.flow.assembling_bytes = awake.values().map(|client| client.session.assembling_bytes()).sum();
         self.flow.waiting_bytes = awake.values().map(|client| client.session.waiting_bytes()).sum();
         let enough = if self.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
         self.flow.crowded = self.flow.waiting_bytes > enough;
@@ -363,17 +381,13 @@ impl Connections {
         if self.flow.over && self.flow.unconfirmed_bytes <= budgets.unconfirmed_bytes / 2 {
             self.flow.over = false;
         }
-        let waited_for: BTreeSet<GroupId> = awake.values().filter_map(|client| client.waits_for).collect();
-        let full: Vec<GroupId> = waited_for.into_iter().filter(|group| is_full_transient(*group, cluster)).collect();
         for (conn, client) in self.connected.awake_mut() {
-            client.waits_for.take_if(|group| !full.contains(group));
+            client.waits_for.take_if(|group| !is_full_for(&client.endpoint.vhost, *group, cluster));
             if client.paused || client.starved || !client.gets_waiting.is_empty() {
                 self.touched.insert(*conn);
             }
         }
-        if self.flow.assembling_bytes > budgets.assembling_bytes {
-            self.close_largest_uploads(cx);
-        }
+        self.close_largest_uploads(cx);
         if cluster.alarms.transient_full {
             self.close_who_waits_for_itself(transient, cluster, cx);
         }

@@ -9,12 +9,14 @@
 //! | `closing` | ends that the broker causes |
 //! | `agenda` | the deadlines of resting sessions and of consumers |
 //! | `flow` | byte budgets that all connections share |
+//! | `charges` | what the connections of each user and virtual host hold |
 //! | `use_sums` | the connections and channels of each user and virtual host |
 //! | `traffic`, `busiest` | counts of the messages and bytes of clients, exchanges and queues, for reports |
 
 pub(super) mod agenda;
 mod busiest;
 pub(crate) mod caller;
+pub(crate) mod charges;
 mod closing;
 mod connected;
 pub(crate) mod endpoint;
@@ -56,6 +58,7 @@ pub(crate) struct Connections {
     /// Those of the sessions. `sessionless` has its own.
     pub(super) sums: UseSums,
     pub(crate) flow: Flow,
+    pub(crate) charges: charges::Charges,
     pub(crate) audit: Audit,
     /// Present while the cluster serves no clients.
     pub(super) dismissal: Option<Dismissal>,

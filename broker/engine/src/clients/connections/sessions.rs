@@ -214,6 +214,7 @@ impl Connections {
         let now = cx.now.0;
         if let Some(client) = self.connected.get_mut(&conn) {
             client.endpoint.traffic.received_bytes.add(bytes.len() as u64, cx.wall_ms);
+            self.flow.arrived_bytes += bytes.len();
             client.detect_dialect(&bytes, cx);
             client.session.handle_bytes(bytes, now);
             self.touch(conn);

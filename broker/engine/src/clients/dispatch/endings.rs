@@ -8,6 +8,7 @@ use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{ChannelId, Reply};
 
 use crate::clients::Clients;
+use crate::clients::connections::charges;
 use crate::cluster::Cluster;
 use crate::cluster::membership::admissions::ENDED_AFTER;
 use crate::cluster::metadata::freshness::Freshness;
@@ -20,6 +21,9 @@ use crate::waiting::{Tracked, Waiter};
 /// After this time, a client gets the answer to its close even if its exclusive queues still exist. Without a majority,
 /// the metadata cannot delete them, and many clients wait without a time limit.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
+
+/// A connection that is closed for its memory is reset if this much waits for its client.
+const UNREAD_BYTES: u64 = 64 << 10;
 
 /// A safety margin for [`speaks_until`].
 const SPEAKS_LESS: Duration = Duration::from_millis(500);
@@ -147,6 +151,25 @@ impl Clients {
                  for them"
             );
             cx.event(Severity::Warning, text);
+        }
+    }
+
+    pub(crate) fn tick_charges(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        if charges::update_charges(&mut self.connections) {
+            self.shed(cluster, cx);
+        }
+    }
+
+    /// Ends connections at once to free their memory. A client that reads gets the reason.
+    pub(super) fn shed(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
+        let (conns, why) = charges::over_limit(&mut self.connections, cx);
+        for conn in conns {
+            let has_unread = self.connections.endpoint(conn).is_some_and(|endpoint| endpoint.backlog() >= UNREAD_BYTES);
+            self.connections.close_client(conn, why, cx);
+            self.pump(conn, cluster, cx);
+            cx.outputs.push_back(Output::ClientClose { conn });
+            cx.outputs.extend(has_unread.then_some(Output::ClientReset { conn }));
+            self.client_closed(conn, cluster, cx);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_queue::holdings::{Ledger, Owner};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::{Call, Request};
 
@@ -20,19 +21,23 @@ const SESSION_BYTES: usize = 16 << 10;
 
 struct HangUp {
     deadline: Instant,
-    bytes: usize,
+    vhost: String,
+    user: String,
+    bytes: u64,
 }
 
 /// The sessions without a socket. No limit on sockets bounds them, so they have a budget.
 #[derive(Default)]
 pub(in crate::clients) struct HangUps {
     sessions: BTreeMap<ConnId, HangUp>,
-    bytes: usize,
+    ledger: Ledger,
 }
 
 impl HangUps {
     pub(in crate::clients) fn forget(&mut self, conn: ConnId) {
-        self.bytes -= self.sessions.remove(&conn).map_or(0, |hang_up| hang_up.bytes);
+        if let Some(HangUp { vhost, user, bytes, .. }) = &self.sessions.remove(&conn) {
+            self.ledger.release(Owner { vhost, user }, *bytes);
+        }
     }
 }
 
@@ -67,11 +72,13 @@ impl Clients {
         let bytes =
             SESSION_BYTES + client.session.undecoded_bytes() + client.session.waiting_bytes() + held.sum::<usize>();
         self.hang_ups.forget(conn);
-        if self.hang_ups.bytes > cx.config.budgets.assembling_bytes / 2 {
+        let (owner, bytes) = (client.endpoint.owner(), bytes as u64);
+        if !self.hang_ups.ledger.admits(owner, 1, cx.config.budgets.assembling_bytes as u64 / 2) {
             return self.drop_writes(conn, "too many such clients wait already", cluster, cx);
         }
-        self.hang_ups.bytes += bytes;
-        self.hang_ups.sessions.insert(conn, HangUp { deadline: cx.now + FINISH_WITHIN, bytes });
+        self.hang_ups.ledger.charge(owner, bytes);
+        let (vhost, user) = (owner.vhost.to_owned(), owner.user.to_owned());
+        self.hang_ups.sessions.insert(conn, HangUp { deadline: cx.now + FINISH_WITHIN, vhost, user, bytes });
     }
 
     pub(crate) fn tick_hang_ups(&mut self, cluster: &mut Cluster, cx: &mut Cx) {

@@ -4,6 +4,7 @@ use holdfast_access::{Identity, LoginRefusal};
 use holdfast_amqp_codec::ReplyCode;
 use holdfast_session::{Call, ChannelId, LostReason, Reply, Request};
 
+use crate::clients::connections::charges;
 use crate::clients::connections::inner::hand_out;
 use crate::clients::connections::sessions::{Channel, Client, DelayedStep};
 use crate::clients::consumers::grants;
@@ -28,6 +29,7 @@ impl Clients {
     pub(crate) fn client_closed(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
         self.end_session(conn, cluster, cx);
         self.hang_ups.forget(conn);
+        charges::discharge(&mut self.connections, conn);
         let Connections { connected, sessionless, audit, entered, sums, .. } = &mut self.connections;
         if let Some(endpoint) =
             connected.get(&conn).map(|it| &it.endpoint).or(sessionless.get(conn).map(|it| &it.endpoint))
@@ -50,6 +52,15 @@ impl Clients {
         }
         for conn in std::mem::take(&mut self.connections.touched) {
             self.pump(conn, cluster, cx);
+            let Connections { connected, charges, .. } = &mut self.connections;
+            if connected.get_mut(&conn).is_some_and(|client| charges.update_if_grown(client)) {
+                self.shed(cluster, cx);
+            }
+        }
+        // Between two ticks, many times the budget can arrive.
+        if self.connections.flow.arrived_bytes > cx.config.budgets.assembling_bytes / 2 {
+            self.connections.close_largest_uploads(cx);
+            self.tick_charges(cluster, cx);
         }
         true
     }

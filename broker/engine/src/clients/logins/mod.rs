@@ -23,6 +23,7 @@ use holdfast_queue::time::Instant;
 use holdfast_session::{Credentials, Mechanism, Refusal};
 
 use crate::clients::Connections;
+use crate::clients::connections::charges;
 use crate::clients::connections::sessionless::Notice;
 use crate::clients::connections::sessions::Client;
 use crate::clients::logins::refused_log_ins::RefusedLogIns;
@@ -158,11 +159,9 @@ impl Logins {
         // Connections that have not logged in do not count. The node closes them when it needs their room.
         let is_full = connections.len() > most && connections.entered >= most;
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
+        let is_full = is_full && !endpoint.caller.is_link();
         let user = &endpoint.identity;
         let result = match cluster.metadata() {
-            _ if is_full && !endpoint.caller.is_link() => {
-                Err(format!("connection refused: node connection limit ({most}) is reached"))
-            }
             Some(meta) if meta.vhost(vhost).is_none() => Err(format!("vhost '{vhost}' not found")),
             Some(meta) if endpoint.has_lost_user(meta) => {
                 Err(Denial { user: user.name.clone(), vhost: vhost.to_owned(), lack: Lack::Vhost }.to_string())
@@ -191,6 +190,11 @@ impl Logins {
                 client.session.allow_impersonation();
             }
         }
+        let result = result.and_then(|()| charges::lack_of_memory(connections, conn, cx).map_or(Ok(()), Err));
+        let result = match is_full && !(result.is_ok() && charges::make_room_for(connections, conn, cx)) {
+            true => Err(format!("connection refused: node connection limit ({most}) is reached")),
+            false => result,
+        };
         if result.is_err() || !self.counts_before_open(conn, connections, cluster) {
             connections.vhost_opened(conn, result.map_err(|text| Refusal::new(ReplyCode::NotAllowed, text)), cx);
         }
@@ -220,6 +224,9 @@ impl Connections {
         };
         let record = self.endpoint(conn).and_then(|endpoint| endpoint.audit(level, "connection.open", cx));
         self.audit.record(record, outcome, detail);
+        if result.is_ok() {
+            charges::admit(self, conn);
+        }
         let Some(client) = self.connected.get_mut(&conn) else {
             return self.sessionless.notify(conn, Notice::Opened(result));
         };

@@ -194,7 +194,8 @@ impl Connections {
         }
         let Some(client) = self.connected.get_mut(&conn) else { return Replied::Gone };
         let budgets = &cx.config.budgets;
-        let is_slow = client.backlog() >= MOST_WAITING_BYTES && self.flow.backlog_bytes >= budgets.backlog_bytes;
+        let is_slow = (client.backlog() >= MOST_WAITING_BYTES && self.flow.backlog_bytes >= budgets.backlog_bytes)
+            || (client.backlog() > 0 && self.charges.has_too_much_output(&client.endpoint));
         let Some(open) = client.channels.get_mut(&channel) else { return Replied::Gone };
         let Some(replies) = &mut open.replies else { return Replied::Gone };
         if is_slow {

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use holdfast_queue::holdings::{Ledger, Owner};
+use holdfast_queue::ids::QueueId;
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -11,6 +13,7 @@ use crate::clients::consumers::place_of;
 use crate::clients::{Connections, Streams};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
+use crate::cx::budgets::STORED_OFFSET_BYTES;
 use crate::protocol::streams::StreamId;
 use crate::seam::ConnId;
 
@@ -25,10 +28,25 @@ const READER_BYTES: usize = 1 << 10;
 #[derive(Default)]
 pub(super) struct ReaderMemory {
     /// The stored offsets in this member's replicas at the last count, and those that it has allowed since.
-    offsets: usize,
+    offsets: Ledger,
     count_at: Instant,
     /// The connections that get no new messages until they have settled some.
     pub over_budget: BTreeSet<ConnId>,
+}
+
+fn owner_of(stream: QueueId, cluster: &Cluster) -> Owner<'_> {
+    Owner { vhost: cluster.metadata().and_then(|meta| meta.queue(stream)).map_or("", |info| &info.vhost), user: "" }
+}
+
+/// The stored offsets in this member's replicas.
+pub(crate) fn stored_offsets(cluster: &Cluster) -> Ledger {
+    let (hosts, mut ledger) = (cluster.replicas.hosts().into_iter(), Ledger::default());
+    for machine in hosts.flat_map(|host| host.groups().filter_map(|group| host.machine(group)?.queue())) {
+        for (queue, stream) in machine.queues().filter_map(|(queue, _)| Some((queue, machine.stream(queue)?))) {
+            ledger.charge(owner_of(queue, cluster), (stream.stored_offsets() * STORED_OFFSET_BYTES) as u64);
+        }
+    }
+    ledger
 }
 
 impl ReaderMemory {
@@ -39,14 +57,14 @@ impl ReaderMemory {
             return true;
         }
         if cx.now >= self.count_at {
-            let hosts = cluster.replicas.hosts().into_iter();
-            let machines = hosts.flat_map(|host| host.groups().filter_map(|group| host.machine(group)?.queue()));
-            let streams = machines.flat_map(|machine| machine.queues().filter_map(|(queue, _)| machine.stream(queue)));
-            (self.offsets, self.count_at) = (streams.map(|stream| stream.stored_offsets()).sum(), cx.now + COUNT_EVERY);
+            (self.offsets, self.count_at) = (stored_offsets(cluster), cx.now + COUNT_EVERY);
         }
+        let (owner, bytes) = (owner_of(stream.queue, cluster), STORED_OFFSET_BYTES as u64);
         // The alarm protects the members whose replicas are not counted here.
-        let has_room = self.offsets < cx.config.budgets.stored_offsets && !cluster.alarms.cluster.memory;
-        self.offsets += usize::from(has_room);
+        let is_alarmed = cluster.alarms.cluster.memory && cluster.alarms.reason_for(owner.vhost).is_some();
+        let has_room =
+            !is_alarmed && self.offsets.admits(owner, bytes, cx.config.budgets.stored_offsets as u64 * bytes);
+        self.offsets.charge(owner, if has_room { bytes } else { 0 });
         has_room
     }
 }

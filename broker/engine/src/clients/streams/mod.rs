@@ -22,7 +22,7 @@ mod backlog;
 mod cache;
 mod feeds;
 mod fetches;
-mod memory;
+pub(crate) mod memory;
 mod named;
 mod pages;
 mod readers;

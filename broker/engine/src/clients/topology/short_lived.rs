@@ -116,6 +116,10 @@ pub(in crate::clients) struct ShortLived {
 }
 
 impl ShortLived {
+    pub(in crate::clients) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn forget_ended(&mut self, exists: impl Fn(&Object) -> bool) {
         let is_unanswered = |(channel, request): (ChannelId, u64)| self.unanswered.get(&channel) == Some(&request);
         self.objects.retain(|object, counted| is_unanswered(counted.asked) || exists(object));

@@ -12,6 +12,7 @@ use holdfast_queue::queue::{QueueEffect, Room};
 
 use crate::amqp::reply_address::ReplyAddress;
 use crate::api::alarms::Alarms;
+use crate::cluster::causes::Causes;
 use crate::cluster::network::hello::{DiskProgress, Hello, incarnation, put_incarnation};
 use crate::cluster::network::peers::Lane;
 use crate::cluster::time::ClockQuestion;
@@ -69,6 +70,8 @@ pub(crate) enum PeerMessage {
     Refused {
         reason: String,
     },
+    /// Repeated while the sender has an alarm. Needs [`holdfast_queue::MachineVersion::HOLDINGS`].
+    AlarmCauses(Causes),
     Heartbeat(Heartbeat),
     /// Follows each heartbeat. This message and the next need [`holdfast_queue::MachineVersion::SECOND_PROCESSES`].
     DiskProgress(DiskProgress),
@@ -291,6 +294,7 @@ impl PeerMessage {
         match self {
             Self::Heartbeat(_)
             | Self::DiskProgress(_)
+            | Self::AlarmCauses(_)
             | Self::AskClock(_)
             | Self::Clock { .. }
             | Self::LeaseRequest { .. }
@@ -522,6 +526,12 @@ impl Codec for PeerMessage {
                 is_last.encode(out);
                 part.encode(out);
             }),
+            Self::DetailedReport { number, is_last, part } if !part.holdings.is_empty() => tagged(out, 130, |out| {
+                number.encode(out);
+                is_last.encode(out);
+                part.holdings.encode(out);
+            }),
+            Self::AlarmCauses(causes) => tagged(out, 131, |out| causes.encode(out)),
             Self::DetailedReport { number, is_last, part } => tagged(out, 80, |out| {
                 number.encode(out);
                 is_last.encode(out);
@@ -623,6 +633,12 @@ impl Codec for PeerMessage {
                 is_last: Codec::decode(input)?,
                 part: Codec::decode(input)?,
             },
+            130 => Self::DetailedReport {
+                number: Codec::decode(input)?,
+                is_last: Codec::decode(input)?,
+                part: Box::new(ReportPart { holdings: Codec::decode(input)?, ..ReportPart::default() }),
+            },
+            131 => Self::AlarmCauses(Codec::decode(input)?),
             80 => Self::DetailedReport {
                 number: Codec::decode(input)?,
                 is_last: Codec::decode(input)?,

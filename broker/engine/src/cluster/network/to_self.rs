@@ -44,7 +44,7 @@ pub(crate) enum ToSelf {
     MembersChanged,
     /// A member is handing its leaderships over.
     MemberDrains,
-    /// The last alarm has ended: unblock the publishers.
+    /// The alarms may be over for some virtual hosts, or for all.
     AlarmsOver,
     /// The cluster has declared this boot ended.
     BootIsOver(BootId),

@@ -412,7 +412,7 @@ impl Cluster {
                 self.closed.insert((at, conn), ());
                 self.inputs.push_back((at, Input::ClientClosed { conn }));
             }
-            Output::ClientPositions { .. } => {}
+            Output::ClientPositions { .. } | Output::ClientReset { .. } => {}
             Output::ClientPause { conn, paused } => {
                 if paused {
                     self.paused.insert((at, conn));

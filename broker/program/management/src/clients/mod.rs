@@ -2,4 +2,5 @@
 
 pub(crate) mod closing;
 pub(crate) mod connections;
+pub(crate) mod holdings;
 mod paths;

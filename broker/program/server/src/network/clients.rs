@@ -25,7 +25,7 @@ use crate::config::LoginFrom;
 use crate::config::listeners::ExtraListener;
 use crate::config::proxies::Proxies;
 use crate::monitoring::metrics::NodeMetrics;
-use crate::network::incoming::{READ_MAX_BYTES, Reader};
+use crate::network::incoming::{BusyReaders, READ_MAX_BYTES, Reader};
 use crate::network::listen::accept;
 use crate::network::outgoing::{self, Sender, Writer};
 use crate::network::proxy_header;
@@ -61,6 +61,8 @@ pub(crate) struct ClientHandle {
     pub paused: watch::Sender<bool>,
     /// The core removes this once the client has logged in.
     pub stranger: Option<Stranger>,
+    /// Ends the connection at once.
+    pub reset: CancellationToken,
 }
 
 /// Shared by all client listeners.
@@ -71,6 +73,7 @@ pub struct Clients {
     next: Arc<AtomicU64>,
     room: Arc<Semaphore>,
     lobby: Lobby,
+    readers: BusyReaders,
     patience: Duration,
     /// The part of a client's certificate that names its user.
     login_from: LoginFrom,
@@ -89,6 +92,7 @@ impl Clients {
             next: Arc::new(AtomicU64::new(1)),
             room,
             lobby: Lobby::default(),
+            readers: BusyReaders::default(),
             patience: PATIENCE,
             login_from: LoginFrom::default(),
             extra: None,
@@ -242,7 +246,7 @@ impl Clients {
         let mut writer = queue.share(writer).await;
         let (paused, pause) = watch::channel(false);
         let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
-        let handle = ClientHandle { out, paused, stranger };
+        let handle = ClientHandle { out, paused, stranger, reset: replaced.clone() };
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
         if self.inbox.clients.send(arrival, 0).await.is_err() {
             return;
@@ -263,7 +267,7 @@ impl Clients {
             ended = writing => ended,
             () = level.stuck_at_the_end(self.patience) => Err(io::ErrorKind::TimedOut.into()),
             () = gone => Err(io::Error::new(io::ErrorKind::TimedOut, "its host does not answer")),
-            () = replaced.cancelled() => Err(io::Error::other("it has not logged in, and another one needs its room")),
+            () = replaced.cancelled() => Err(io::Error::other("others need its room")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
         let _ = self.inbox.clients.send(Arrival::Input(Input::ClientClosed { conn }), 0).await;
@@ -286,7 +290,7 @@ impl Clients {
         pause: watch::Receiver<bool>,
         broken: &CancellationToken,
     ) -> io::Result<ClosedBy> {
-        let mut incoming = Reader::new(pause);
+        let mut incoming = Reader::new(pause).among(self.readers.clone());
         loop {
             if !incoming.is_resumed() {
                 broken.run_until_cancelled(incoming.until_resumed()).await;

@@ -1,6 +1,7 @@
 //! Reads a socket in pieces whose size follows its traffic.
 
 use std::io;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::{Bytes, BytesMut};
@@ -14,7 +15,17 @@ pub const READ_MAX_BYTES: usize = 512 << 10;
 /// A socket that is silent for this long gives up a buffer that is larger than the minimum.
 const QUIET: Duration = Duration::from_secs(1);
 
+/// The buffers of busy clients share this size, so many of them each read less at a time.
+const SHARED_BYTES: usize = 16 << 20;
+
+/// Counts the readers that have a large buffer.
+#[derive(Clone, Default)]
+pub struct BusyReaders(Arc<()>);
+
 pub struct Reader {
+    among: Option<BusyReaders>,
+    /// Present while this one counts among them.
+    busy: Option<Weak<()>>,
     size: usize,
     buffer: BytesMut,
     is_large: bool,
@@ -25,7 +36,25 @@ pub struct Reader {
 
 impl Reader {
     pub fn new(paused: watch::Receiver<bool>) -> Self {
-        Self { size: READ_MIN_BYTES, buffer: BytesMut::new(), is_large: false, last_count: 0, paused }
+        Self {
+            among: None,
+            busy: None,
+            size: READ_MIN_BYTES,
+            buffer: BytesMut::new(),
+            is_large: false,
+            last_count: 0,
+            paused,
+        }
+    }
+
+    #[must_use]
+    pub fn among(self, readers: BusyReaders) -> Self {
+        Self { among: Some(readers), ..self }
+    }
+
+    fn largest_read(&self) -> usize {
+        let busy = self.among.as_ref().map_or(1, |readers| Arc::weak_count(&readers.0).max(1));
+        (SHARED_BYTES / busy).clamp(READ_MIN_BYTES, READ_MAX_BYTES)
     }
 
     /// Waits for bytes. Returns `None` if the other side has closed the connection.
@@ -39,6 +68,9 @@ impl Reader {
     }
 
     pub async fn until_resumed(&mut self) {
+        if self.busy.is_some() && timeout(QUIET, self.paused.wait_for(|paused| !paused)).await.is_err() {
+            (self.buffer, self.size, self.busy) = (BytesMut::new(), READ_MIN_BYTES, None);
+        }
         if self.paused.wait_for(|paused| !paused).await.is_err() {
             // The core has dropped the handle, so nothing more is read. The writer ends the connection.
             std::future::pending::<()>().await;
@@ -54,6 +86,7 @@ impl Reader {
             if self.buffer.capacity() <= self.last_count.clamp(self.size / 8, self.size / 2) {
                 self.buffer.reserve(self.size);
                 self.is_large = self.buffer.capacity() > READ_MIN_BYTES;
+                self.busy = self.among.as_ref().filter(|_| self.is_large).map(|readers| Arc::downgrade(&readers.0));
             }
             let (room, read) = (self.buffer.capacity(), socket.read_buf(&mut self.buffer));
             match if self.is_large { timeout(QUIET, read).await } else { Ok(read.await) } {
@@ -62,7 +95,8 @@ impl Reader {
             }
         };
         self.last_count = count;
-        self.size = if count == room { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, READ_MAX_BYTES);
+        self.size =
+            if count == room { self.size * 2 } else { self.size / 2 }.clamp(READ_MIN_BYTES, self.largest_read());
         Ok((count > 0).then(|| self.buffer.split().freeze()))
     }
 }

@@ -294,6 +294,11 @@ impl Core {
                     client.handle.out.close();
                 }
             }
+            Output::ClientReset { conn } => {
+                if let Some(client) = self.clients.get(&conn) {
+                    client.handle.reset.cancel();
+                }
+            }
             Output::ClientPause { conn, paused } => {
                 if let Some(client) = self.clients.get(&conn) {
                     client.handle.paused.send_replace(paused);

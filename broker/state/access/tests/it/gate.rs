@@ -40,7 +40,7 @@ fn an_operation_needs_each_of_its_permissions_and_a_denial_is_recorded() {
         (Consume, Name("group"), "read:v/group", "read access to 'group'"),
         (MoveInto, Queue("q"), "write:v/q write:v/*", "write access to exchange ''"),
         (TakeOver, Queue("q"), "configure:v/q read:v/q", "needs configure and read access to queue 'q'"),
-        (Browse, Queue(RETAINED), "read:v/amq.mqtt.* read:v/amq.topic", "read access to all topics"),
+        (Browse, Queue(RETAINED), "read:v/amq.mqtt.* read:v/amq.topic/*", "read access to all topics"),
         (Consume, Queue(BACKLOG), "read:v/* tag:administrator", "only administrators may use it"),
     ];
     let meta = MetaMachine::new();

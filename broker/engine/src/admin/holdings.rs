@@ -1,0 +1,98 @@
+//! Who holds what on this member: for administrators, and to find the virtual hosts that have caused an alarm.
+
+use holdfast_queue::holdings::{Ledger, Owner};
+use holdfast_queue::queue::{QueueMachine, QueueStats};
+use holdfast_queue::{Machine, MachineVersion};
+
+use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
+use crate::clients::connections::charges;
+use crate::clients::streams::memory::stored_offsets;
+use crate::figures::{Held, Holding};
+use crate::member::Member;
+use crate::seam::AdminRequestId;
+
+/// What a message takes in the index of its queue while it is ready, and while it is unacknowledged.
+const READY_BYTES: u64 = 12;
+const UNACKED_BYTES: u64 = 48;
+/// What a transient message takes besides its content.
+const TRANSIENT_BYTES: u64 = 32;
+
+fn index_bytes(stats: &QueueStats) -> u64 {
+    stats.ready * READY_BYTES + stats.unacked * UNACKED_BYTES
+}
+
+fn transient_bytes(stats: &QueueStats) -> u64 {
+    stats.ready_bytes + stats.unacked_bytes + (stats.ready + stats.unacked) * TRANSIENT_BYTES
+}
+
+impl Member {
+    fn ledger_of(&self, kind: Holding) -> Ledger {
+        let connections = &self.clients.connections;
+        match kind {
+            Holding::Connections => charges::ledger_of(connections, |charge| charge.lasting),
+            Holding::Input => charges::ledger_of(connections, |charge| charge.input),
+            Holding::Output => charges::ledger_of(connections, |charge| charge.output),
+            Holding::Unconfirmed => charges::unconfirmed_by_owner(connections),
+            Holding::TransientMessages => self.messages_in([self.leaders.transient_machine()], transient_bytes),
+            Holding::QueuedMessages => {
+                let hosts = self.cluster.replicas.hosts().into_iter();
+                let machines = hosts.flat_map(|host| host.groups().filter_map(|group| host.machine(group)?.queue()));
+                self.messages_in(machines, index_bytes)
+            }
+            Holding::StreamOffsets => stored_offsets(&self.cluster),
+        }
+    }
+
+    /// Frees what `user` holds in a virtual host, or without one, what all do. Returns as [`Member::manage`] does.
+    pub(super) fn free_holdings(
+        &mut self,
+        _request: AdminRequestId,
+        kind: Holding,
+        _vhost: &str,
+        _user: Option<&str>,
+    ) -> Result<Option<AdminReply>, AdminError> {
+        let remedy = kind.manual_remedy().unwrap_or("close its connections");
+        Err(refused(AdminErrorKind::BadRequest, "this cannot be freed as a whole", remedy))
+    }
+
+    /// Streams keep no record for each message.
+    fn messages_in<'a>(
+        &self,
+        machines: impl IntoIterator<Item = &'a QueueMachine>,
+        bytes_of: fn(&QueueStats) -> u64,
+    ) -> Ledger {
+        let (mut ledger, meta) = (Ledger::default(), self.cluster.metadata());
+        for (queue, stats) in machines.into_iter().flat_map(QueueMachine::queues) {
+            if let Some(info) = meta.and_then(|meta| meta.queue(queue)).filter(|info| !info.is_stream()) {
+                ledger.charge(Owner { vhost: &info.vhost, user: "" }, bytes_of(&stats));
+            }
+        }
+        ledger
+    }
+
+    pub(super) fn holdings(&self) -> Vec<Held> {
+        let mut all = Vec::new();
+        for (kind, name) in Holding::all() {
+            for (Owner { vhost, user }, bytes) in self.ledger_of(kind).owners() {
+                all.push(Held { kind: name.to_owned(), vhost: vhost.to_owned(), user: user.to_owned(), bytes });
+            }
+        }
+        all
+    }
+
+    /// While this member has an alarm, finds who has caused it, and tells the others.
+    pub(crate) fn tick_causes(&mut self) {
+        let is_known = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::HOLDINGS);
+        if !is_known || !self.cluster.alarms.wants_causes(self.cx.now) {
+            return;
+        }
+        let mut by_vhost = Ledger::default();
+        for (kind, _) in Holding::all().filter(|_| self.cluster.alarms.own.memory) {
+            for (owner, bytes) in self.ledger_of(kind).owners() {
+                by_vhost.charge(Owner { user: "", ..owner }, bytes);
+            }
+        }
+        let transient = self.ledger_of(Holding::TransientMessages);
+        self.cluster.alarms.find_causes(&by_vhost, &transient, &mut self.cluster.network, &mut self.cx);
+    }
+}

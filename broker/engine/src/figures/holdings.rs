@@ -1,0 +1,61 @@
+//! What clients make a member keep, by kind and owner.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Holding {
+    /// With their channels, consumers and temporary objects.
+    Connections,
+    /// Incomplete messages, open transactions, and requests that wait.
+    Input,
+    /// What clients have not read.
+    Output,
+    Unconfirmed,
+    TransientMessages,
+    /// The index of the messages in durable queues.
+    QueuedMessages,
+    StreamOffsets,
+}
+
+/// The names that members and the management API use.
+const NAMES: &[(Holding, &str)] = &[
+    (Holding::Connections, "connections"),
+    (Holding::Input, "input"),
+    (Holding::Output, "output"),
+    (Holding::Unconfirmed, "unconfirmed"),
+    (Holding::TransientMessages, "transient-messages"),
+    (Holding::QueuedMessages, "queued-messages"),
+    (Holding::StreamOffsets, "stream-offsets"),
+];
+
+impl Holding {
+    pub fn all() -> impl Iterator<Item = (Holding, &'static str)> {
+        NAMES.iter().copied()
+    }
+
+    pub fn named(name: &str) -> Option<Holding> {
+        Self::all().find(|(_, own)| *own == name).map(|(kind, _)| kind)
+    }
+
+    /// Whether closing its owner's connections frees it.
+    pub fn ends_with_connections(self) -> bool {
+        matches!(self, Self::Connections | Self::Input | Self::Output | Self::Unconfirmed)
+    }
+
+    /// How to free it, if that deletes data which a person must choose.
+    pub fn manual_remedy(self) -> Option<&'static str> {
+        match self {
+            Self::TransientMessages | Self::QueuedMessages => Some("consume, purge or delete the longest queues"),
+            Self::StreamOffsets => Some("delete the offsets of unused consumer names, or their streams"),
+            _ => None,
+        }
+    }
+}
+
+/// What one owner holds of one kind, on one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Held {
+    /// A name, since a newer member may know more kinds.
+    pub kind: String,
+    pub vhost: String,
+    pub user: String,
+    pub bytes: u64,
+}

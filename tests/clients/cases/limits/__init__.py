@@ -1,0 +1,5 @@
+"""The rows of docs/limits.md at ten times their limits, on a member with little memory."""
+
+MODULES = [
+    "sessions",
+]

@@ -1,0 +1,88 @@
+"""A member under a memory cap, with a neighbour in another virtual host who must not notice what a case does."""
+
+import contextlib
+import os
+import resource
+import shlex
+import tempfile
+import unittest
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+import pika
+
+import servers
+from cases.promises.tenant import LISTENERS, Tenant
+from harness import brokers
+
+MIB = 1 << 20
+GROUPS = Path("/sys/fs/cgroup")
+# Makes the allocator of a test build return freed buffers, as that of a release does.
+RETURN_MEMORY = {"MALLOC_MMAP_THRESHOLD_": "32768"}
+
+
+@contextlib.contextmanager
+def capped_program(cap_bytes: int) -> Iterator[str]:
+    """A program that runs the broker in a new control group. That needs root."""
+    own = [line.split(":", 2)[2] for line in Path("/proc/self/cgroup").read_text().splitlines() if ":memory:" in line]
+    parent, limit = (GROUPS / "memory" / own[0].lstrip("/"), "memory.limit_in_bytes") if own else (GROUPS, "memory.max")
+    group = parent / f"holdfast-limits-{os.getpid()}"
+    group.mkdir()
+    try:
+        (group / limit).write_text(str(cap_bytes))
+        with tempfile.TemporaryDirectory() as folder:
+            program = Path(folder) / "holdfast-broker"
+            program.write_text(f'#!/bin/sh\necho $$ >{shlex.quote(str(group))}/cgroup.procs && exec {shlex.quote(brokers.RUN.program)} "$@"\n')
+            program.chmod(0o755)
+            yield str(program)
+    finally:
+        brokers.until("the end of the member", lambda: not (group / "cgroup.procs").read_text())
+        group.rmdir()
+
+
+class Capped(unittest.TestCase):
+    """Each test gets a new member, and does its worst in `tenant`. What it has opened is still open in `tearDown`."""
+
+    CAP_BYTES = 256 * MIB
+    OPTIONS: Sequence[str] = LISTENERS
+
+    def setUp(self) -> None:
+        _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+        program = self.enterContext(capped_program(self.CAP_BYTES))
+        self.cluster = brokers.Holdfast.of("capped", self.enterContext(servers.holdfast(program, 1, self.OPTIONS, RETURN_MEMORY)))
+        self.tenant, self.neighbour = Tenant.create(self.cluster), Tenant.create(self.cluster)
+        self.neighbour.user("neighbour")
+        # It would not survive a kill of the member.
+        self.witness = self.neighbours_channel()
+
+    def tearDown(self) -> None:
+        self.neighbour_works()
+
+    def neighbours_channel(self) -> Any:
+        uri = self.cluster.uri(self.neighbour.vhost, "neighbour:guest")
+        connection = pika.BlockingConnection(pika.URLParameters(f"{uri}?heartbeat=0&stack_timeout=60&blocked_connection_timeout=30"))
+        self.addCleanup(lambda: connection.is_open and connection.close())
+        channel = connection.channel()
+        channel.confirm_delivery()
+        return channel
+
+    def neighbour_works(self) -> None:
+        """An old and a new connection each use a new durable and a new transient queue."""
+        for channel in self.witness, self.neighbours_channel():
+            for durable in True, False:
+                channel.queue_declare("check", durable=durable)
+                channel.queue_bind("check", "amq.topic", "a.*")
+                # An alarm blocks a connection only after its first publish.
+                for body in b"1", b"2":
+                    channel.basic_publish("amq.topic", "a.b", body)
+                    self.assertEqual(channel.basic_get("check", auto_ack=True)[2], body)
+                channel.queue_delete("check")
+
+    def held(self, kind: str) -> int:
+        """The bytes of this kind that the tenant holds."""
+        return sum(it["bytes"] for it in self.cluster.api("GET", "holdfast", "holdings", self.tenant.vhost) if it["name"] == kind)
+
+    def free(self, kind: str, *user: str) -> None:
+        self.cluster.api("DELETE", "holdfast", "holdings", self.tenant.vhost, kind, *user)

@@ -1,0 +1,148 @@
+"""What connections of AMQP and STOMP hold. The clients are bare sockets, since no library leaves its responses unread."""
+
+import contextlib
+import selectors
+import socket
+import struct
+from collections.abc import Callable
+from typing import Any
+
+from pika import frame, spec
+
+from cases.limits.capped import MIB, Capped
+from harness import brokers
+
+# With 256 MiB, as docs/limits.md derives them.
+CONNECTIONS_BYTES = 77 * MIB
+AN_EIGHTH = 19 * MIB
+BODY_FRAME_BYTES = 64 << 10
+
+
+def method(it: Any, channel: int = 1) -> bytes:
+    return bytes(frame.Method(channel, it).marshal())
+
+
+def message(key: str, size: int, mandatory: bool = False, sent: int | None = None, **properties: Any) -> bytes:
+    head = method(spec.Basic.Publish(routing_key=key, mandatory=mandatory)) + bytes(frame.Header(1, size, spec.BasicProperties(**properties)).marshal())
+    return head + bytes(frame.Body(1, bytes(BODY_FRAME_BYTES)).marshal()) * ((sent or size) // BODY_FRAME_BYTES)
+
+
+class Sessions(Capped):
+    def setUp(self) -> None:
+        super().setUp()
+        self.tenant.user("ann")
+        self.tenant.user("nobody", configure="^$", write="^$", read="^$")
+
+    def login(self, user: str = "ann", **properties: Any) -> bytes:
+        start = spec.Connection.StartOk(properties, "PLAIN", f"\0{user}\0guest")
+        steps = [start, spec.Connection.TuneOk(2047, 131072, 0), spec.Connection.Open(self.tenant.vhost)]
+        return b"AMQP\0\0\x09\x01" + b"".join(method(step, 0) for step in steps) + method(spec.Channel.Open())
+
+    def flood(self, count: int, data: bytes | Callable[[int], bytes], listener: str = "amqp") -> list[socket.socket]:
+        """Sends `data` on each of `count` connections, for as long as the member takes it. Reads nothing."""
+        port, sockets = self.cluster.listeners()[listener], []
+        with selectors.DefaultSelector() as selector:
+
+            def send(patience: float) -> bool:
+                ready = selector.select(patience)
+                for key, _ in ready:
+                    sock, rest = key.data
+                    try:
+                        rest = key.data[1] = rest[sock.send(rest) :]
+                    except BlockingIOError:
+                        continue
+                    except OSError:
+                        rest = b""
+                    if not rest:
+                        selector.unregister(sock)
+                return bool(ready and selector.get_map())
+
+            for number in range(count):
+                sockets.append(sock := self.enterContext(socket.socket()))
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+                sock.connect(("127.0.0.1", port))
+                sock.setblocking(False)
+                selector.register(sock, selectors.EVENT_WRITE, [sock, memoryview(data(number) if callable(data) else data)])
+                send(0)
+            # A member that has stopped reading says nothing.
+            while send(2):
+                pass
+        return sockets
+
+    def wait_for_log(self, text: str) -> None:
+        brokers.until(text, lambda: any(text in log.read_text() for log in self.cluster.logs()))
+
+    def test_channels_of_a_user_without_permissions(self) -> None:
+        channels = b"".join(method(spec.Channel.Open(), number) for number in range(2, 2048))
+        self.flood(10 * CONNECTIONS_BYTES // (2 * MIB), self.login("nobody") + channels)
+        self.wait_for_log("memory is short")
+        self.neighbour_works()
+        self.assertGreater(self.held("connections"), CONNECTIONS_BYTES / 2)
+        self.assertEqual(self.cluster.ask("GET", "holdfast", "holdings", login="ann:guest")[0], 401)
+        self.assertEqual(self.cluster.ask("DELETE", "holdfast", "holdings", self.tenant.vhost, "connections", login="ann:guest")[0], 401)
+
+        def is_freed() -> bool:
+            self.free("connections", "nobody")
+            return self.held("connections") == 0
+
+        brokers.until("the end of the connections", is_freed)
+
+    def test_incomplete_frames(self) -> None:
+        self.flood(10 * CONNECTIONS_BYTES // (128 << 10), self.login("nobody") + struct.pack(">BHI", 1, 1, 131000) + bytes(130000))
+        self.wait_for_log("memory is short")
+
+    def test_headers_before_a_login(self) -> None:
+        self.flood(10 * AN_EIGHTH // 60000, b"CONNECT\nlogin:" + b"x" * 60000, "stomp")
+        self.wait_for_log("closing")
+
+    def test_incomplete_messages(self) -> None:
+        self.flood(10 * AN_EIGHTH // MIB, self.login("nobody") + message("q", 2 * MIB, sent=MIB))
+        self.wait_for_log("not complete or not committed")
+        # The neighbour's connection has the largest single message.
+        self.witness.basic_publish("", "none", bytes(8 * MIB))
+
+    def test_transactions(self) -> None:
+        self.flood(10 * AN_EIGHTH // MIB, self.login() + method(spec.Tx.Select()) + message("q", MIB))
+        self.wait_for_log("not complete or not committed")
+
+    def test_unread_returns(self) -> None:
+        self.flood(10 * CONNECTIONS_BYTES // (8 * MIB), self.login() + message("none", MIB // 8, mandatory=True) * 64)
+        self.assertGreater(self.held("output"), 0)
+
+    def test_unread_deliveries(self) -> None:
+        self.tenant.declare("log", {"x-queue-type": "stream"})
+        self.cluster.publish(self.tenant.vhost, "log", [bytes(6 * MIB)] * 2)
+        read = method(spec.Basic.Qos(prefetch_count=9)) + method(spec.Basic.Consume(queue="log", arguments={"x-stream-offset": "first"}))
+        self.flood(10 * CONNECTIONS_BYTES // (6 * MIB), self.login() + read)
+        brokers.until("deliveries", lambda: self.held("output") > CONNECTIONS_BYTES / 2)
+
+    def test_unread_direct_replies(self) -> None:
+        self.tenant.declare("requests")
+        replies = "amq.rabbitmq.reply-to"
+        self.flood(12, self.login() + method(spec.Basic.Consume(queue=replies, no_ack=True)) + message("requests", 0, reply_to=replies))
+        for request in self.cluster.take(self.tenant.vhost, "requests", 12):
+            self.flood(1, self.login() + message(request.properties.reply_to, MIB) * 64)
+        self.assertGreater(self.held("output"), AN_EIGHTH)
+
+    def test_transient_messages(self) -> None:
+        self.flood(10, self.login() + method(spec.Queue.Declare(queue="t")) + message("t", MIB) * (AN_EIGHTH // MIB))
+        self.wait_for_log("transient queues of this member hold more")
+        self.assertGreater(self.held("transient-messages"), AN_EIGHTH * 0.9)
+
+    def test_transient_messages_of_a_client_that_never_acknowledges(self) -> None:
+        take = method(spec.Queue.Declare(queue="t")) + message("t", 0) + method(spec.Basic.Get(queue="t"))
+        self.flood(1, self.login() + take + message("t", MIB) * (20 * AN_EIGHTH // MIB))
+        self.assertGreater(self.held("transient-messages"), AN_EIGHTH * 0.9)
+
+    def test_unconfirmed_messages(self) -> None:
+        self.tenant.declare("q")
+        self.flood(40, self.login() + message("q", MIB // 16) * (4 * AN_EIGHTH // MIB))
+        brokers.until("stored messages", lambda: self.held("queued-messages"))
+
+    def test_wrong_passwords_of_clients_that_hang_up(self) -> None:
+        self.cluster.api("PUT", "users", "bob", body={"password": "secret", "tags": ""})
+        port = self.cluster.listeners()["stomp"]
+        for number in range(10 * 16 * MIB // 60000):
+            with socket.create_connection(("127.0.0.1", port)) as sock, contextlib.suppress(OSError):
+                sock.sendall(b"CONNECT\nlogin:bob\npasscode:%060000d\n\n\0" % number)
+        self.wait_for_log("bob")
