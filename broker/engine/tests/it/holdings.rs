@@ -106,7 +106,7 @@ fn connections_are_limited_only_while_memory_is_short() {
     }
     uses_mib(cluster, 10);
     assert!(enters(cluster, "/"));
-    uses_mib(cluster, 15);
+    uses_mib(cluster, 17);
     assert!(!enters(cluster, "/") && enters(cluster, "shop"));
     (1..9).for_each(|at| (2_000..2_048).for_each(|channel| many[at].send(cluster, channel, Method::ChannelOpen {})));
     cluster.run(Duration::from_secs(1));

@@ -1,5 +1,7 @@
 //! The program `holdfast-broker`.
 
+mod allocator;
+
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -20,22 +22,6 @@ use holdfast_server::monitoring::{log_output, logging};
 use holdfast_server::network::descriptors;
 use holdfast_server::run;
 use holdfast_server::security::passwords;
-
-/// Messages are allocated by one thread and freed by another. After a minute of such load, the C library's allocator
-/// keeps more than 100 MiB for ever. jemalloc does not.
-#[cfg(feature = "jemalloc")]
-#[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
-
-/// By default, glibc keeps freed blocks as large as the largest so far, such as the 7 MiB of a password hash.
-#[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
-#[allow(unsafe_code)]
-fn return_large_blocks() {
-    for threshold in [libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD] {
-        // SAFETY: `mallopt` takes no pointers, and no other thread runs yet.
-        unsafe { libc::mallopt(threshold, 4 << 20) };
-    }
-}
 
 /// A replicated AMQP 0-9-1 broker.
 #[derive(Parser)]
@@ -129,8 +115,7 @@ impl ConfigArgs {
 }
 
 fn main() -> ExitCode {
-    #[cfg(all(target_env = "gnu", not(feature = "jemalloc")))]
-    return_large_blocks();
+    allocator::configure();
     descriptors::raise_limit();
     let called = std::env::args_os().next().map(PathBuf::from).unwrap_or_default();
     if let Some(tool) = called.file_name().and_then(|name| Tool::named(name.to_str()?)) {

@@ -39,6 +39,11 @@ pub struct HandshakeView {
 }
 
 impl Connection {
+    /// All input that the session keeps: unread bytes, parts of frames and messages, transactions, and waiting requests.
+    pub fn input_bytes(&self) -> usize {
+        self.undecoded_bytes().max(self.decoder.buffered_bytes()) + self.assembling_bytes() + self.waiting_bytes()
+    }
+
     /// Failed channels count until the client has closed them.
     pub fn channel_count(&self) -> usize {
         self.channels.len()

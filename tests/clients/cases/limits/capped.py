@@ -18,8 +18,6 @@ from harness import brokers
 
 MIB = 1 << 20
 GROUPS = Path("/sys/fs/cgroup")
-# Makes the allocator of a test build return freed buffers, as that of a release does.
-RETURN_MEMORY = {"MALLOC_MMAP_THRESHOLD_": "32768"}
 
 
 @contextlib.contextmanager
@@ -51,7 +49,7 @@ class Capped(unittest.TestCase):
         _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
         program = self.enterContext(capped_program(self.CAP_BYTES))
-        self.cluster = brokers.Holdfast.of("capped", self.enterContext(servers.holdfast(program, 1, self.OPTIONS, RETURN_MEMORY)))
+        self.cluster = brokers.Holdfast.of("capped", self.enterContext(servers.holdfast(program, 1, self.OPTIONS)))
         self.tenant, self.neighbour = Tenant.create(self.cluster), Tenant.create(self.cluster)
         self.neighbour.user("neighbour")
         # It would not survive a kill of the member.

@@ -114,7 +114,7 @@ class Sessions(Capped):
         self.cluster.publish(self.tenant.vhost, "log", [bytes(6 * MIB)] * 2)
         read = method(spec.Basic.Qos(prefetch_count=9)) + method(spec.Basic.Consume(queue="log", arguments={"x-stream-offset": "first"}))
         self.flood(10 * CONNECTIONS_BYTES // (6 * MIB), self.login() + read)
-        brokers.until("deliveries", lambda: self.held("output") > CONNECTIONS_BYTES / 2)
+        brokers.until("deliveries", lambda: self.held("output") > AN_EIGHTH)
 
     def test_unread_direct_replies(self) -> None:
         self.tenant.declare("requests")

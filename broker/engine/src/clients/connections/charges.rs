@@ -16,13 +16,17 @@ use crate::cx::Cx;
 use crate::seam::{ConnId, Memory, Severity};
 
 /// An idle connection with its task and socket, and an idle channel.
-const CONNECTION_BYTES: u64 = 10 << 10;
+const CONNECTION_BYTES: u64 = 15 << 10;
 const CHANNEL_BYTES: u64 = 1 << 10;
 /// Buffers are charged in these units, so that a quiet connection causes no bookkeeping.
 const UNIT_BYTES: u64 = 4 << 10;
 /// Smaller growth waits for the next tick.
 const SUDDEN_BYTES: u64 = 256 << 10;
 const LEAST_LIMIT_BYTES: u64 = 16 << 20;
+/// When memory counts as short, in sixteenths of the watermark.
+const SLOWS_ABOVE: u64 = 8;
+const REFUSES_ABOVE: u64 = 16;
+const CLOSES_ABOVE: u64 = 17;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Charge {
@@ -57,10 +61,6 @@ impl Client {
     fn output_bytes(&self) -> u64 {
         self.backlog() + self.session.held_delivery_bytes() as u64
     }
-
-    fn input_bytes(&self) -> u64 {
-        (self.session.undecoded_bytes() + self.session.assembling_bytes() + self.session.waiting_bytes()) as u64
-    }
 }
 
 #[derive(Default)]
@@ -87,24 +87,28 @@ impl Charges {
         }
     }
 
-    /// Memory is measured once a second, so what was charged since then is added.
-    fn is_short(&self) -> bool {
-        let used = self.memory.used_bytes + self.all.total().saturating_sub(self.measured_at);
-        used > self.memory.high_watermark_bytes / 8 * 7
+    /// Adds what was charged and released since the memory was measured.
+    fn uses_more_than(&self, sixteenths: u64) -> bool {
+        let used = (self.memory.used_bytes + self.all.total()).saturating_sub(self.measured_at);
+        used > (self.memory.high_watermark_bytes / 16).saturating_mul(sixteenths)
     }
 
     /// Whether the client must read what waits for it before it gets anything more.
     pub(in crate::clients) fn has_too_much_output(&self, endpoint: &Endpoint) -> bool {
-        let limit = self.limit() / 2;
-        self.output.total() > limit && self.is_short() && !self.output.admits(endpoint.owner(), 1, limit)
+        let limit = self.limit() / 4;
+        self.output.total() > limit
+            && self.uses_more_than(SLOWS_ABOVE)
+            && !self.output.admits(endpoint.owner(), 1, limit)
     }
 
     /// Whether connections must be closed, after this one has grown.
     fn is_exceeded(&self, by: &Endpoint) -> bool {
         let (limit, total) = (self.limit(), self.all.total());
-        total > limit
-            && self.is_short()
-            && (self.all.shares(by.owner()).of_user > limit + limit / 8 || total > limit + limit / 2)
+        // Those that have not logged in give way first, since a flood of them is quicker than the measurements.
+        let allowed = if by.is_admitted { limit + limit / 8 } else { limit / 4 };
+        total > limit / 4
+            && self.uses_more_than(CLOSES_ABOVE)
+            && (self.all.shares(by.owner()).of_user > allowed || total > limit + limit / 2)
     }
 
     fn set(&mut self, endpoint: &mut Endpoint, new: Charge) {
@@ -121,7 +125,7 @@ impl Charges {
     fn update(&mut self, client: &mut Client) -> bool {
         // The largest message must reach its one client, also on a small member.
         let counted = |bytes: u64| bytes.min(self.limit() / 2) / UNIT_BYTES * UNIT_BYTES;
-        let (input, output) = (counted(client.input_bytes()), counted(client.output_bytes()));
+        let (input, output) = (counted(client.session.input_bytes() as u64), counted(client.output_bytes()));
         let charge = Charge { lasting: client.lasting_bytes(), input, output };
         self.set(&mut client.endpoint, charge);
         self.is_exceeded(&client.endpoint)
@@ -132,7 +136,7 @@ impl Charges {
         let known = client.endpoint.charge;
         let has_grown = client.lasting_bytes() > known.lasting
             || client.output_bytes() > known.output + SUDDEN_BYTES
-            || (!client.endpoint.is_admitted && client.input_bytes() > known.input + UNIT_BYTES);
+            || (!client.endpoint.is_admitted && (client.session.input_bytes() as u64) > known.input + UNIT_BYTES);
         has_grown && self.update(client)
     }
 
@@ -157,7 +161,7 @@ fn with_charges(connections: &mut Connections, conn: ConnId) -> Option<(&mut End
 pub(in crate::clients) fn lack_of_memory(connections: &mut Connections, conn: ConnId, cx: &mut Cx) -> Option<String> {
     let (endpoint, charges) = with_charges(connections, conn).filter(|(it, _)| it.caller.is_limited())?;
     let owner @ Owner { vhost, user } = Owner { vhost: &endpoint.vhost, user: &endpoint.identity.name };
-    if !charges.is_short() || charges.all.admits(owner, CONNECTION_BYTES, charges.limit()) {
+    if !charges.uses_more_than(REFUSES_ABOVE) || charges.all.admits(owner, CONNECTION_BYTES, charges.limit()) {
         return None;
     }
     let held = charges.all.shares(owner).of_vhost >> 20;
@@ -218,6 +222,9 @@ pub(in crate::clients) fn over_limit(connections: &mut Connections, cx: &mut Cx)
                    and read what the broker sends";
     let sizes =
         connections.endpoints().filter(|(_, it)| it.caller.is_limited()).map(|(conn, it)| (conn, it, it.charge.sum()));
+    let charges = &connections.charges;
+    let has_crowd = charges.all.shares(Owner::default()).of_user > charges.limit() / 4;
+    let sizes = sizes.filter(|(_, it, _)| !(has_crowd && it.is_admitted));
     let conns = largest_holders(sizes, connections.charges.limit() / 8);
     if let Some(first) = conns.first().and_then(|conn| connections.endpoint(*conn)) {
         connections.charges.log(format!("closing connections of {}: {why}", described(first.owner())), cx);

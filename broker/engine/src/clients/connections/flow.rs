@@ -132,12 +132,16 @@ impl Client {
 }
 
 impl Connections {
+    /// Adds up the input of all connections.
     /// Closes connections of those who have most in incomplete messages and open transactions, until the rest fits.
     pub(in crate::clients) fn close_largest_uploads(&mut self, cx: &mut Cx) {
         let most = cx.config.budgets.assembling_bytes;
         self.flow.arrived_bytes = 0;
         self.flow.assembling_bytes =
             self.connected.awake().values().map(|client| client.session.assembling_bytes()).sum();
+        self.flow.waiting_bytes = self.connected.awake().values().map(|client| client.session.waiting_bytes()).sum();
+        let enough = if self.flow.crowded { most / 4 } else { most / 2 };
+        self.flow.crowded = self.flow.waiting_bytes > enough;
         if self.flow.assembling_bytes <= most {
             return;
         }
@@ -369,9 +373,6 @@ impl Connections {
         let budgets = cx.config.budgets;
         self.flow.unconfirmed_bytes = unconfirmed_bytes;
         let awake = self.connected.awake();
-        self.flow.waiting_bytes = awake.values().map(|client| client.session.waiting_bytes()).sum();
-        let enough = if self.flow.crowded { budgets.assembling_bytes / 4 } else { budgets.assembling_bytes / 2 };
-        self.flow.crowded = self.flow.waiting_bytes > enough;
         let kept = |client: &Client| client.backlog() + client.session.held_delivery_bytes() as u64;
         let others = self.sessionless.backlogs();
         let kept: Vec<u64> =

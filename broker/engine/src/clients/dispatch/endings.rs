@@ -22,7 +22,7 @@ use crate::waiting::{Tracked, Waiter};
 /// the metadata cannot delete them, and many clients wait without a time limit.
 const CLOSE_WITHIN: Duration = Duration::from_secs(5);
 
-/// A connection that is closed for its memory is reset if this much waits for its client.
+/// A connection that is closed for its memory is reset if this much waits for its client, or if it has not logged in.
 const UNREAD_BYTES: u64 = 64 << 10;
 
 /// A safety margin for [`speaks_until`].
@@ -164,11 +164,14 @@ impl Clients {
     pub(super) fn shed(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let (conns, why) = charges::over_limit(&mut self.connections, cx);
         for conn in conns {
-            let has_unread = self.connections.endpoint(conn).is_some_and(|endpoint| endpoint.backlog() >= UNREAD_BYTES);
+            let is_reset = self
+                .connections
+                .endpoint(conn)
+                .is_some_and(|endpoint| endpoint.backlog() >= UNREAD_BYTES || endpoint.owner().vhost.is_empty());
             self.connections.close_client(conn, why, cx);
             self.pump(conn, cluster, cx);
             cx.outputs.push_back(Output::ClientClose { conn });
-            cx.outputs.extend(has_unread.then_some(Output::ClientReset { conn }));
+            cx.outputs.extend(is_reset.then_some(Output::ClientReset { conn }));
             self.client_closed(conn, cluster, cx);
         }
     }

@@ -1,21 +1,36 @@
 //! The memory that this process uses, and its limit.
 
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use holdfast_engine::{Input, Memory};
 
-use crate::monitoring::metrics::resident_bytes;
 use crate::threads::inbox::{Arrival, Inbox};
 
 /// How often the memory use is reported to the engine.
 const EVERY: Duration = Duration::from_secs(1);
+/// The same above a quarter of the watermark. Many clients together can fill the rest within a second.
+const OFTEN: Duration = Duration::from_millis(100);
 /// Where control groups are mounted.
 const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
 /// A limit of at least this means no limit (version 1 of control groups writes a huge number).
 const UNLIMITED_BYTES: u64 = 1 << 60;
+
+static RETURN_FREE_MEMORY: OnceLock<fn()> = OnceLock::new();
+
+/// Says how the program's allocator gives back what is free. Otherwise a burst would leave an alarm behind.
+pub fn return_free_memory_by(function: fn()) {
+    let _ = RETURN_FREE_MEMORY.set(function);
+}
+
+/// The resident memory without mapped files, such as the program itself, which the kernel can drop at any time.
+fn used_bytes() -> u64 {
+    let statm = std::fs::read_to_string("/proc/self/statm").unwrap_or_default();
+    let pages = |field| statm.split_whitespace().nth(field).and_then(|it| it.parse::<u64>().ok()).unwrap_or(0);
+    pages(1).saturating_sub(pages(2)) * rustix::param::page_size() as u64
+}
 
 /// The memory that this process may use: the lowest of the machine's memory and the limits of its control groups. None
 /// if neither can be read.
@@ -80,8 +95,16 @@ impl Watermark {
 
     /// Reports the memory use to the engine until the engine ends.
     pub async fn watch(self) {
+        let mut next_return = Instant::now();
         while self.report().await {
-            tokio::time::sleep(EVERY).await;
+            let watermark = self.bytes.load(Ordering::Relaxed);
+            tokio::time::sleep(if watermark > 0 && used_bytes() > watermark / 4 { OFTEN } else { EVERY }).await;
+            let (began, is_high) = (Instant::now(), watermark > 0 && used_bytes() > watermark / 8 * 7);
+            if let Some(function) = RETURN_FREE_MEMORY.get().filter(|_| is_high && began >= next_return) {
+                let _ = tokio::task::spawn_blocking(*function).await;
+                // It takes a tenth of the time at most, unless it is very slow.
+                next_return = began + (began.elapsed() * 10).min(EVERY * 5);
+            }
         }
     }
 
@@ -89,7 +112,7 @@ impl Watermark {
     async fn report(&self) -> bool {
         let high_watermark_bytes = self.bytes.load(Ordering::Relaxed);
         let limit_bytes = self.limit_bytes.unwrap_or_default();
-        let memory = Memory { used_bytes: resident_bytes(), high_watermark_bytes, limit_bytes };
+        let memory = Memory { used_bytes: used_bytes(), high_watermark_bytes, limit_bytes };
         self.inbox.control.send(Arrival::Input(Input::Memory(memory)), 0).await.is_ok()
     }
 }

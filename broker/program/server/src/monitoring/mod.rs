@@ -7,7 +7,7 @@ mod link_metrics;
 mod log_filter;
 pub mod log_output;
 pub mod logging;
-pub(crate) mod memory;
+pub mod memory;
 pub(crate) mod metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
