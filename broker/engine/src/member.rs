@@ -170,7 +170,7 @@ impl Member {
             }
             Input::ClientBytes { conn, bytes } => self.clients.connections.client_bytes(conn, bytes, &self.cx),
             Input::ClientWritten { conn, total } => {
-                self.kafka.written(conn);
+                self.kafka.written(conn, &self.clients, &self.cx);
                 self.clients.client_written(conn, total, &mut self.cluster, &mut self.cx)
             }
             Input::ClientClosed { conn } if self.kafka.has(conn) => self.kafka.hung_up(conn),

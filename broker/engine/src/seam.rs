@@ -19,6 +19,7 @@ pub(crate) mod dialects;
 pub(crate) mod holds;
 pub(crate) mod inside;
 pub(crate) mod kafka;
+pub(crate) mod kafka_turns;
 pub(crate) mod listeners;
 pub(crate) mod reading;
 pub(crate) mod remote;

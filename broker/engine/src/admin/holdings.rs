@@ -9,6 +9,7 @@ use crate::clients::connections::charges;
 use crate::clients::streams::memory::stored_offsets;
 use crate::figures::{Held, Holding};
 use crate::member::Member;
+use crate::protocol::kafka::Kept;
 use crate::seam::AdminRequestId;
 
 /// What a message takes in the index of its queue while it is ready, and while it is unacknowledged.
@@ -28,7 +29,7 @@ fn transient_bytes(stats: &QueueStats) -> u64 {
 impl Member {
     fn ledger_of(&self, kind: Holding) -> Ledger {
         let connections = &self.clients.connections;
-        match kind {
+        let mut ledger = match kind {
             Holding::Connections => charges::ledger_of(connections, |charge| charge.lasting),
             Holding::Input => charges::ledger_of(connections, |charge| charge.input),
             Holding::Output => charges::ledger_of(connections, |charge| charge.output),
@@ -40,7 +41,10 @@ impl Member {
                 self.messages_in(machines, index_bytes)
             }
             Holding::StreamOffsets => stored_offsets(&self.cluster),
-        }
+            Holding::KafkaProducers | Holding::KafkaGroups | Holding::KafkaMembers => Ledger::default(),
+        };
+        self.kafka.add_holdings(kind, &mut ledger, &self.cluster);
+        ledger
     }
 
     /// Frees what `user` holds in a virtual host, or without one, what all do. Returns as [`Member::manage`] does.
@@ -48,9 +52,15 @@ impl Member {
         &mut self,
         _request: AdminRequestId,
         kind: Holding,
-        _vhost: &str,
-        _user: Option<&str>,
+        vhost: &str,
+        user: Option<&str>,
     ) -> Result<Option<AdminReply>, AdminError> {
+        if let Some(kept) = Kept::of(kind) {
+            return self
+                .kafka
+                .free(kept, vhost, user, &mut self.cluster, &mut self.cx)
+                .map(|()| Some(AdminReply::Done));
+        }
         let remedy = kind.manual_remedy().unwrap_or("close its connections");
         Err(refused(AdminErrorKind::BadRequest, "this cannot be freed as a whole", remedy))
     }

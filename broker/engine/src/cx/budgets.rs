@@ -47,6 +47,10 @@ pub struct Budgets {
     pub reader_bytes: usize,
     /// With this many stored offsets in its replicas, a member refuses new consumer names.
     pub stored_offsets: usize,
+    /// The idempotent Kafka producers in this member's replicas.
+    pub producer_bytes: u64,
+    /// The consumer groups of all virtual hosts, with their offsets. Their members may take half as much again.
+    pub consumer_group_bytes: u64,
     /// The connections and bindings of the links that run on this member. Links that do not fit are down.
     pub link_state_bytes: u64,
     /// At this limit, clients cannot declare new durable queues.
@@ -66,6 +70,8 @@ impl Default for Budgets {
             link_bytes: 128 << 20,
             reader_bytes: 64 << 20,
             stored_offsets: 1_000_000,
+            producer_bytes: 64 << 20,
+            consumer_group_bytes: 256 << 20,
             link_state_bytes: u64::MAX,
             queues: QueueLimit::default(),
         }
@@ -89,6 +95,8 @@ impl Budgets {
             link_bytes: most.link_bytes.min(eighth as u64 / 2),
             reader_bytes: most.reader_bytes.min(eighth / 2),
             stored_offsets: (eighth / STORED_OFFSET_BYTES).clamp(MOST_NAMES, most.stored_offsets),
+            producer_bytes: most.producer_bytes.min(eighth as u64),
+            consumer_group_bytes: most.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
             link_state_bytes: eighth as u64 * 3,
             queues: QueueLimit::within(memory_bytes),
         }

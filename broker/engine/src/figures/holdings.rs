@@ -13,6 +13,10 @@ pub enum Holding {
     /// The index of the messages in durable queues.
     QueuedMessages,
     StreamOffsets,
+    KafkaProducers,
+    /// With their committed offsets.
+    KafkaGroups,
+    KafkaMembers,
 }
 
 /// The names that members and the management API use.
@@ -24,6 +28,9 @@ const NAMES: &[(Holding, &str)] = &[
     (Holding::TransientMessages, "transient-messages"),
     (Holding::QueuedMessages, "queued-messages"),
     (Holding::StreamOffsets, "stream-offsets"),
+    (Holding::KafkaProducers, "kafka-producers"),
+    (Holding::KafkaGroups, "kafka-groups"),
+    (Holding::KafkaMembers, "kafka-members"),
 ];
 
 impl Holding {

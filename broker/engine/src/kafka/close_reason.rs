@@ -21,6 +21,10 @@ pub(super) enum CloseReason {
     RequestTooLarge,
     #[error("{0}")]
     MalformedRequest(String),
+    #[error("the waiting requests of all clients exceed {most_mib} MiB: send smaller ones")]
+    WaitingRequests { most_mib: u64 },
+    #[error("its user's clients have left too many responses unread")]
+    UnreadResponses,
     #[error("too many of its batches were rejected")]
     TooManyRejections,
     #[error("a batch with acks=0 has failed with error code {}", .0.0)]

@@ -2,9 +2,12 @@
 //! before it, and those after it wait too. Responses leave in order.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
+use holdfast_access::Operation;
 use holdfast_kafka::api::{Header, Request, Response};
+use holdfast_kafka::codec::MOST_ELEMENTS;
 use holdfast_kafka::frames::{Frames, MOST_BYTES, MOST_BYTES_BEFORE_LOGIN};
 use holdfast_kafka::groups::groups_of;
 use holdfast_kafka::messages::{InitProducerIdRequest, InitProducerIdResponse};
@@ -17,17 +20,22 @@ use holdfast_queue::time::{Duration, Instant};
 
 use super::arrival::{Arrival, Gap};
 use super::close_reason::CloseReason;
+use super::evictions::Unread;
 use super::fetch::{Fetch, Readers};
-use super::forwarded::Forwarded;
+use super::forwarded::{Forwarded, pattern_of};
 use super::listing::Listing;
 use super::login::Login;
-use super::serving::{Serving, User, is_fresh};
+use super::refused::Refused;
+use super::room::Charge;
+use super::serving::{Serving, Shared, User, is_fresh};
 use super::topics::AboutTopics;
-use super::writes::{Refused, Writes};
+use super::warnings::Warning;
+use super::writes::Writes;
+use crate::clients::Clients;
 use crate::clients::connections::sessionless::Notice;
-use crate::seam::kafka::{Job, KafkaJob};
+use crate::seam::kafka::{ClientJob, Job, KafkaJob, Work};
 use crate::seam::listeners::ListenerClient;
-use crate::seam::{Output, Severity};
+use crate::seam::{ConnId, Output, Severity};
 
 /// No further request is read while a connection has this much under way, or its client has this much to read.
 const MOST_REQUESTS: usize = 256;
@@ -35,11 +43,20 @@ const MOST_CHECKS: usize = 8;
 const MOST_REQUEST_BYTES: usize = 16 << 20;
 const MOST_BACKLOG_BYTES: u64 = 1 << 20;
 /// About what a decoded element of a request takes, with its part of the response.
-const ELEMENT_BYTES: usize = 128;
+pub(super) const ELEMENT_BYTES: usize = 128;
+/// About what a reader's place, a cursor or an open question takes.
+const PLACE_BYTES: usize = 192;
+/// Requests with at most this many elements, and responses up to this size, are no burden.
+const FEW_ELEMENTS: usize = 256;
+const SMALL_RESPONSE_BYTES: usize = 16 << 10;
+/// Making this much of a response is as much work as one element of a request.
+const RESPONSE_BYTES_PER_ELEMENT: usize = 32;
 /// How long the requests that arrived before the client hung up may wait, as with `acks=0`.
 const LINGER: Duration = Duration::from_secs(5);
 
 enum State {
+    /// A request with many elements, which would take a hundred times its size once decoded. Its slot has no header yet.
+    Encoded(Bytes),
     Waiting(Box<Request>),
     /// A Produce request that another thread checks, with its number.
     Checking(u64),
@@ -66,7 +83,11 @@ pub(super) struct Connection {
     frames: Frames,
     arrival: Arrival,
     slots: VecDeque<Slot>,
-    checks: u64,
+    /// How many jobs it has given to other threads. They drop these when `interest` is gone.
+    jobs: u64,
+    interest: Arc<()>,
+    pub charge: Charge,
+    pub unread: Option<Unread>,
     refused: Refused,
     readers: Readers,
     /// The pattern to which this consumer subscribes.
@@ -81,12 +102,42 @@ impl State {
     }
 }
 
+impl Slot {
+    fn input_bytes(&self) -> usize {
+        match &self.state {
+            // Its batches count as unconfirmed.
+            State::Producing(_) => self.header.elements * ELEMENT_BYTES,
+            State::AboutTopics(about) => self.bytes + about.bytes(),
+            State::Forwarded(forwarded) => self.bytes + forwarded.bytes,
+            _ => self.bytes,
+        }
+    }
+}
+
 pub(super) fn send(frame: Pieces, serving: &mut Serving<'_>) {
     let connections = &mut serving.clients.connections;
     if let Some(raw) = connections.sessionless.get_mut(serving.conn) {
         connections.flow.delivered(frame.len() as u64, &serving.cx.config.budgets);
         frame.into_iter().for_each(|piece| raw.send(piece, serving.cx));
     }
+}
+
+/// A request with many elements has had its turn when it was decoded.
+fn needs_turn(header: &Header, request: &Request, last_pattern: Option<&String>) -> bool {
+    header.elements <= FEW_ELEMENTS && (!request.is_proportionate() || pattern_of(request, last_pattern).is_some())
+}
+
+/// Many requests may have begun while there was room, and waited for another member. Their responses cannot wait.
+fn count_response(bytes: usize, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
+    if bytes <= SMALL_RESPONSE_BYTES {
+        return Ok(());
+    }
+    serving.count_work(bytes / RESPONSE_BYTES_PER_ELEMENT);
+    if serving.shared.room.output.admits(serving.user.holder.owner(), 2 * serving.cx.config.budgets.backlog_bytes) {
+        return Ok(());
+    }
+    serving.warn(&Warning::UnreadResponses);
+    Err(CloseReason::UnreadResponses)
 }
 
 /// Ids are random, so that nothing has to be stored. A producer that asks for a new epoch gets a new id, as in Kafka.
@@ -104,7 +155,10 @@ impl Connection {
             frames: Frames::default(),
             arrival: Arrival::default(),
             slots: VecDeque::new(),
-            checks: 0,
+            jobs: 0,
+            interest: Arc::default(),
+            charge: Charge::default(),
+            unread: None,
             refused: Refused::default(),
             readers: Readers::default(),
             pattern: None,
@@ -132,10 +186,22 @@ impl Connection {
         }
     }
 
-    /// The bytes of requests that no other budget counts.
-    pub(super) fn waiting_bytes(&self) -> usize {
-        let waiting = self.slots.iter().filter(|slot| !matches!(slot.state, State::Producing(_)));
-        self.frames.buffered_bytes() + waiting.map(|slot| slot.bytes).sum::<usize>()
+    /// Charges its user with what it holds now.
+    pub(super) fn recharge(&mut self, conn: ConnId, shared: &mut Shared, clients: &Clients, now: Instant) {
+        let requests = self.frames.buffered_bytes() + self.slots.iter().map(Slot::input_bytes).sum::<usize>();
+        let places = self.readers.count() + clients.streams.cursors_of(conn) + shared.questions.count_of(conn);
+        let input =
+            requests + places * PLACE_BYTES + self.refused.bytes() + self.pattern.as_ref().map_or(0, String::len);
+        let gathered = match self.slots.front() {
+            Some(Slot { state: State::Fetching(fetch), .. }) => fetch.gathered_bytes() as u64,
+            _ => 0,
+        };
+        let backlog = clients.connections.endpoint(conn).map_or(0, |endpoint| endpoint.backlog());
+        let unread = self.unread.unwrap_or(Unread { since: now, read_at: now, bytes: 0 });
+        self.unread = (backlog > 0).then_some(Unread { bytes: unread.bytes.max(backlog), ..unread });
+        let output = gathered + self.unread.map_or(0, |unread| unread.bytes);
+        let charge = Charge { holder: self.login.user.holder.clone(), input: input as u64, output };
+        shared.room.recharge(&mut self.charge, charge);
     }
 
     pub(super) fn is_logging_in(&self) -> bool {
@@ -162,17 +228,36 @@ impl Connection {
         self.gone_at.is_some_and(|at| !self.has_work() || !self.login.is_done() || now.since(at) >= LINGER)
     }
 
-    pub(super) fn checked(&mut self, number: u64, request: CheckedProduce) {
-        if let Some(slot) = self.slots.iter_mut().find(|slot| matches!(slot.state, State::Checking(it) if it == number))
-        {
-            slot.state = State::Checked(request);
+    fn hand_out(&mut self, work: Work, serving: &mut Serving<'_>) -> u64 {
+        self.jobs += 1;
+        let (holder, interest) = (serving.user.holder.clone(), Arc::downgrade(&self.interest));
+        let job =
+            ClientJob { conn: serving.conn, number: self.jobs, holder, interest, work: work.into(), is_done: false };
+        serving.cx.outputs.push_back(Output::Kafka(KafkaJob(Job::OfClient(job).into())));
+        self.jobs
+    }
+
+    pub(super) fn work_done(&mut self, number: u64, work: Work) {
+        let mut states = self.slots.iter_mut().map(|slot| &mut slot.state);
+        match work {
+            Work::Check(checking) => {
+                if let Some(state) = states.find(|state| matches!(state, State::Checking(it) if *it == number)) {
+                    *state = State::Checked(checking.finish());
+                }
+            }
+            Work::Match(matching) => {
+                if let Some(State::Forwarded(forwarded)) = states.next() {
+                    forwarded.matched(matching);
+                }
+            }
         }
     }
 
-    pub(super) fn replied(&mut self, number: u64, reply: &QueueReply) {
+    pub(super) fn replied(&mut self, number: u64, reply: QueueReply) {
+        let reply = self.refused.replied(number, reply);
         for slot in &mut self.slots {
             if let State::Producing(writes) | State::Trimming(writes) = &mut slot.state
-                && writes.replied(number, reply)
+                && writes.replied(number, &reply)
             {
                 return;
             }
@@ -187,8 +272,16 @@ impl Connection {
 
     /// Does all that can be done now.
     pub(super) fn pump(&mut self, notice: Option<Notice>, serving: &mut Serving<'_>) {
-        let Err(why) = self.go_on(notice, serving) else { return };
-        (self.frames, self.slots) = Default::default();
+        if let Err(why) = self.go_on(notice, serving) {
+            self.close(&why, serving);
+        }
+        self.recharge(serving.conn, serving.shared, serving.clients, serving.cx.now);
+    }
+
+    pub(super) fn close(&mut self, why: &CloseReason, serving: &mut Serving<'_>) {
+        (self.frames, self.slots, self.interest, self.refused, self.readers, self.pattern) = Default::default();
+        serving.shared.questions.forget_those_of(serving.conn);
+        serving.clients.streams.end_cursors_of(serving.conn);
         if !std::mem::replace(&mut self.is_closing, true) && self.gone_at.is_none() {
             serving.close(&why.to_string());
             serving
@@ -232,7 +325,11 @@ impl Connection {
                 && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MOST_CHECKS
                 && self.slots.iter().map(|slot| slot.bytes).sum::<usize>() < MOST_REQUEST_BYTES
         };
-        !self.login.is_under_way() && serving.backlog() < MOST_BACKLOG_BYTES && self.slots.back().is_none_or(may_follow)
+        let may_fall_behind = || serving.shared.room.admits_output(&serving.user.holder, &serving.cx.config.budgets);
+        let backlog = serving.backlog();
+        !self.login.is_under_way()
+            && (backlog == 0 || (backlog < MOST_BACKLOG_BYTES && may_fall_behind()))
+            && self.slots.back().is_none_or(may_follow)
     }
 
     fn read_request(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
@@ -248,20 +345,36 @@ impl Connection {
         if self.login.expects_bare_message() {
             return self.login.authenticate(None, &frame, serving).map(|()| false);
         }
+        let slot = self.decode(frame, self.arrival.agreed_ms(serving.cluster, serving.cx), serving)?;
+        self.slots.push_back(slot);
+        Ok(true)
+    }
+
+    fn decode(&mut self, frame: Bytes, arrived_ms: u64, serving: &mut Serving<'_>) -> Result<Slot, CloseReason> {
+        let size = frame.len();
+        let decoded = match Request::decode_if_small(frame.clone(), FEW_ELEMENTS) {
+            Some(decoded) => decoded,
+            None if self.login.is_done() && serving.may_work() => {
+                let decoded = Request::decode(frame.clone());
+                serving.count_work(decoded.as_ref().map_or(size.min(MOST_ELEMENTS), |(header, _)| header.elements));
+                decoded
+            }
+            None => {
+                return Ok(Slot { header: Header::default(), bytes: size, arrived_ms, state: State::Encoded(frame) });
+            }
+        };
         let is_login = self.login.expects_sasl() || Request::is_sasl(&frame);
-        let (header, request) = match Request::decode(frame) {
+        let (header, request) = match decoded {
             Ok(decoded) => decoded,
             Err(error) if is_login => return Err(serving.deny_login(&error.to_string())),
             Err(error) => return Err(CloseReason::MalformedRequest(error.to_string())),
         };
-        let arrived_ms = self.arrival.agreed_ms(serving.cluster, serving.cx);
         let bytes = size + header.elements * ELEMENT_BYTES;
         let state = match request {
             Request::Produce(_) if self.login.is_done() => self.start(&header, request, arrived_ms, serving),
             _ => State::Waiting(request.into()),
         };
-        self.slots.push_back(Slot { header, bytes, arrived_ms, state });
-        Ok(true)
+        Ok(Slot { header, bytes, arrived_ms, state })
     }
 
     /// Sends the batches that are checked, in the order of their requests.
@@ -278,19 +391,23 @@ impl Connection {
             Request::InitProducerId(request) => {
                 State::Ready(Response::InitProducerId(producer_id(&request, serving.cx.rng.next_u64())).into())
             }
-            Request::Produce(request) if request.is_quick_to_check() => State::Checked(request.check(header.version)),
             Request::Produce(request) => {
-                self.checks += 1;
-                let job = Job::Check { conn: serving.conn, number: self.checks, request, version: header.version };
-                serving.cx.outputs.push_back(Output::Kafka(KafkaJob(job.into())));
-                State::Checking(self.checks)
+                let permit = |topic: &str, index| serving.partition(topic, index, Some(Operation::Publish)).map(drop);
+                match request.begin_check(header.version, permit) {
+                    checking if checking.is_quick() => State::Checked(checking.finish()),
+                    checking => State::Checking(self.hand_out(Work::Check(checking), serving)),
+                }
             }
             Request::DeleteRecords(request) => State::Trimming(Writes::trim(request, serving)),
             Request::Fetch(request) => State::Fetching(Fetch::begin(request, &mut self.readers, serving)),
             Request::ListOffsets(request) => State::Listing(Listing::begin(request, serving)),
-            _ if groups_of(&request).is_some() => State::Forwarded(
-                Forwarded::begin(request, arrived_ms, &self.login.client.peer, self.pattern.as_ref(), serving).into(),
-            ),
+            _ if groups_of(&request).is_some() => {
+                let mut forwarded = Forwarded::begin(request, arrived_ms, &self.login.client.peer, serving);
+                if let Some(matching) = forwarded.begin_matching(self.pattern.as_ref(), serving) {
+                    self.hand_out(Work::Match(matching), serving);
+                }
+                State::Forwarded(forwarded.into())
+            }
             _ => State::AboutTopics(AboutTopics::new(request).into()),
         }
     }
@@ -299,6 +416,10 @@ impl Connection {
     fn advance_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
         let Some(Slot { header, state, .. }) = self.slots.front_mut() else { return Ok(false) };
         let response = match state {
+            State::Encoded(_) if self.login.is_under_way() => None,
+            State::Encoded(_) if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
+            State::Encoded(_) if !serving.has_turn() => None,
+            State::Encoded(_) => return self.decode_first(serving),
             State::Waiting(request) => match &**request {
                 _ if self.login.is_under_way() => None,
                 Request::SaslHandshake(_) | Request::SaslAuthenticate(_) => {
@@ -307,6 +428,7 @@ impl Connection {
                 }
                 Request::ApiVersions(_) => Some(header.api_versions()),
                 _ if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
+                request if needs_turn(header, request, self.pattern.as_ref()) && !serving.has_turn() => None,
                 _ => return Ok(self.start_first(serving)),
             },
             State::Checking(_) | State::Checked(_) => None,
@@ -328,8 +450,21 @@ impl Connection {
             State::Forwarded(forwarded) => audit::of_call(&forwarded.request, &response),
             _ => audit::of_response(&response),
         });
-        send(response.encode(header), serving);
+        let frame = response.encode(header);
+        if !matches!(response, Response::Fetch(_)) {
+            count_response(frame.len(), serving)?;
+        }
+        send(frame, serving);
         Ok(self.slots.pop_front().is_some())
+    }
+
+    fn decode_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
+        let Some(Slot { arrived_ms, state: State::Encoded(frame), .. }) = self.slots.pop_front() else {
+            return Ok(false);
+        };
+        let slot = self.decode(frame, arrived_ms, serving)?;
+        self.slots.push_front(slot);
+        Ok(true)
     }
 
     fn start_first(&mut self, serving: &mut Serving<'_>) -> bool {

@@ -2,40 +2,42 @@
 //! and then loads them. A response waits for all changes before it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use holdfast_kafka::api::{Header, Request};
-use holdfast_kafka::groups::{self, Access, Answer, Caller, Coordinator, Surroundings, Ticket};
+use holdfast_kafka::groups::{self, Access, Answer, Caller, Coordinator, Part, Shortage, Surroundings, Ticket};
+use holdfast_queue::holdings::{Owner, Shares};
 use holdfast_queue::ids::{BootId, MemberId};
 use holdfast_queue::queue::{GroupChange, QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
 
+use super::connection::ELEMENT_BYTES;
+use super::inbox::{Arrived, Inbox};
 use super::lags::{REPORT_EVERY, report};
 use super::leading::{Asker, machine_of, may_answer};
 use super::questions::ANSWER_WITHIN;
 use super::sent::{Sender, target_of};
 use super::serving::Shared;
+use super::warnings::Warning;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::sequence::MAX_BATCH_BYTES;
 use crate::cx::Cx;
-use crate::protocol::kafka::{Ask, Finding, Question};
+use crate::protocol::kafka::{Ask, Finding, Kept, Question, Share};
 use crate::protocol::streams::StreamId;
 use crate::seam::Severity;
+use crate::seam::kafka::Holder;
 
 const TICK_EVERY: Duration = Duration::from_millis(200);
 /// With this many commands under way, further requests wait.
 const MOST_UNSTORED: usize = 64;
-
-struct Arrived {
-    asker: Asker,
-    header: Header,
-    request: Request,
-    access: Access,
-    /// Its gateway has given up by then.
-    until: Instant,
-}
+/// The same for the bytes of these commands, and of the responses that wait for them.
+const MOST_PENDING_BYTES: usize = 4 << 20;
+/// Smaller responses are not paced.
+const LARGE_RESPONSE_BYTES: usize = 4 << 10;
 
 struct Call {
+    holder: Holder,
     asker: Asker,
     header: Header,
     pattern: Option<String>,
@@ -44,7 +46,20 @@ struct Call {
 struct Held {
     /// The last command that was sent before it.
     after: u64,
-    answer: Answer,
+    response: Encoded,
+}
+
+struct Encoded {
+    asker: Asker,
+    finding: Finding,
+    bytes: usize,
+}
+
+/// What the requests of one round have led to.
+#[derive(Default)]
+struct Results {
+    changes: Vec<GroupChange>,
+    responses: Vec<Encoded>,
 }
 
 /// The last request of a member.
@@ -56,22 +71,27 @@ struct Seen {
 enum Stage {
     New,
     Claiming,
-    Running(Coordinator),
+    Running(Box<Coordinator>),
     Damaged,
 }
 
 pub(super) struct Coordinating {
     of: StreamId,
+    vhost: Arc<str>,
+    /// What administrators have freed, of a user or of all. It waits until the groups are loaded.
+    pub to_free: BTreeSet<(Part, Option<String>)>,
     pub term: u64,
     token: u64,
     /// Another coordinator has claimed the records.
     pub is_replaced: bool,
     stage: Stage,
     seen: BTreeMap<MemberId, Seen>,
-    arrived: VecDeque<Arrived>,
+    inbox: Inbox,
     calls: BTreeMap<Ticket, Call>,
     last_ticket: Ticket,
-    unstored: BTreeSet<u64>,
+    /// The sizes of commands, by their numbers.
+    unstored: BTreeMap<u64, usize>,
+    pending_bytes: usize,
     held: VecDeque<Held>,
     next_tick: Instant,
     next_report: Instant,
@@ -88,18 +108,21 @@ fn surrounded(of: StreamId, shared: &Shared, cluster: &Cluster, cx: &Cx, act: im
 }
 
 impl Coordinating {
-    pub(super) fn new(of: StreamId, term: u64, cx: &mut Cx) -> Self {
+    pub(super) fn new(of: StreamId, vhost: &str, term: u64, cx: &mut Cx) -> Self {
         Self {
             of,
+            vhost: vhost.into(),
+            to_free: BTreeSet::new(),
             term,
             token: cx.rng.next_u64(),
             is_replaced: false,
             stage: Stage::New,
             seen: BTreeMap::new(),
-            arrived: VecDeque::new(),
+            inbox: Inbox::default(),
             calls: BTreeMap::new(),
             last_ticket: 0,
-            unstored: BTreeSet::new(),
+            unstored: BTreeMap::new(),
+            pending_bytes: 0,
             held: VecDeque::new(),
             next_tick: cx.now,
             next_report: cx.now,
@@ -108,12 +131,38 @@ impl Coordinating {
 
     /// Who waits for a response.
     pub(super) fn askers(&self) -> impl Iterator<Item = Asker> {
-        self.arrived.iter().map(|it| it.asker).chain(self.calls.values().map(|call| call.asker))
+        let held = self.held.iter().map(|held| held.response.asker);
+        self.inbox.askers().chain(self.calls.values().map(|call| call.asker)).chain(held)
+    }
+
+    pub(super) fn waiting_bytes(&self) -> u64 {
+        self.inbox.ledger.total()
+    }
+
+    pub(super) fn shares(&self) -> Vec<Share> {
+        let Stage::Running(coordinator) = &self.stage else { return Vec::new() };
+        let of = |part, kept| {
+            coordinator
+                .rooms
+                .of(part)
+                .users()
+                .map(move |(user, bytes)| Share::new(kept, Owner { vhost: &self.vhost, user }, bytes))
+        };
+        of(Part::Offsets, Kept::Offsets).chain(of(Part::Members, Kept::Members)).collect()
     }
 
     /// Returns false if the request is refused. One that arrives late or twice could undo a later commit.
-    pub(super) fn take(&mut self, asker: Asker, Ask { boot, number, term, question, .. }: Ask, now: Instant) -> bool {
+    /// `waiting_bytes` are those of all coordinators here.
+    pub(super) fn take(
+        &mut self,
+        asker: Asker,
+        Ask { boot, number, term, question, .. }: Ask,
+        waiting_bytes: u64,
+        shared: &mut Shared,
+        cx: &mut Cx,
+    ) -> bool {
         let Question::Group { frame, access, .. } = question else { return false };
+        let size = frame.len();
         let (Ok((header, request)), Ok(access)) = (Request::decode(frame), Access::decode(access)) else {
             return false;
         };
@@ -121,25 +170,35 @@ impl Coordinating {
             return false;
         }
         self.seen.insert(asker.member, Seen { boot, number });
-        self.arrived.push_back(Arrived { asker, header, request, access, until: now + ANSWER_WITHIN });
+        let holder = Holder { vhost: self.vhost.clone(), user: access.guards.user.as_str().into() };
+        let bytes = (size_of::<Arrived>() + size + header.elements * ELEMENT_BYTES + access.bytes()) as u64;
+        let shares = Shares { total: waiting_bytes, ..self.inbox.ledger.shares(holder.owner()) };
+        if !shares.admit(bytes, cx.config.budgets.assembling_bytes as u64) {
+            shared.warnings.log(&holder, &Warning::CoordinatorBusy, cx);
+            return false;
+        }
+        self.inbox.push(Arrived { asker, holder, header, request, access, bytes, until: cx.now + ANSWER_WITHIN });
         true
     }
 
     pub(super) fn stored(&mut self, number: u64, reply: &QueueReply) {
-        self.is_replaced |= self.unstored.remove(&number) && *reply != QueueReply::Taken;
+        if let Some(bytes) = self.unstored.remove(&number) {
+            self.pending_bytes -= bytes;
+            self.is_replaced |= *reply != QueueReply::Taken;
+        }
     }
 
     fn store(&mut self, changes: Vec<GroupChange>, shared: &mut Shared, clients: &mut Clients, cluster: &mut Cluster) {
         let (bytes, claims) = (changes.iter().map(GroupChange::about_bytes).sum(), matches!(self.stage, Stage::New));
         let command = QueueCommand::StoreGroups { queue: self.of.queue, token: self.token, claims, changes };
         let (sender, target) = (Sender::Coordinator(self.of.group), target_of(self.of, cluster));
-        self.unstored.insert(shared.sent.send(sender, target, command, bytes, clients, cluster));
+        self.unstored.insert(shared.sent.send(sender, target, command, bytes, clients, cluster), bytes);
     }
 
     fn load(&self, cluster: &Cluster, cx: &mut Cx) -> Stage {
         let Some(machine) = machine_of(self.of.group, cluster) else { return Stage::Claiming };
         let loaded = Coordinator::load(machine.group_records(self.of.queue), cx.now.0 / 1000);
-        loaded.map(Stage::Running).unwrap_or_else(|error| {
+        loaded.map(|it| Stage::Running(it.into())).unwrap_or_else(|error| {
             let text = format!("Kafka's consumer groups are unavailable, since a record cannot be read: {error}");
             cx.event_about(self.of.group, Severity::Error, text);
             Stage::Damaged
@@ -166,7 +225,7 @@ impl Coordinating {
             Stage::Claiming if self.unstored.is_empty() => self.stage = self.load(cluster, cx),
             _ => {}
         }
-        let groups::Output { changes, answers } = self.handle_arrived(shared, cluster, cx);
+        let Results { changes, responses } = self.handle_arrived(shared, cluster, cx);
         let mut any = !changes.is_empty();
         let (mut changes, mut bytes) = (changes.into_iter().peekable(), 0);
         let mut part = Vec::new();
@@ -178,44 +237,89 @@ impl Coordinating {
                 bytes = 0;
             }
         }
-        let after = self.unstored.last().copied().unwrap_or(0);
-        self.held.extend(answers.into_iter().map(|answer| Held { after, answer }));
-        let is_stored = |held: &Held| self.unstored.first().is_none_or(|first| held.after < *first);
-        while let Some(Held { answer, .. }) =
+        let after = self.unstored.keys().next_back().copied().unwrap_or(0);
+        self.held.extend(responses.into_iter().map(|response| Held { after, response }));
+        let is_stored = |held: &Held| self.unstored.keys().next().is_none_or(|first| held.after < *first);
+        while let Some(Held { response, .. }) =
             self.held.pop_front_if(|it| is_stored(it) && may_answer(self.of.group, cluster, cx))
         {
-            let Some(Call { asker, header, pattern }) = self.calls.remove(&answer.ticket) else { continue };
-            let frame = answer.response.encode(&header).into_bytes().slice(4..);
-            asker.tell(Finding::Group { frame, pattern }, cluster, cx);
+            self.pending_bytes -= response.bytes;
+            response.asker.tell(response.finding, cluster, cx);
             any = true;
         }
         any
     }
 
-    fn handle_arrived(&mut self, shared: &Shared, cluster: &Cluster, cx: &mut Cx) -> groups::Output {
-        let Stage::Running(coordinator) = &mut self.stage else { return groups::Output::default() };
-        while let Some(Arrived { asker, header, request, access, .. }) =
-            self.arrived.pop_front_if(|_| self.unstored.len() < MOST_UNSTORED)
+    fn has_room(&self) -> bool {
+        self.unstored.len() < MOST_UNSTORED && self.pending_bytes < MOST_PENDING_BYTES
+    }
+
+    fn handle_arrived(&mut self, shared: &mut Shared, cluster: &Cluster, cx: &mut Cx) -> Results {
+        let mut results = Results::default();
+        let Stage::Running(coordinator) = &mut self.stage else { return results };
+        let (limit, usage) = (cx.config.budgets.consumer_group_bytes, &shared.usage);
+        for (part, limit, all) in
+            [(Part::Offsets, limit, &usage.offsets), (Part::Members, limit / 2, &usage.group_members)]
         {
-            self.last_ticket += 1;
-            let pattern = match &request {
-                Request::ConsumerGroupHeartbeat(request) => coordinator.pattern_of(request),
-                _ => None,
-            };
-            let caller =
-                Caller { ticket: self.last_ticket, header: &header, access: &access, random: cx.rng.next_u128() };
-            surrounded(self.of, shared, cluster, cx, |around| coordinator.handle(&caller, request, around));
-            self.calls.insert(self.last_ticket, Call { asker, header, pattern });
+            let (room, shares) = (coordinator.rooms.of_mut(part), all.shares(Owner { vhost: &self.vhost, user: "" }));
+            (room.limit, room.elsewhere) = (limit, shares.total - shares.of_vhost);
         }
-        std::mem::take(&mut coordinator.output)
+        for (part, user) in std::mem::take(&mut self.to_free) {
+            coordinator.free(part, user.as_deref(), cx.now.0 / 1000);
+        }
+        self.collect(&mut results, shared, cx);
+        while self.has_room()
+            && let Some(arrived) = self.inbox.pop(&shared.responded)
+        {
+            self.handle(arrived, shared, cluster, cx);
+            self.collect(&mut results, shared, cx);
+        }
+        results
+    }
+
+    fn handle(&mut self, arrived: Arrived, shared: &Shared, cluster: &Cluster, cx: &mut Cx) {
+        let Stage::Running(coordinator) = &mut self.stage else { return };
+        let Arrived { asker, holder, header, request, access, .. } = arrived;
+        self.last_ticket += 1;
+        let pattern = match &request {
+            Request::ConsumerGroupHeartbeat(request) => coordinator.pattern_of(request),
+            _ => None,
+        };
+        let caller = Caller { ticket: self.last_ticket, header: &header, access: &access, random: cx.rng.next_u128() };
+        surrounded(self.of, shared, cluster, cx, |around| coordinator.handle(&caller, request, around));
+        self.calls.insert(self.last_ticket, Call { holder, asker, header, pattern });
+    }
+
+    /// Takes the coordinator's output, and measures it.
+    fn collect(&mut self, results: &mut Results, shared: &mut Shared, cx: &mut Cx) {
+        let Stage::Running(coordinator) = &mut self.stage else { return };
+        let groups::Output { changes, answers, shortages } = std::mem::take(&mut coordinator.output);
+        self.pending_bytes += changes.iter().map(GroupChange::about_bytes).sum::<usize>();
+        results.changes.extend(changes);
+        for Answer { ticket, response } in answers {
+            let Some(Call { holder, asker, header, pattern }) = self.calls.remove(&ticket) else { continue };
+            let frame = response.encode(&header).into_bytes().slice(4..);
+            if frame.len() >= LARGE_RESPONSE_BYTES {
+                shared.responded.add(&holder, frame.len());
+            }
+            self.pending_bytes += frame.len();
+            results.responses.push(Encoded { asker, bytes: frame.len(), finding: Finding::Group { frame, pattern } });
+        }
+        for (user, shortage) in shortages {
+            let warning = match shortage {
+                Shortage::Shared(Part::Offsets) => Warning::Offsets,
+                Shortage::Shared(Part::Members) => Warning::Members,
+                Shortage::MembersOfGroup(id) => Warning::MembersOfGroup(id),
+            };
+            shared.warnings.log(&Holder { vhost: self.vhost.clone(), user: user.into() }, &warning, cx);
+        }
     }
 
     pub(super) fn tick(&mut self, shared: &Shared, cluster: &mut Cluster, cx: &mut Cx) {
-        while let Some(late) = self.arrived.pop_front_if(|it| cx.now >= it.until) {
-            late.asker.tell(Finding::Unavailable, cluster, cx);
-        }
+        self.inbox.take_late(cx.now).into_iter().for_each(|asker| asker.tell(Finding::Unavailable, cluster, cx));
+        let has_caught_up = self.has_room() && !self.inbox.is_behind();
         let Stage::Running(coordinator) = &mut self.stage else { return };
-        if cx.now >= self.next_tick && cluster.lease_fresh(cx) && self.arrived.is_empty() {
+        if cx.now >= self.next_tick && cluster.lease_fresh(cx) && has_caught_up {
             self.next_tick = cx.now + TICK_EVERY;
             surrounded(self.of, shared, cluster, cx, |around| coordinator.tick(around));
         }

@@ -85,6 +85,10 @@ pub(super) struct Fetch {
 }
 
 impl Readers {
+    pub(super) fn count(&self) -> usize {
+        self.all.len()
+    }
+
     /// Asks the leaders again, since records may have been deleted without this member.
     pub(super) fn doubt(&mut self) {
         self.all.values_mut().for_each(|reader| reader.check = Check::Due);
@@ -261,6 +265,10 @@ impl Fetch {
         }
     }
 
+    pub(super) fn gathered_bytes(&self) -> usize {
+        self.size.bytes
+    }
+
     pub(super) fn is_due(&self, now: Instant) -> bool {
         now >= self.until
     }
@@ -268,6 +276,10 @@ impl Fetch {
     pub(super) fn poll(&mut self, readers: &mut Readers, serving: &mut Serving<'_>) -> Option<Response> {
         if serving.backlog() > 0 {
             return None;
+        }
+        if !serving.has_turn() {
+            // What is gathered counts as unread, so it does not wait for more.
+            return (self.size.bytes > 0).then(|| self.finish(readers, serving));
         }
         let mut parts = Vec::new();
         for OfTopic { name, partitions } in &mut self.topics {
@@ -282,8 +294,11 @@ impl Fetch {
             (Progress::Coming, now) if self.size.bytes == 0 => now >= self.until.max(self.began + READ_WITHIN),
             (_, now) => self.size.bytes >= self.min_bytes || now >= self.until,
         };
-        let topics = is_ready.then(|| std::mem::take(&mut self.topics))?;
-        let topics = map_partitions(topics, |_, part| part.finish(readers, serving));
-        Some(Response::Fetch(FetchResponse { code: self.code, topics, ..Default::default() }))
+        is_ready.then(|| self.finish(readers, serving))
+    }
+
+    fn finish(&mut self, readers: &Readers, serving: &mut Serving<'_>) -> Response {
+        let topics = map_partitions(std::mem::take(&mut self.topics), |_, part| part.finish(readers, serving));
+        Response::Fetch(FetchResponse { code: self.code, topics, ..Default::default() })
     }
 }

@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use holdfast_kafka::api::{Header, Request, Response};
-use holdfast_kafka::groups::{Access, groups_of, respond_alone};
+use holdfast_kafka::groups::{Access, Matching, groups_of, respond_alone};
 use holdfast_kafka::{Code, audit};
 use holdfast_queue::Machine;
 use holdfast_queue::meta::{GROUPS_QUEUE, MetaCommand, MetaMachine, TopicCommand};
@@ -16,9 +16,21 @@ use crate::protocol::kafka::{Finding, Question};
 use crate::protocol::streams::StreamId;
 use crate::waiting::Waiter;
 
+/// The pattern of a heartbeat, which another thread matches.
+#[derive(Default)]
+enum Pattern {
+    #[default]
+    Settled,
+    Awaited,
+    Matched(Matching),
+}
+
 pub(super) struct Forwarded {
     pub request: Request,
     access: Access,
+    pattern: Pattern,
+    /// What it takes besides the request.
+    pub bytes: usize,
     question: Option<u64>,
     /// Whether the request needs no coordinator unless there is one: it names no group that the client may use.
     is_idle: bool,
@@ -31,17 +43,21 @@ pub(super) fn groups_queue(meta: &MetaMachine, vhost: &str) -> Option<StreamId> 
     Some(StreamId { group: group_of(meta, queue)?, queue })
 }
 
+/// A client sends its pattern only when that changes. Matching it at every heartbeat finds new topics.
+pub(super) fn pattern_of<'a>(request: &'a Request, last: Option<&'a String>) -> Option<&'a String> {
+    let Request::ConsumerGroupHeartbeat(request) = request else { return None };
+    request.pattern.as_ref().or(last).filter(|pattern| !pattern.is_empty())
+}
+
 impl Forwarded {
-    pub(super) fn begin(
-        request: Request,
-        arrived_ms: u64,
-        peer: &str,
-        pattern: Option<&String>,
-        serving: &mut Serving<'_>,
-    ) -> Self {
+    pub(super) fn begin(request: Request, arrived_ms: u64, peer: &str, serving: &mut Serving<'_>) -> Self {
         let host = format!("/{}", peer.rsplit_once(':').map_or(peer, |(host, _)| host));
-        let mut access = serving.viewing(|view| Access::of(&request, view, host, pattern)).unwrap_or_default();
+        let mut access = serving.viewing(|view| Access::of(&request, view, host)).unwrap_or_default();
         access.guards.arrived_ms = arrived_ms;
+        access.guards.user = serving.user.holder.user.to_string();
+        if !access.guards.read_only_groups.is_empty() {
+            serving.count_listing();
+        }
         // The id of a boot is random.
         access.guards.connection = serving.cluster.local.boot().0.rotate_left(32) ^ serving.conn.0;
         serving.audit_all(|| audit::of_access(&request, &access));
@@ -54,7 +70,28 @@ impl Forwarded {
                 Waiter::Nobody,
             );
         }
-        Self { request, access, question: None, is_idle, until: cx.now + ANSWER_WITHIN }
+        Self {
+            request,
+            bytes: access.bytes(),
+            access,
+            pattern: Pattern::Settled,
+            question: None,
+            is_idle,
+            until: cx.now + ANSWER_WITHIN,
+        }
+    }
+
+    /// The work that must come back through [`Forwarded::matched`] first, if any.
+    pub(super) fn begin_matching(&mut self, last: Option<&String>, serving: &mut Serving<'_>) -> Option<Matching> {
+        let pattern = pattern_of(&self.request, last).filter(|_| !self.is_idle)?;
+        let matching = serving.viewing(|view| Matching::new(pattern.clone(), view.topics().collect()))?;
+        serving.count_listing();
+        (self.pattern, self.bytes) = (Pattern::Awaited, self.bytes + matching.bytes());
+        Some(matching)
+    }
+
+    pub(super) fn matched(&mut self, matching: Matching) {
+        self.pattern = Pattern::Matched(matching);
     }
 
     pub(super) fn poll(
@@ -63,6 +100,13 @@ impl Forwarded {
         pattern: &mut Option<String>,
         serving: &mut Serving<'_>,
     ) -> Option<Response> {
+        if let Pattern::Awaited = self.pattern {
+            return None;
+        }
+        if let Pattern::Matched(matching) = std::mem::take(&mut self.pattern) {
+            serving.viewing(|view| matching.add_to(&mut self.access, view));
+            self.bytes = self.access.bytes();
+        }
         let alone = |code| respond_alone(header, self.request.clone(), &self.access, code);
         let Some(number) = self.question else {
             let meta = serving.cluster.metadata()?;

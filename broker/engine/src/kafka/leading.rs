@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_kafka::groups::Part;
 use holdfast_kafka::messages::ToList;
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::queue::{QueueMachine, QueueReply, Stream};
@@ -16,7 +17,7 @@ use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
-use crate::protocol::kafka::{Ask, Bounds, Finding, KafkaMessage, Question};
+use crate::protocol::kafka::{Ask, Bounds, Finding, KafkaMessage, Question, Share};
 use crate::protocol::streams::StreamId;
 
 /// A coordinator also runs without requests, so that sessions end and lag is reported.
@@ -77,11 +78,21 @@ fn bounds_of(stream: &Stream, asked: i64) -> Bounds {
 }
 
 impl Leading {
-    pub(super) fn asked(&mut self, member: MemberId, ask: Ask, cluster: &mut Cluster, cx: &mut Cx) {
+    pub(super) fn asked(
+        &mut self,
+        member: MemberId,
+        ask: Ask,
+        shared: &mut Shared,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
         let asker = Asker { member, number: ask.number };
         if let Question::Bounds { timestamp } = ask.question {
             self.wanted.insert(asker, Wanted { of: ask.of, timestamp, until: cx.now + ANSWER_WITHIN });
-        } else if !self.coordinator(ask.of, cluster, cx).is_some_and(|it| it.take(asker, ask, cx.now)) {
+            return;
+        }
+        let waiting_bytes = self.coordinators.values().map(Coordinating::waiting_bytes).sum();
+        if !self.coordinator(ask.of, cluster, cx).is_some_and(|it| it.take(asker, ask, waiting_bytes, shared, cx)) {
             asker.tell(Finding::Unavailable, cluster, cx);
         }
     }
@@ -90,7 +101,8 @@ impl Leading {
     fn coordinator(&mut self, of: StreamId, cluster: &mut Cluster, cx: &mut Cx) -> Option<&mut Coordinating> {
         self.end_outdated(cluster, cx);
         let term = term_of(of.group, cluster).filter(|_| !cluster.is_at_rest(cx))?;
-        Some(self.coordinators.entry(of.group).or_insert_with(|| Coordinating::new(of, term, cx)))
+        let vhost = &cluster.metadata()?.queue(of.queue)?.vhost;
+        Some(self.coordinators.entry(of.group).or_insert_with(|| Coordinating::new(of, vhost, term, cx)))
     }
 
     fn end_outdated(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
@@ -99,6 +111,18 @@ impl Leading {
         };
         for (_, ended) in self.coordinators.extract_if(.., is_over).collect::<Vec<_>>() {
             ended.askers().for_each(|asker| asker.tell(Finding::Unavailable, cluster, cx));
+        }
+    }
+
+    /// What the groups of the coordinators here take.
+    pub(super) fn shares(&self) -> impl Iterator<Item = Share> {
+        self.coordinators.values().flat_map(Coordinating::shares)
+    }
+
+    pub(super) fn free(&mut self, part: Part, vhost: &str, user: Option<&str>, cluster: &mut Cluster, cx: &mut Cx) {
+        let queue = cluster.metadata().and_then(|meta| groups_queue(meta, vhost));
+        if let Some(coordinator) = queue.and_then(|queue| self.coordinator(queue, cluster, cx)) {
+            coordinator.to_free.insert((part, user.map(str::to_owned)));
         }
     }
 

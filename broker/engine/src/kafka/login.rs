@@ -16,6 +16,7 @@ use super::connection::send;
 use super::serving::{Serving, User};
 use crate::clients::Clients;
 use crate::cluster::service;
+use crate::seam::kafka::Holder;
 use crate::seam::listeners::ListenerClient;
 
 const WITHIN: Duration = Duration::from_secs(10);
@@ -204,6 +205,7 @@ impl Login {
             };
         }
         self.user.vhost = self.vhost.as_str().into();
+        self.user.holder = Holder { vhost: self.user.vhost.clone(), user: self.user.identity.name.as_str().into() };
         self.user.audit = serving.audit_template();
         let lifetime_ms =
             self.user.identity.expires_ms.map_or(0, |at_ms| at_ms.saturating_sub(serving.cx.wall_ms).max(1));

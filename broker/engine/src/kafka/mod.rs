@@ -13,27 +13,41 @@
 //! | `forwarded`, `questions` | the requests for the coordinator; what a gateway asks leaders |
 //! | `leading`, `coordinator` | a leader's answers; the coordinators that run here |
 //! | `lags` | the offsets of groups, at the leaders of their partitions |
+//! | `refused`, `producers` | the order of idempotent producers' batches; when idle producers are forgotten |
+//! | `room`, `evictions` | what connections hold, and whose turn it is; which of them are closed at a limit |
+//! | `inbox` | the requests that wait for a coordinator |
+//! | `usage`, `holdings`, `warnings` | what producers and groups take on all members; for administrators; for the log |
+//! | `tally`, `debts` | a ledger that may overshoot; work that is paced for each user |
 
 mod arrival;
 mod close_reason;
 mod connection;
 mod coordinator;
+mod debts;
+mod evictions;
 mod fetch;
 mod forwarded;
+mod holdings;
+mod inbox;
 mod lags;
 mod leading;
 mod listing;
 mod login;
+mod producers;
 mod questions;
+mod refused;
+mod room;
 mod sent;
 mod serving;
+mod tally;
 mod topics;
+mod usage;
+mod warnings;
 mod writes;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use holdfast_kafka::records::CheckedProduce;
 use holdfast_queue::ids::MemberId;
 use holdfast_queue::meta::MetaReply;
 use holdfast_queue::queue::QueueReply;
@@ -44,6 +58,7 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::kafka::{Ask, Finding, KafkaMessage, Question};
 use crate::seam::ConnId;
+use crate::seam::kafka::Work;
 use crate::seam::listeners::ListenerClient;
 use arrival::Gap;
 use connection::Connection;
@@ -67,6 +82,7 @@ pub(crate) struct Kafka {
     leading: leading::Leading,
     pub(crate) lags: lags::Lags,
     fresh_at: Instant,
+    counted_at: Instant,
     /// When this member last ran, and when it last stood still.
     ran_at: Option<Instant>,
     standstill: Option<Gap>,
@@ -114,13 +130,16 @@ impl Kafka {
         self.touched.insert(conn);
     }
 
-    pub(crate) fn written(&mut self, conn: ConnId) {
-        self.touched.extend(self.connections.get(&conn).filter(|it| it.has_work()).map(|_| conn));
+    pub(crate) fn written(&mut self, conn: ConnId, clients: &Clients, cx: &Cx) {
+        let Some(connection) = self.connections.get_mut(&conn) else { return };
+        connection.unread.iter_mut().for_each(|unread| unread.read_at = cx.now);
+        connection.recharge(conn, &mut self.shared, clients, cx.now);
+        self.touched.extend(connection.has_work().then_some(conn));
     }
 
-    pub(crate) fn checked(&mut self, conn: ConnId, number: u64, request: CheckedProduce) {
+    pub(crate) fn work_done(&mut self, conn: ConnId, number: u64, work: Work) {
         if let Some(connection) = self.touch(conn) {
-            connection.checked(number, request);
+            connection.work_done(number, work);
         }
     }
 
@@ -134,7 +153,11 @@ impl Kafka {
     pub(crate) fn command_ended(&mut self, number: u64, reply: Option<QueueReply>) {
         let Some(Done { sender, reply }) = self.shared.sent.note(number, reply) else { return };
         match sender {
-            Sender::Client(conn) => self.touch(conn).into_iter().for_each(|it| it.replied(number, &reply)),
+            Sender::Client(conn, _) => {
+                if let Some(connection) = self.touch(conn) {
+                    connection.replied(number, reply);
+                }
+            }
             Sender::Coordinator(group) => self.leading.stored(group, number, &reply),
         }
     }
@@ -152,11 +175,14 @@ impl Kafka {
                 clients.streams.learn_floor(of, floor);
                 Asker { member: from, number }.tell(Finding::Noted, cluster, cx);
             }
-            KafkaMessage::Ask { ask } => self.leading.asked(from, ask, cluster, cx),
+            KafkaMessage::Ask { ask } => self.leading.asked(from, ask, &mut self.shared, cluster, cx),
             KafkaMessage::Answer { number, finding } => {
                 self.touched.extend(self.shared.questions.answer(number, finding))
             }
             KafkaMessage::Positions { of, positions } => self.lags.told(of, positions, cx.now),
+            KafkaMessage::Usage { report } => self.shared.usage.told(from, report, cx.now),
+            KafkaMessage::Free { kept, vhost, user } => self.free_here(kept, &vhost, user.as_deref(), cluster, cx),
+            KafkaMessage::Rejected { of, producer } => producers::keep(producer, of, clients, cluster, cx),
         }
     }
 
@@ -179,7 +205,7 @@ impl Kafka {
         loop {
             let (conn, notice) = match clients.connections.sessionless.next_notice() {
                 Some((conn, notice)) => (conn, Some(notice)),
-                None => match self.touched.pop_first() {
+                None => match self.shared.room.next_in_line(&cx.config.budgets).or_else(|| self.touched.pop_first()) {
                     Some(conn) => (conn, None),
                     None => return any,
                 },
@@ -192,10 +218,15 @@ impl Kafka {
                 clients.client_hung_up(conn, cluster, cx);
             }
             if connection.is_over(cx.now) {
+                self.shared.room.recharge(&mut connection.charge, Default::default());
                 self.connections.remove(&conn);
                 self.hung_up.remove(&conn);
                 self.shared.questions.forget_those_of(conn);
                 clients.streams.end_cursors_of(conn);
+            }
+            // Ticks enforce the budget itself, but one round can decode many requests.
+            if self.shared.room.input.total() / 2 > cx.config.budgets.assembling_bytes as u64 {
+                self.close_largest_inputs(clients, cluster, cx);
             }
             any = true;
         }
@@ -217,20 +248,10 @@ impl Kafka {
                 clients.connections.close_client(*conn, "this member has lost touch with the cluster's quorum", cx);
             }
         }
-        self.close_largest_uploads(clients, cx);
-    }
-
-    fn close_largest_uploads(&self, clients: &mut Clients, cx: &Cx) {
-        let most = cx.config.budgets.assembling_bytes;
-        let mut total: usize = self.awake.iter().map(|conn| self.connections[conn].waiting_bytes()).sum();
-        let mut all: Vec<_> = self.connections.iter().take_while(|_| total > most).collect();
-        all.sort_by_key(|(_, connection)| connection.waiting_bytes());
-        while total > most
-            && let Some((conn, connection)) = all.pop()
-        {
-            total = total.saturating_sub(connection.waiting_bytes());
-            let why = format!("the waiting requests of all clients exceed {} MiB: send smaller ones", most >> 20);
-            clients.connections.close_client(*conn, &why, cx);
-        }
+        self.close_largest_inputs(clients, cluster, cx);
+        self.close_who_does_not_read(clients, cluster, cx);
+        self.shared.room.tick();
+        self.shared.responded.tick();
+        self.count(clients, cluster, cx);
     }
 }

@@ -1,7 +1,7 @@
 //! What this gateway has asked the leaders of partitions and the coordinators. A question about a partition is repeated
 //! until it is answered. A request for a coordinator is sent once, and its client retries.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::task::Poll;
 
 use holdfast_queue::ids::{GroupId, MemberId};
@@ -56,6 +56,7 @@ pub(super) struct Questions {
     /// Starts at random, so that an answer to an earlier process fits no question.
     last: Option<u64>,
     open: BTreeMap<u64, Open>,
+    by_conn: BTreeMap<ConnId, BTreeSet<u64>>,
 }
 
 impl Open {
@@ -97,6 +98,11 @@ impl Questions {
         let mut open =
             Open { to, conn, of, question, asked: None, asked_at: cx.now, until: cx.now + within, finding: None };
         open.send(number, cluster, cx);
+        // It is never sent again, and may wait for a whole rebalance.
+        if let Question::Group { frame, access, .. } = &mut open.question {
+            (*frame, *access) = Default::default();
+        }
+        self.by_conn.entry(conn).or_default().insert(number);
         self.open.insert(number, open);
         *self.last.insert(number)
     }
@@ -111,12 +117,24 @@ impl Questions {
     pub(super) fn poll(&mut self, number: u64) -> Poll<Finding> {
         match self.open.get(&number) {
             Some(Open { finding: None, .. }) => Poll::Pending,
-            _ => Poll::Ready(self.open.remove(&number).and_then(|open| open.finding).unwrap_or(Finding::Unavailable)),
+            _ => Poll::Ready(self.remove(number).and_then(|open| open.finding).unwrap_or(Finding::Unavailable)),
         }
     }
 
+    fn remove(&mut self, number: u64) -> Option<Open> {
+        let open = self.open.remove(&number)?;
+        self.by_conn.get_mut(&open.conn)?.remove(&number);
+        Some(open)
+    }
+
+    pub(super) fn count_of(&self, conn: ConnId) -> usize {
+        self.by_conn.get(&conn).map_or(0, BTreeSet::len)
+    }
+
     pub(super) fn forget_those_of(&mut self, conn: ConnId) {
-        self.open.retain(|_, open| open.conn != conn);
+        for number in self.by_conn.remove(&conn).unwrap_or_default() {
+            self.open.remove(&number);
+        }
     }
 
     pub(super) fn doubt(&mut self, member: MemberId, now: Instant) {
@@ -134,6 +152,8 @@ impl Questions {
                 open.until = cx.now;
             }
         }
-        self.open.extract_if(.., |_, open| cx.now >= open.until).map(|(_, open)| open.conn).collect()
+        let late: Vec<u64> =
+            self.open.iter().filter(|(_, open)| cx.now >= open.until).map(|(number, _)| *number).collect();
+        late.into_iter().filter_map(|number| Some(self.remove(number)?.conn)).collect()
     }
 }

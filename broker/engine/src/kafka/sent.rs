@@ -6,20 +6,21 @@ use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::{QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
 
+use super::tally::Tally;
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::clients::Clients;
 use crate::clients::commands::copies::Target;
 use crate::cluster::Cluster;
 use crate::protocol::streams::StreamId;
 use crate::seam::ConnId;
+use crate::seam::kafka::Holder;
 use crate::waiting::{Tracked, Waiter};
 
 /// Longer than an election. A partition without a leader then fails, so that it does not stop its whole connection.
 const LEADERLESS_AFTER: Duration = Duration::from_secs(2);
 
-#[derive(Clone, Copy)]
 pub(super) enum Sender {
-    Client(ConnId),
+    Client(ConnId, Holder),
     Coordinator(GroupId),
 }
 
@@ -28,6 +29,7 @@ struct Command {
     group: GroupId,
     reply: Option<QueueReply>,
     is_stored: bool,
+    bytes: u64,
 }
 
 pub(super) struct Done {
@@ -39,6 +41,8 @@ pub(super) struct Done {
 pub(super) struct Sent {
     last: u64,
     commands: BTreeMap<u64, Command>,
+    /// The commands of clients. They stay after a request has timed out, or its connection is closed.
+    pub unstored: Tally,
     /// Since when commands have waited for each group's leader.
     leaderless: BTreeMap<GroupId, Instant>,
 }
@@ -60,9 +64,14 @@ impl Sent {
         cluster: &mut Cluster,
     ) -> u64 {
         self.last += 1;
-        self.commands.insert(self.last, Command { sender, group: to.group, reply: None, is_stored: false });
+        let size = bytes + OVERHEAD_BYTES;
+        if let Sender::Client(_, holder) = &sender {
+            self.unstored.charge(holder.owner(), size as u64);
+        }
+        self.commands
+            .insert(self.last, Command { sender, group: to.group, reply: None, is_stored: false, bytes: size as u64 });
         let awaited = (Tracked::Kafka(self.last), Waiter::Kafka(self.last));
-        clients.commands.track_request(to.group, command, bytes + OVERHEAD_BYTES, awaited, to.copies, cluster);
+        clients.commands.track_request(to.group, command, size, awaited, to.copies, cluster);
         self.last
     }
 
@@ -73,11 +82,15 @@ impl Sent {
             None => command.is_stored = true,
         }
         let reply = command.reply.take_if(|_| command.is_stored)?;
-        Some(Done { sender: self.commands.remove(&number)?.sender, reply })
+        let Command { sender, bytes, .. } = self.commands.remove(&number)?;
+        if let Sender::Client(_, holder) = &sender {
+            self.unstored.release(holder.owner(), bytes);
+        }
+        Some(Done { sender, reply })
     }
 
     pub(super) fn forget_all(&mut self) {
-        self.commands.clear();
+        (self.commands, self.unstored) = Default::default();
     }
 
     pub(super) fn is_leaderless(&self, group: GroupId, now: Instant) -> bool {

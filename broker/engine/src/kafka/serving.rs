@@ -4,13 +4,18 @@ use std::sync::Arc;
 
 use holdfast_access::{Gate, Identity, Operation};
 use holdfast_kafka::Code;
-use holdfast_kafka::audit::Event;
+use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::topics::{Catalog, View};
 use holdfast_queue::{Machine, MachineVersion};
 
 use super::close_reason::CloseReason;
+use super::inbox::Responded;
+use super::producers::IdleProducers;
 use super::questions::{Addressee, Questions};
+use super::room::Room;
 use super::sent::Sent;
+use super::usage::Usage;
+use super::warnings::{Warning, Warnings};
 use crate::clients::Clients;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -19,6 +24,7 @@ use crate::protocol::kafka::Question;
 use crate::protocol::streams::StreamId;
 use crate::seam::ConnId;
 use crate::seam::audit::{AuditLevel, AuditOutcome, AuditRecord};
+use crate::seam::kafka::Holder;
 
 #[derive(Default)]
 pub(super) struct Shared {
@@ -27,6 +33,11 @@ pub(super) struct Shared {
     catalog_at: u64,
     pub questions: Questions,
     pub sent: Sent,
+    pub room: Room,
+    pub responded: Responded,
+    pub usage: Usage,
+    pub producers: IdleProducers,
+    pub warnings: Warnings,
 }
 
 impl Shared {
@@ -42,6 +53,8 @@ impl Shared {
 pub(super) struct User {
     pub identity: Arc<Identity>,
     pub vhost: Arc<str>,
+    /// Who is charged. It is empty before the login.
+    pub holder: Holder,
     /// `None` if the audit log is off.
     pub audit: Option<Arc<AuditRecord>>,
 }
@@ -115,13 +128,40 @@ impl Serving<'_> {
 
     pub(super) fn audit_all(&mut self, events: impl FnOnce() -> Vec<Event>) {
         if self.user.audit.is_some() {
-            events().into_iter().for_each(|event| self.audit(event));
+            abridged(events()).into_iter().for_each(|event| self.audit(event));
         }
     }
 
     /// What all audit records of this connection have in common.
     pub(super) fn audit_template(&self) -> Option<Arc<AuditRecord>> {
         self.clients.connections.endpoint(self.conn)?.audit(AuditLevel::Changes, "", self.cx).map(Arc::new)
+    }
+
+    pub(super) fn may_work(&self) -> bool {
+        self.shared.room.may_work(&self.user.holder, &self.cx.config.budgets)
+    }
+
+    /// As [`Serving::may_work`], and otherwise the connection is woken when it is its turn.
+    pub(super) fn has_turn(&mut self) -> bool {
+        let may_work = self.may_work();
+        if !may_work {
+            self.shared.room.line_up(self.conn, &self.user.holder);
+        }
+        may_work
+    }
+
+    pub(super) fn count_work(&mut self, elements: usize) {
+        self.shared.room.work.add(&self.user.holder, elements);
+    }
+
+    /// Finding all topics visits every queue, however few of them the client may see.
+    pub(super) fn count_listing(&mut self) {
+        let vhost = self.cluster.metadata().and_then(|meta| meta.vhost(&self.user.vhost));
+        self.count_work(vhost.map_or(0, |vhost| vhost.queues.len()));
+    }
+
+    pub(super) fn warn(&mut self, warning: &Warning) {
+        self.shared.warnings.log(&self.user.holder, warning, self.cx);
     }
 
     pub(super) fn backlog(&self) -> u64 {

@@ -10,6 +10,11 @@ use super::serving::Serving;
 use crate::clients::topology::queue_limits::check_room_for_queue;
 use crate::waiting::Waiter;
 
+/// About what a command takes. It may list a thousand partitions.
+const COMMAND_BYTES: usize = 2 << 10;
+/// What a command counts as, in elements of a request. Every member stores and applies it.
+const COMMAND_WORK: usize = 250;
+
 pub(super) struct AboutTopics {
     pub request: Request,
     changes: Changes,
@@ -44,12 +49,20 @@ impl AboutTopics {
         Self { request, changes: Changes::default(), created: Vec::new(), awaited: 0 }
     }
 
+    pub(super) fn bytes(&self) -> usize {
+        self.awaited * COMMAND_BYTES
+    }
+
     pub(super) fn replied(&mut self, item: usize, reply: MetaReply) {
         self.awaited = self.awaited.saturating_sub(1);
         self.changes.replied(item, reply);
     }
 
     pub(super) fn poll(&mut self, header: &Header, own: &Address, serving: &mut Serving<'_>) -> Option<Response> {
+        if matches!(&self.request, Request::Metadata(it) if it.topics.as_ref().is_none_or(|it| it.is_empty() && header.version == 0))
+        {
+            serving.count_listing();
+        }
         let mut planned = 0;
         while self.awaited == 0 {
             let response =
@@ -75,6 +88,7 @@ impl AboutTopics {
                     }
                 }
                 serving.cluster.ask_metadata(command, Waiter::Topic { conn: serving.conn, item });
+                serving.count_work(COMMAND_WORK);
                 self.awaited += 1;
             }
         }

@@ -11,78 +11,22 @@ use holdfast_kafka::records::{Checked, CheckedProduce};
 use holdfast_kafka::topics::settings::value_of;
 use holdfast_kafka::{Code, Failure, audit};
 use holdfast_queue::codec::Message;
-#[cfg(feature = "mutants")]
-use holdfast_queue::mutants::{Mutant, is_planted};
-use holdfast_queue::queue::{BatchHeader, QueueCommand, QueueReply};
+use holdfast_queue::queue::{BatchSender, QueueCommand, QueueReply};
 use holdfast_queue::time::{Duration, Instant};
 
 use super::close_reason::CloseReason;
+use super::refused::Refused;
 use super::sent::{Sender, target_of};
 use super::serving::Serving;
+use super::warnings::Warning;
 use crate::clients::commands::copies::Target;
 use crate::protocol::streams::StreamId;
 
-const MOST_REFUSED: usize = 10_000;
 /// Clients that ask for no acknowledgement of replicas may send a timeout of 0.
 const LEAST_TIMEOUT_MS: i32 = 1_000;
 
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Source {
-    producer: i64,
-    index: i32,
-    topic: String,
-}
-
-struct RefusedBatch {
-    header: BatchHeader,
-    code: Code,
-}
-
-impl RefusedBatch {
-    /// After `OUT_OF_ORDER_SEQUENCE_NUMBER`, librdkafka raises its epoch and sends all open batches as new ones, also
-    /// those that an attempt which timed out has stored. So that code is only for a gap that no retry will fill.
-    fn code_for_later_ones(&self) -> Code {
-        match self.code {
-            #[cfg(feature = "mutants")]
-            _ if is_planted(Mutant::RetryOutOfOrder) => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
-            code if code.is_retried_by_producers() => Code::NOT_ENOUGH_REPLICAS,
-            _ => Code::OUT_OF_ORDER_SEQUENCE_NUMBER,
-        }
-    }
-}
-
-/// The batches of idempotent producers that a connection has refused. Later ones are refused too until these return:
-/// a stream accepts an unknown producer at any sequence, so its second batch would overtake the first.
-#[derive(Default)]
-pub(super) struct Refused(BTreeMap<Source, RefusedBatch>);
-
-impl Refused {
-    fn in_order(&mut self, topic: &str, batch: Checked, serving: &mut Serving<'_>) -> Result<Write, Failure> {
-        let Some(header) = batch.header.filter(|it| it.producer >= 0 && topic.len() < 256) else {
-            return produce(topic, batch, serving);
-        };
-        let source = Source { producer: header.producer, index: batch.index, topic: topic.to_owned() };
-        if let Some(first) = self.0.get(&source).filter(|first| first.header.epoch == header.epoch)
-            && (1..1 << 30).contains(&(header.sequence.wrapping_sub(first.header.sequence) & i32::MAX))
-        {
-            serving.partition(topic, batch.index, Some(Operation::Publish))?;
-            return Err(first.code_for_later_ones().because("an earlier batch was rejected"));
-        }
-        let sent = produce(topic, batch, serving);
-        match &sent {
-            Ok(_) => self.0.remove(&source),
-            Err(failure) => self.0.insert(source, RefusedBatch { header, code: failure.code }),
-        };
-        sent
-    }
-
-    pub(super) fn check_size(&self) -> Result<(), CloseReason> {
-        if self.0.len() <= MOST_REFUSED { Ok(()) } else { Err(CloseReason::TooManyRejections) }
-    }
-}
-
-struct Write {
-    number: u64,
+pub(super) struct Write {
+    pub number: u64,
     target: Target,
     records: u64,
 }
@@ -115,13 +59,23 @@ fn send(target: Target, command: QueueCommand, bytes: usize, serving: &mut Servi
     if let Some(why) = why_unavailable(target, serving) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
     }
+    // Above the budget, each connection has only one request under way. This bounds many connections, and timeouts.
+    let (holder, most) = (serving.user.holder.clone(), 2 * serving.cx.config.budgets.unconfirmed_bytes as u64);
+    if !serving.shared.sent.unstored.admits(holder.owner(), most) {
+        serving.warn(&Warning::Unstored);
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Unstored.to_string()));
+    }
     let Serving { conn, shared, clients, cluster, .. } = serving;
-    let number = shared.sent.send(Sender::Client(*conn), target, command, bytes, clients, cluster);
+    let number = shared.sent.send(Sender::Client(*conn, holder), target, command, bytes, clients, cluster);
     Ok(Write { number, target, records: 0 })
 }
 
-fn produce(topic: &str, checked: Checked, serving: &mut Serving<'_>) -> Result<Write, Failure> {
-    let stream = serving.partition(topic, checked.index, Some(Operation::Publish))?;
+pub(super) fn produce(
+    stream: StreamId,
+    checked: Checked,
+    sender: Option<BatchSender>,
+    serving: &mut Serving<'_>,
+) -> Result<Write, Failure> {
     let message = Message::of_batch(checked.batch?);
     let (bytes, records) = (message.body.len(), u64::from(message.offsets()));
     let settings = serving.cluster.metadata().ok_or(Code::LEADER_NOT_AVAILABLE)?.topic_settings(stream.queue);
@@ -134,10 +88,13 @@ fn produce(topic: &str, checked: Checked, serving: &mut Serving<'_>) -> Result<W
     if checked.lacks_a_key && settings.compacts() {
         return Err(Code::INVALID_RECORD.because("a compacted topic accepts no record without a key"));
     }
-    if let Some(alarm) = serving.cluster.alarms.cluster.reason() {
+    if let Some(alarm) = serving.cluster.alarms.reason_for(&serving.user.vhost) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
     }
-    let command = QueueCommand::Produce { queue: stream.queue, message };
+    let command = match sender {
+        Some(sender) => QueueCommand::ProduceAs { queue: stream.queue, sender: sender.into(), message },
+        None => QueueCommand::Produce { queue: stream.queue, message },
+    };
     let write = send(target_of(stream, serving.cluster), command, bytes, serving)?;
     serving.clients.connections.count_published(bytes, serving.cx);
     let metrics = &mut serving.cx.metrics;
@@ -194,6 +151,11 @@ impl Writes {
             Some(QueueReply::Produced { offset } | QueueReply::Floor { offset }) => Ok(offset),
             Some(QueueReply::StaleEpoch) => Err(Code::INVALID_PRODUCER_EPOCH),
             Some(QueueReply::OutOfSequence) => Err(Code::OUT_OF_ORDER_SEQUENCE_NUMBER),
+            // After a final error, clients would start a new epoch, and repeat their open batches in other partitions.
+            Some(QueueReply::NoRoomForProducer) => {
+                serving.warn(&Warning::Producers);
+                return Err(Code::NOT_ENOUGH_REPLICAS.because(Warning::Producers.to_string()));
+            }
             Some(QueueReply::OutOfRange) => Err(Code::OFFSET_OUT_OF_RANGE),
             Some(_) => Err(Code::UNKNOWN_TOPIC_OR_PARTITION),
             None => Err(Code::REQUEST_TIMED_OUT),

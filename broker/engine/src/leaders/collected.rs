@@ -32,7 +32,9 @@ impl Kinds {
             QueueCommand::Settle { outcome: Outcome::Ack, .. } | QueueCommand::Credit { up_to: 1.., .. } => {
                 self.acks = true;
             }
-            QueueCommand::Publish { .. } | QueueCommand::Produce { .. } => self.publishes += 1,
+            QueueCommand::Publish { .. } | QueueCommand::Produce { .. } | QueueCommand::ProduceAs { .. } => {
+                self.publishes += 1
+            }
             _ => self.others = true,
         }
     }

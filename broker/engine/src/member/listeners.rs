@@ -46,7 +46,7 @@ fn speaks(Member { clients, cluster, cx, .. }: &mut Member, conn: ConnId, dialec
 
 pub(super) fn kafka_job_done(Member { kafka, leaders, cluster, cx, .. }: &mut Member, KafkaDone(done): KafkaDone) {
     match done {
-        Done::Checked { conn, number, request } => kafka.checked(conn, number, request),
+        Done::OfClient { conn, number, work } => kafka.work_done(conn, number, *work),
         Done::Cleaned(result) => {
             leaders.cleaning.taken(result, cx);
             clean(leaders, cluster, cx);

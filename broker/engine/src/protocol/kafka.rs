@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use holdfast_queue::holdings::Owner;
 use holdfast_queue::ids::{BootId, GroupId, QueueId};
 use holdfast_queue::{codec_enum, codec_struct};
 
+use crate::figures::Holding;
 use crate::protocol::streams::StreamId;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,6 +25,63 @@ pub(crate) enum KafkaMessage {
         of: GroupId,
         positions: Positions,
     },
+    /// To all. This message and the next need [`holdfast_queue::MachineVersion::OWNED_GROUPS`].
+    Usage {
+        report: UsageReport,
+    },
+    /// To all, from an administrator. Without a user, it is for the whole virtual host.
+    Free {
+        kept: Kept,
+        vhost: String,
+        user: Option<String>,
+    },
+    /// To a partition's leader: a gateway has rejected a batch. Needs
+    /// [`holdfast_queue::MachineVersion::OWNED_PRODUCERS`].
+    Rejected {
+        of: StreamId,
+        producer: i64,
+    },
+}
+
+/// What outlives the connections of Kafka clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kept {
+    Producers,
+    /// With their groups.
+    Offsets,
+    Members,
+}
+
+impl Kept {
+    pub(crate) fn of(kind: Holding) -> Option<Kept> {
+        match kind {
+            Holding::KafkaProducers => Some(Kept::Producers),
+            Holding::KafkaGroups => Some(Kept::Offsets),
+            Holding::KafkaMembers => Some(Kept::Members),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Share {
+    pub kept: Kept,
+    pub vhost: String,
+    pub user: String,
+    pub bytes: u64,
+}
+
+impl Share {
+    pub(crate) fn new(kept: Kept, owner: Owner<'_>, bytes: u64) -> Share {
+        Share { kept, vhost: owner.vhost.to_owned(), user: owner.user.to_owned(), bytes }
+    }
+}
+
+/// What the replicas and coordinators of one member have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UsageReport {
+    pub producer_limit: u64,
+    pub shares: Vec<Share>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,7 +146,11 @@ codec_enum!(KafkaMessage, "Kafka message" {
     1 => Ask { ask },
     2 => Answer { number, finding },
     3 => Positions { of, positions },
+    4 => Usage { report },
+    5 => Free { kept, vhost, user },
+    6 => Rejected { of, producer },
 });
+codec_enum!(Kept, "kind of Kafka state" { 1 => Producers, 2 => Offsets, 3 => Members });
 codec_enum!(Question, "Kafka question" {
     1 => Bounds { timestamp },
     2 => Group { frame, access, may_wait },
@@ -100,6 +163,8 @@ codec_enum!(Finding, "Kafka answer" {
     4 => Noted,
 });
 codec_struct! {
+    Share { kept, vhost, user, bytes }
+    UsageReport { producer_limit, shares }
     Ask { boot, number, of, term, question }
     Bounds { floor, end, will_jump, offset, timestamp }
     GroupPosition { group, offset, has_members }

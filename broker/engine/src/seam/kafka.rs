@@ -1,10 +1,13 @@
 //! Work for Kafka clients that takes too long for the core thread.
 
+use std::sync::{Arc, Weak};
+
 use bytes::Bytes;
 use holdfast_journal::{EntryReader, Location, ReadError};
 use holdfast_kafka::cleaner::Pass;
-use holdfast_kafka::messages::ProduceRequest;
-use holdfast_kafka::records::CheckedProduce;
+use holdfast_kafka::groups::Matching;
+use holdfast_kafka::records::Checking;
+use holdfast_queue::holdings::Owner;
 use holdfast_queue::queue::{ClosedChunk, Payload};
 
 use super::ConnId;
@@ -16,15 +19,72 @@ pub(crate) enum Content {
     OnDisk(Location),
 }
 
+/// An [`Owner`] that is cheap to keep.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Holder {
+    pub vhost: Arc<str>,
+    pub user: Arc<str>,
+}
+
+impl Holder {
+    pub(crate) fn owner(&self) -> Owner<'_> {
+        Owner { vhost: &self.vhost, user: &self.user }
+    }
+}
+
+impl From<Owner<'_>> for Holder {
+    fn from(owner: Owner<'_>) -> Holder {
+        Holder { vhost: owner.vhost.into(), user: owner.user.into() }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) enum Work {
+    Check(Checking),
+    Match(Matching),
+}
+
+/// A job that a client waits for. It does not use the disk.
+#[derive(Debug)]
+pub struct ClientJob {
+    pub(crate) conn: ConnId,
+    pub(crate) number: u64,
+    pub(crate) holder: Holder,
+    /// Ends when the connection drops its requests.
+    pub(crate) interest: Weak<()>,
+    pub(crate) work: Box<Work>,
+    pub(crate) is_done: bool,
+}
+
+impl ClientJob {
+    pub(super) fn is_awaited(&self) -> bool {
+        self.interest.strong_count() > 0
+    }
+
+    pub fn step(&mut self) {
+        self.is_done = match &mut *self.work {
+            Work::Check(checking) => checking.step(),
+            Work::Match(matching) => matching.step(),
+        };
+    }
+
+    pub(super) fn finish(mut self) -> KafkaDone {
+        while !self.is_done {
+            self.step();
+        }
+        KafkaDone(Done::OfClient { conn: self.conn, number: self.number, work: self.work })
+    }
+}
+
 #[derive(Debug)]
 pub(crate) enum Job {
-    Check { conn: ConnId, number: u64, request: ProduceRequest, version: i16 },
+    OfClient(ClientJob),
     Clean { pass: Box<Pass>, chunk: ClosedChunk, payloads: Vec<(Payload, Content)> },
 }
 
 #[derive(Debug)]
 pub(crate) enum Done {
-    Checked { conn: ConnId, number: u64, request: CheckedProduce },
+    OfClient { conn: ConnId, number: u64, work: Box<Work> },
     Cleaned(Result<Box<Pass>, String>),
 }
 
@@ -35,16 +95,18 @@ pub struct KafkaJob(pub(crate) Box<Job>);
 pub struct KafkaDone(pub(crate) Done);
 
 impl KafkaJob {
-    /// Whether a client waits for it. Such a job does not use the disk.
-    pub fn is_urgent(&self) -> bool {
-        matches!(*self.0, Job::Check { .. })
+    /// # Errors
+    /// No client waits for this job.
+    pub fn of_client(self) -> Result<ClientJob, KafkaJob> {
+        match *self.0 {
+            Job::OfClient(job) => Ok(job),
+            other @ Job::Clean { .. } => Err(KafkaJob(other.into())),
+        }
     }
 
     pub fn run(self, reader: &impl EntryReader) -> KafkaDone {
         KafkaDone(match *self.0 {
-            Job::Check { conn, number, request, version } => {
-                Done::Checked { conn, number, request: request.check(version) }
-            }
+            Job::OfClient(job) => return job.finish(),
             Job::Clean { mut pass, chunk, payloads } => {
                 let read = |(payload, content)| match content {
                     Content::Here(bytes) => Ok((payload, bytes)),

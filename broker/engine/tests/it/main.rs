@@ -36,6 +36,7 @@ mod growing;
 mod hang_ups;
 mod holdings;
 mod kafka;
+mod kafka_limits;
 mod large_commits;
 mod large_messages;
 mod leaving;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use holdfast_queue::codec::Pieces;
 
 use crate::Code;
-use crate::codec::{Format, Malformed, Reader, Wire, Writer};
+use crate::codec::{Format, MOST_ELEMENTS, Malformed, Reader, TOO_MANY, Wire, Writer};
 use crate::messages::*;
 
 /// In place of the first flexible version, for a request that has none.
@@ -153,6 +153,15 @@ impl Request {
     /// # Errors
     /// The request is malformed or not supported.
     pub fn decode(frame: Bytes) -> Result<(Header, Request), BadRequest> {
+        Self::decode_within(frame, MOST_ELEMENTS)
+    }
+
+    /// As [`Request::decode`], but `None` if the request has more than `most_elements`.
+    pub fn decode_if_small(frame: Bytes, most_elements: usize) -> Option<Result<(Header, Request), BadRequest>> {
+        Some(Self::decode_within(frame, most_elements)).filter(|it| !matches!(it, Err(BadRequest::Malformed(TOO_MANY))))
+    }
+
+    fn decode_within(frame: Bytes, most_elements: usize) -> Result<(Header, Request), BadRequest> {
         // The client id has the old encoding even in flexible versions.
         let (size, input) = (frame.len(), &mut Reader::new(frame, Format::default()));
         let (key, version) = (Wire::read(input)?, Wire::read(input)?);
@@ -164,10 +173,29 @@ impl Request {
         if key != PRODUCE && size > MOST_OTHER_BYTES {
             return Err(Malformed("it has more than 8 MiB").into());
         }
-        input.format = header.format();
+        (input.format, input.elements_left) = (header.format(), most_elements);
         input.skip_tags()?;
         let request = Request::read(key, input)?;
-        Ok((Header { elements: input.elements(), ..header }, request))
+        Ok((Header { elements: most_elements - input.elements_left, ..header }, request))
+    }
+
+    /// Whether a small request is little work and has a small response, whatever the cluster holds.
+    pub fn is_proportionate(&self) -> bool {
+        match self {
+            Request::Produce(_)
+            | Request::InitProducerId(_)
+            | Request::ListOffsets(_)
+            | Request::DeleteRecords(_)
+            | Request::FindCoordinator(_)
+            | Request::DescribeCluster(_)
+            | Request::Heartbeat(_)
+            | Request::LeaveGroup(_)
+            | Request::OffsetCommit(_)
+            | Request::OffsetDelete(_) => true,
+            // Otherwise its response lists the whole assignment.
+            Request::ConsumerGroupHeartbeat(it) => it.rebalance_ms < 0 && it.owned.is_none(),
+            _ => false,
+        }
     }
 
     /// Whether a frame without its size is meant to be part of a login, even if it is malformed.

@@ -1,5 +1,7 @@
 //! What a response means for the audit log.
 
+use std::collections::BTreeSet;
+
 use crate::Code;
 use crate::api::{Request, Response};
 use crate::groups::{Access, groups_of};
@@ -9,6 +11,9 @@ pub const CREATE: &str = "topic.create";
 const DESCRIBE: &str = "topic.describe";
 const GROUP_ACCESS: &str = "group.access";
 const DELETE_OFFSETS: &str = "offset.delete";
+
+/// Of one request.
+const MOST_FAILURES: usize = 1_000;
 
 /// A change or a denial.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,6 +50,19 @@ impl Request {
             _ => false,
         }
     }
+}
+
+/// Keeps all changes of a request, and its first failures and denials. The last of these counts the rest.
+pub fn abridged(mut events: Vec<Event>) -> Vec<Event> {
+    let mut failures = 0;
+    events.retain(|event| {
+        failures += usize::from(event.code != Code::NONE);
+        event.code == Code::NONE || failures <= MOST_FAILURES
+    });
+    if let Some(last) = events.iter_mut().rfind(|event| event.code != Code::NONE).filter(|_| failures > MOST_FAILURES) {
+        last.detail = format!("and {} more of the same request", failures - MOST_FAILURES);
+    }
+    events
 }
 
 fn denial(action: &'static str, object: &str, code: Code) -> Option<Event> {
@@ -131,11 +149,11 @@ pub fn of_response(response: &Response) -> Vec<Event> {
         Response::AlterConfigs(all) | Response::IncrementalAlterConfigs(all) => {
             all.resources.iter().map(|it| Event::new("topic.configure", &it.name, it.code)).collect()
         }
-        Response::DeleteRecords(all) => all
-            .topics
-            .iter()
-            .flat_map(|topic| topic.partitions.iter().map(|it| Event::new("topic.trim", &topic.name, it.code)))
-            .collect(),
+        Response::DeleteRecords(all) => {
+            let each = all.topics.iter().flat_map(|topic| topic.partitions.iter().map(|it| (&topic.name, it.code)));
+            let distinct: BTreeSet<_> = each.map(|(name, code)| (name, code.0)).collect();
+            distinct.into_iter().map(|(name, code)| Event::new("topic.trim", name, Code(code))).collect()
+        }
         Response::DeleteGroups(all) => {
             all.groups.iter().map(|(id, code)| Event::new("group.delete", id, *code)).collect()
         }

@@ -16,7 +16,7 @@ use holdfast_queue::packed::put_varint;
 use crate::Code;
 
 /// An element of one byte may take a hundred in memory, so their number is limited too.
-const MOST_ELEMENTS: usize = 100_000;
+pub const MOST_ELEMENTS: usize = 100_000;
 const MOST_STRING_BYTES: usize = i16::MAX as usize;
 /// Smaller pieces of records are copied.
 const SHARED_BYTES: usize = 4 << 10;
@@ -26,6 +26,7 @@ const SHARED_BYTES: usize = 4 << 10;
 #[error("{0}")]
 pub struct Malformed(pub &'static str);
 
+pub(crate) const TOO_MANY: Malformed = Malformed("it has more than 100,000 elements");
 const TRUNCATED: Malformed = Malformed("it ends in the middle of a value");
 
 /// Decides which fields a structure has, and how lengths are encoded.
@@ -46,7 +47,7 @@ pub struct Reader {
     pub format: Format,
     bytes: Bytes,
     /// One budget for all arrays of the input, so that nesting cannot multiply it.
-    elements_left: usize,
+    pub(crate) elements_left: usize,
 }
 
 impl Reader {
@@ -61,11 +62,6 @@ impl Reader {
 
     pub(crate) fn is_at_end(&self) -> bool {
         self.bytes.is_empty()
-    }
-
-    /// How many elements were read. Only for a reader from [`Reader::new`].
-    pub(crate) fn elements(&self) -> usize {
-        MOST_ELEMENTS.saturating_sub(self.elements_left)
     }
 
     fn take(&mut self, count: usize) -> Result<Bytes, Malformed> {
@@ -95,9 +91,9 @@ impl Reader {
     }
 
     /// Takes `elements` from the budget, before any of them is read.
-    fn count(&mut self, elements: usize) -> Result<usize, Malformed> {
+    pub(crate) fn count(&mut self, elements: usize) -> Result<usize, Malformed> {
         let left = self.elements_left.checked_sub(elements);
-        self.elements_left = left.ok_or(Malformed("it has more than 100,000 elements"))?;
+        self.elements_left = left.ok_or(TOO_MANY)?;
         Ok(elements)
     }
 

@@ -8,7 +8,7 @@
 //! ```text
 //!  bytes ─► Frames ─► Request::decode ─┬─ login ───► sasl ──────────────────────────┬─► Response::encode ─► bytes
 //!                                      ├─ topics ──► View::respond ◄─► metadata ────┤
-//!                                      ├─ Produce ─► ProduceRequest::check ─► stream┤
+//!                                      ├─ Produce ─► records::Checking ─────► stream┤
 //!                                      ├─ Fetch ───► stream ────────────────────────┤
 //!                                      └─ groups ──► Coordinator ─► stored records ─┘
 //! ```

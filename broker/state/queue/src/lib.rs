@@ -5,6 +5,7 @@
 
 pub mod arguments;
 pub mod codec;
+mod dense;
 pub mod holdings;
 pub mod ids;
 pub mod in_place;

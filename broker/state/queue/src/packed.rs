@@ -55,7 +55,21 @@ pub fn follow(from: u64, difference: u64) -> u64 {
 #[derive(Clone, Copy, Debug)]
 pub struct Packed<'a>(&'a [u8]);
 
-impl Packed<'_> {
+impl<'a> Packed<'a> {
+    pub(crate) fn of(bytes: &'a [u8]) -> Self {
+        Packed(bytes)
+    }
+
+    pub(crate) fn bytes_left(&self) -> usize {
+        self.0.len()
+    }
+
+    /// Reads a length, and that many bytes.
+    pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
+        let length = self.varint()? as usize;
+        self.0.split_off(..length)
+    }
+
     /// Reads the next integer. `None` at the end, or if it has more than 64 bits.
     pub fn varint(&mut self) -> Option<u64> {
         let mut value = 0u64;

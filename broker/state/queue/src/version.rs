@@ -87,6 +87,10 @@ impl MachineVersion {
     pub const KAFKA: MachineVersion = MachineVersion(10);
     /// Gateways tell the coordinator of Kafka's groups when a request arrived, and which groups its client may delete.
     pub const GUARDED_GROUPS: MachineVersion = MachineVersion(11);
+    /// Idempotent producers have users, and only [`crate::queue::QueueCommand::ForgetProducers`] forgets them.
+    pub const OWNED_PRODUCERS: MachineVersion = MachineVersion(11);
+    /// Kafka's groups have users, and snapshots pack their records. Members tell each other what Kafka's users hold.
+    pub const OWNED_GROUPS: MachineVersion = MachineVersion(11);
     /// The queue of Kafka's groups does not count towards `max-queues`.
     pub const UNCOUNTED_GROUPS_QUEUE: MachineVersion = MachineVersion(11);
     /// Members report who holds what, and tell each other which virtual hosts have caused their alarms.

@@ -70,6 +70,10 @@ impl Streams {
         }
     }
 
+    pub(crate) fn cursors_of(&self, conn: ConnId) -> usize {
+        self.whole.cursors.get(&conn).map_or(0, BTreeMap::len)
+    }
+
     pub(crate) fn end_cursors_of(&mut self, conn: ConnId) {
         let streams = self.whole.cursors.remove(&conn).unwrap_or_default().into_keys();
         streams.for_each(|stream| self.supply.leave(Who::Connection(conn), stream));

@@ -9,11 +9,15 @@ pub struct KafkaClient(usize, ConnId);
 
 impl KafkaClient {
     pub fn connect(cluster: &mut Cluster, at: usize) -> KafkaClient {
+        Self::connect_as(cluster, at, "/", "guest")
+    }
+
+    pub fn connect_as(cluster: &mut Cluster, at: usize, vhost: &str, user: &str) -> KafkaClient {
         cluster.next_conn += 1;
-        let (conn, anonymous_user) = (ConnId(cluster.next_conn), Some("guest".into()));
+        let (conn, anonymous_user) = (ConnId(cluster.next_conn), Some(user.into()));
         let listener = Listener {
             protocol: Protocol::Kafka,
-            default_vhost: "/".into(),
+            default_vhost: vhost.into(),
             anonymous_user,
             anonymous_password: None,
             allowed_origins: Vec::new(),
@@ -25,6 +29,18 @@ impl KafkaClient {
         let client = ListenerClient { peer: "kafka".into(), tls_subject: None, plain_port: true, listener, address };
         cluster.input(at, Input::ListenerConnected { conn, client: client.into() });
         KafkaClient(at, conn)
+    }
+
+    pub fn stop_reading(&self, cluster: &mut Cluster) {
+        cluster.stalled.push(self.1);
+    }
+
+    pub fn is_closed(&self, cluster: &Cluster) -> bool {
+        cluster.closed.contains_key(&(self.0, self.1))
+    }
+
+    pub fn has_response(&self, cluster: &Cluster) -> bool {
+        cluster.to_clients.contains_key(&(self.0, self.1))
     }
 
     pub fn send(&self, cluster: &mut Cluster, request: &Request) {

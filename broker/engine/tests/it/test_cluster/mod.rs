@@ -99,6 +99,8 @@ pub struct Cluster {
     pub slow_reader: Option<(usize, Vec<Reading>)>,
     /// All orders about holds that members have carried out.
     pub holds: Vec<(usize, HoldOrder)>,
+    /// If set, the jobs for Kafka clients are collected here instead of being run.
+    pub kafka_jobs: Option<Vec<holdfast_engine::KafkaJob>>,
     pub archive: TestArchive,
     pub events: Vec<String>,
     pub exits: Vec<(usize, bool, String)>,
@@ -171,6 +173,7 @@ impl Cluster {
             held_unread: None,
             unmade: None,
             slow_reader: None,
+            kafka_jobs: None,
             holds: Vec::new(),
             archive,
             events: Vec::new(),
@@ -427,7 +430,10 @@ impl Cluster {
             Output::Hold(order) => self.hold(at, order),
             Output::Archive(job) => self.archive_job(at, job),
             Output::Encode(encoding) => self.inputs.push_back((at, Input::Encoded(encoding.run()))),
-            Output::Kafka(job) => self.inputs.push_back((at, Input::Kafka(job.run(&self.disks[at])))),
+            Output::Kafka(job) => match &mut self.kafka_jobs {
+                Some(jobs) => jobs.push(job),
+                None => self.inputs.push_back((at, Input::Kafka(job.run(&self.disks[at])))),
+            },
             Output::Read(reading) => match &mut self.slow_reader {
                 Some((slow, waiting)) if *slow == at => waiting.push(reading),
                 _ => self.read(at, reading),

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use holdfast_engine::{Input, KafkaJob, Reading};
 use holdfast_journal::EntryReader;
 
+use crate::threads::checkers::Checkers;
 use crate::threads::inbox::{Arrival, Lane};
 
 /// Disks answer several requests at the same time, and network disks need long for each.
@@ -13,9 +14,6 @@ const THREADS: usize = 4;
 /// The readers of streams have threads of their own. They are few, since each read is large and takes the disk's time
 /// from the journal.
 const STREAM_THREADS: usize = 2;
-
-/// For the compressed batches of Kafka producers, which must not wait for the disk.
-const CHECK_THREADS: usize = 2;
 
 enum Task {
     Read(Reading),
@@ -35,14 +33,14 @@ impl Task {
 pub struct Readers {
     queues: Sender<Task>,
     streams: Sender<Task>,
-    checks: Sender<Task>,
+    checks: Checkers,
 }
 
 impl Readers {
     /// Starts the threads. They send the messages to `control`.
     pub fn start<R: EntryReader>(reader: &R, control: &Lane) -> std::io::Result<Self> {
         let queues = Self::start_lane("reader", THREADS, reader, control)?;
-        let checks = Self::start_lane("batch-checker", CHECK_THREADS, reader, control)?;
+        let checks = Checkers::start(control)?;
         Ok(Self { queues, checks, streams: Self::start_lane("stream-reader", STREAM_THREADS, reader, control)? })
     }
 
@@ -75,8 +73,10 @@ impl Readers {
     }
 
     pub fn run(&self, job: KafkaJob) {
-        let lane = if job.is_urgent() { &self.checks } else { &self.streams };
-        let _ = lane.send(Task::Kafka(job));
+        match job.of_client() {
+            Ok(job) => self.checks.run(job),
+            Err(job) => drop(self.streams.send(Task::Kafka(job))),
+        }
     }
 }
 

@@ -5,16 +5,12 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use holdfast_access::Operation;
 use holdfast_queue::MachineVersion;
-use regex_lite::{Regex, RegexBuilder};
 
 use super::records::{FORMAT, encode};
 use crate::api::{Request, Response};
 use crate::codec::Wire;
 use crate::codec::{Malformed, Reader, structures};
 use crate::topics::View;
-
-/// Bounds the time that matching all topics takes.
-const MOST_PATTERN_BYTES: usize = 64 << 10;
 
 structures! {
     /// What the gateway has found out for one request. The default denies nothing.
@@ -40,6 +36,8 @@ structures! {
         /// The groups that the client may delete only if all their offsets are in `readable_streams`.
         read_only_groups: BTreeSet<String>,
         readable_streams: BTreeSet<u64>,
+        /// Who is charged for what the request adds.
+        user: String,
     }
 }
 
@@ -77,14 +75,9 @@ fn topics_of(request: &Request) -> Vec<&String> {
     }
 }
 
-/// A subscription's pattern must match the whole name. `None` if it is invalid or too large.
-fn compile(pattern: &str) -> Option<Regex> {
-    RegexBuilder::new(&format!("^(?:{pattern})$")).size_limit(MOST_PATTERN_BYTES).build().ok()
-}
-
 impl Access {
-    /// `last_pattern` is what [`super::Coordinator::pattern_of`] last said for this connection.
-    pub fn of(request: &Request, view: &View<'_>, host: String, last_pattern: Option<&String>) -> Access {
+    /// A [`super::Matching`] adds the topics of a pattern.
+    pub fn of(request: &Request, view: &View<'_>, host: String) -> Access {
         let mut groups = groups_of(request).unwrap_or_default();
         // The configure permission on a group is enough to delete it or its offsets.
         if matches!(request, Request::DeleteGroups(_) | Request::OffsetDelete(_)) {
@@ -100,16 +93,13 @@ impl Access {
             access.guards.read_only_groups = readable;
             access.guards.readable_streams = view.readable_streams().into_iter().map(|stream| stream.0).collect();
         }
-        // A client sends its pattern only when that changes. Matching it at every heartbeat finds new topics.
-        if let Request::ConsumerGroupHeartbeat(request) = request
-            && let Some(pattern) = request.pattern.as_ref().or(last_pattern).filter(|pattern| !pattern.is_empty())
-            && let Some(regex) = compile(pattern)
-        {
-            let names = view.topics().map(|topic| topic.name.clone());
-            access.matched = names.filter(|name| regex.is_match(name) && view.may_read(name)).collect();
-            access.pattern = Some(pattern.clone());
-        }
         access
+    }
+
+    /// About what it takes in memory.
+    pub fn bytes(&self) -> usize {
+        let names = [&self.denied_groups, &self.denied_topics, &self.matched, &self.guards.read_only_groups];
+        names.into_iter().flatten().map(|name| 48 + name.len()).sum::<usize>() + 16 * self.guards.readable_streams.len()
     }
 
     /// During a rolling upgrade the coordinator may be older, so it gets only what `version` knows.

@@ -375,7 +375,7 @@ impl Classic {
     }
 
     /// Removes the members for which `goes` is true, and starts a rebalance if there were any.
-    fn remove(&mut self, goes: &dyn Fn(&String, &Member) -> bool, now_ms: u64) {
+    pub(super) fn remove(&mut self, goes: &dyn Fn(&String, &Member) -> bool, now_ms: u64) {
         let before = self.members.len();
         for (_, mut member) in self.members.extract_if(.., |id, member| goes(id, member)) {
             member.fail_requests(Code::UNKNOWN_MEMBER_ID, &mut self.answers);

@@ -1,10 +1,10 @@
 //! A group. It has members of only one protocol at a time.
 
-use std::collections::BTreeMap;
-
 use super::Surroundings;
 use super::classic::Classic;
+use super::committed::Offsets;
 use super::consumer::Consumers;
+use super::room::Charge;
 use crate::Code;
 use crate::codec::structures;
 
@@ -18,7 +18,12 @@ structures! {
         changed_ms: u64;
         unwritten
         /// Each has its own record, so that a commit does not store the whole group again.
-        offsets: BTreeMap<Partition, Offset>,
+        offsets: Offsets,
+        /// Who is charged for it. Unless it is empty, it follows the group in its record.
+        user: String,
+        charge: Charge,
+        /// An administrator has freed it. The sweep deletes it, unless a client uses it first.
+        is_doomed: bool,
     }
 
     /// By the topic's name, as requests about offsets have it.
@@ -40,13 +45,6 @@ structures! {
     }
 }
 
-impl Offset {
-    /// About what it takes here and in the replicas' records, whose keys have the group's id.
-    pub(super) fn bytes(&self, partition: &Partition) -> usize {
-        384 + partition.topic.len() + self.metadata.len()
-    }
-}
-
 impl Group {
     /// About what a group takes without members and offsets.
     pub(super) const BYTES: usize = 2 << 10;
@@ -59,10 +57,14 @@ impl Group {
         self.classic.bytes() + self.consumers.bytes()
     }
 
-    pub(super) fn bytes(&self) -> usize {
-        Self::BYTES
-            + self.member_bytes()
-            + self.offsets.iter().map(|(partition, it)| it.bytes(partition)).sum::<usize>()
+    pub(super) fn stored_bytes(&self) -> usize {
+        Self::BYTES + self.offsets.bytes()
+    }
+
+    pub(super) fn remove_members(&mut self, now_ms: u64) {
+        self.classic.expected.clear();
+        self.classic.remove(&|_, _| true, now_ms);
+        self.consumers.needs_targets |= !std::mem::take(&mut self.consumers.members).is_empty();
     }
 
     /// Applies the time limits. Returns true if the group's record must be stored.

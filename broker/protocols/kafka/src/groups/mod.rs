@@ -5,7 +5,9 @@
 //! | file | holds |
 //! |---|---|
 //! | `access` | what the gateway finds out about the client's permissions |
-//! | `group`, `records` | a group with its offsets; how it is stored |
+//! | `patterns` | the topics that match a subscription |
+//! | `group`, `committed`, `records` | a group; its offsets; how both are stored |
+//! | `room`, `sweep` | who is charged for a group, and who is refused; what expires |
 //! | `classic` | members of the classic protocol, whose subscriptions and assignments are opaque |
 //! | `consumer`, `assignors` | members of the consumer protocol (KIP-848), and their partitions |
 //! | `offsets` | commits, fetches and deletes offsets |
@@ -14,11 +16,15 @@
 mod access;
 mod assignors;
 mod classic;
+mod committed;
 mod consumer;
 mod describe;
 mod group;
 mod offsets;
+mod patterns;
 mod records;
+mod room;
+mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,13 +39,13 @@ use crate::{Code, Failure};
 pub use access::{Access, Guards, groups_of};
 use group::Group;
 pub use offsets::Position;
+pub use patterns::Matching;
+use room::Charge;
+pub use room::{Part, Room, Rooms, Shortage};
 
-/// What all groups of a virtual host may take, and the members of one group.
-const MOST_BYTES: usize = 64 << 20;
-const MOST_MEMBER_BYTES: usize = 8 << 20;
 const MOST_ID_BYTES: usize = 255;
-/// A sweep visits every offset, so it runs less often than a tick.
-const SWEEP_EVERY_MS: u64 = 5_000;
+/// One DeleteGroups stores at most about this much. Clients retry the remaining groups.
+const MOST_DELETION_BYTES: usize = 16 << 20;
 
 /// Stands for a request until it has its response.
 pub type Ticket = u64;
@@ -79,6 +85,8 @@ pub struct Output {
     pub changes: Vec<GroupChange>,
     /// They may leave once `changes`, and all earlier ones, are stored.
     pub answers: Vec<Answer>,
+    /// For the log: the users who were refused at a limit.
+    pub shortages: BTreeMap<String, Shortage>,
 }
 
 /// All groups of one virtual host. After a failover, [`Coordinator::load`] rebuilds it from the records.
@@ -87,11 +95,10 @@ pub struct Coordinator {
     groups: BTreeMap<String, Group>,
     /// The groups that have members, or expect some.
     active: BTreeSet<String>,
-    /// As counted by the last sweep, and what was added since.
-    bytes: usize,
+    pub rooms: Rooms,
     /// When it took over, in monotonic time.
     loaded_ms: u64,
-    swept_ms: u64,
+    sweep: sweep::Sweep,
     /// What every request fails with.
     refusal: Code,
     pub output: Output,
@@ -99,14 +106,6 @@ pub struct Coordinator {
 
 fn code_of<T>(result: Result<T, Code>) -> Code {
     result.err().unwrap_or_default()
-}
-
-/// Counts `more` bytes if there is room for them.
-fn take_room(used: &mut usize, more: usize) -> bool {
-    // What does not grow always fits, so existing groups keep working at the limit.
-    let has_room = more == 0 || *used + more <= MOST_BYTES;
-    *used += if has_room { more } else { 0 };
-    has_room
 }
 
 /// The response of a coordinator without groups, which fails every request with `refusal` unless that is `NONE`.
@@ -119,10 +118,11 @@ pub fn respond_alone(header: &Header, request: Request, access: &Access, refusal
 impl Coordinator {
     /// Takes a request for which [`groups_of`] is `Some`. Its response appears in `output`, now or after a later call.
     pub fn handle(&mut self, caller: &Caller<'_>, request: Request, around: &Surroundings<'_>) {
-        let ids: Vec<String> = groups_of(&request).into_iter().flatten().cloned().collect();
+        let named = groups_of(&request).into_iter().flatten();
+        let ids: BTreeSet<String> = named.filter(|id| !caller.access.denied_groups.contains(*id)).cloned().collect();
         let response = self.respond(caller, request, around);
         self.output.answers.extend(response.map(|response| Answer { ticket: caller.ticket, response }));
-        ids.iter().for_each(|id| self.settle(id, around));
+        ids.iter().for_each(|id| self.settle(id, Some(&caller.access.guards.user), around));
     }
 
     /// `None` if the response comes later.
@@ -159,11 +159,7 @@ impl Coordinator {
             Request::ConsumerGroupDescribe(request) => {
                 Response::ConsumerGroupDescribe(self.describe_consumers(caller, request))
             }
-            Request::DeleteGroups(request) => {
-                let groups =
-                    request.groups.iter().map(|id| (id.clone(), code_of(self.delete(caller, id, around)))).collect();
-                Response::DeleteGroups(DeleteGroupsResponse { throttle_ms: 0, groups })
-            }
+            Request::DeleteGroups(request) => Response::DeleteGroups(self.delete_groups(caller, request, around)),
             _ => return None,
         })
     }
@@ -184,21 +180,12 @@ impl Coordinator {
         self.groups.get_mut(id).ok_or(absent)
     }
 
-    /// A group whose members are about to take `more` bytes. It is created if needed.
-    fn growing(&mut self, id: &str, more: usize) -> Result<&mut Group, Code> {
-        let present = self.groups.get(id).filter(|_| more > 0).map_or(0, Group::member_bytes);
-        let own = if self.groups.contains_key(id) { 0 } else { Group::BYTES };
-        if present + more > MOST_MEMBER_BYTES || !take_room(&mut self.bytes, own + more) {
-            return Err(Code::GROUP_MAX_SIZE_REACHED);
-        }
-        Ok(self.groups.entry(id.to_owned()).or_default())
-    }
-
     fn join(&mut self, caller: &Caller<'_>, request: JoinGroupRequest, now_ms: u64) -> Result<(), Code> {
         self.admit(caller, &request.group)?;
         let new = classic::Member::of(caller, &request, now_ms)?;
         let old = self.groups.get(&request.group).and_then(|group| group.classic.members.get(&request.member));
-        let group = self.growing(&request.group, new.bytes().saturating_sub(old.map_or(0, classic::Member::bytes)))?;
+        let group =
+            self.growing(caller, &request.group, new.bytes().saturating_sub(old.map_or(0, classic::Member::bytes)))?;
         // Unlike Kafka, a group cannot mix the two protocols.
         if !group.consumers.members.is_empty() {
             return Err(Code::INCONSISTENT_GROUP_PROTOCOL);
@@ -211,7 +198,7 @@ impl Coordinator {
         let group = self.existing(caller, &request.group, Code::UNKNOWN_MEMBER_ID)?;
         let old: usize = group.classic.members.values().map(|member| member.assignment.len()).sum();
         let new: usize = request.assignments.values().map(|assignment| assignment.len()).sum();
-        self.growing(&request.group, new.saturating_sub(old))?.classic.sync(caller.ticket, request, now_ms)
+        self.growing(caller, &request.group, new.saturating_sub(old))?.classic.sync(caller.ticket, request, now_ms)
     }
 
     fn leave(&mut self, caller: &Caller<'_>, request: LeaveGroupRequest, now_ms: u64) -> LeaveGroupResponse {
@@ -251,7 +238,8 @@ impl Coordinator {
         let partitions =
             wishes.names().filter(is_new).filter_map(|name| (around.topic)(name)).map(|it| it.partitions.len());
         let more = wishes.bytes() + partitions.sum::<usize>() * consumer::PARTITION_BYTES;
-        let group = self.growing(&request.group, more.saturating_sub(old.map_or(0, consumer::Wishes::bytes)))?;
+        let group =
+            self.growing(caller, &request.group, more.saturating_sub(old.map_or(0, consumer::Wishes::bytes)))?;
         Ok(group.consumers.heartbeat(caller, request, wishes, around)?)
     }
 
@@ -261,11 +249,33 @@ impl Coordinator {
         request.pattern.clone().or_else(known)
     }
 
+    fn delete_groups(
+        &mut self,
+        caller: &Caller<'_>,
+        request: DeleteGroupsRequest,
+        around: &Surroundings<'_>,
+    ) -> DeleteGroupsResponse {
+        let (mut groups, mut bytes) = (BTreeMap::new(), 0);
+        for id in request.groups {
+            let before = self.output.changes.len();
+            let result = match bytes < MOST_DELETION_BYTES {
+                true => self.delete(caller, &id, around),
+                false => Err(Code::COORDINATOR_LOAD_IN_PROGRESS),
+            };
+            bytes += self.output.changes[before..].iter().map(GroupChange::about_bytes).sum::<usize>();
+            groups.insert(id, code_of(result));
+        }
+        DeleteGroupsResponse { throttle_ms: 0, groups }
+    }
+
     /// Deletes an empty group with its offsets.
     fn delete(&mut self, caller: &Caller<'_>, id: &str, around: &Surroundings<'_>) -> Result<(), Code> {
         let (group, guards) = (self.existing(caller, id, Code::GROUP_ID_NOT_FOUND)?, &caller.access.guards);
-        let mut streams = group.offsets.values().map(|it| it.stream).filter(|it| !(around.is_deleted)(QueueId(*it)));
-        if guards.read_only_groups.contains(id) && !streams.all(|it| guards.readable_streams.contains(&it)) {
+        let is_readable = group
+            .offsets
+            .values()
+            .all(|it| guards.readable_streams.contains(&it.stream) || (around.is_deleted)(QueueId(it.stream)));
+        if !is_readable && guards.read_only_groups.contains(id) {
             return Err(Code::GROUP_AUTHORIZATION_FAILED);
         }
         if group.members() > 0 {
@@ -276,39 +286,46 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Its memory counts as used until the next sweep.
     fn remove(&mut self, id: &str) {
         let Some(group) = self.groups.remove(id) else { return };
         self.active.remove(id);
-        self.output.changes.extend(group.offsets.keys().map(|partition| records::of_offset(id, partition, None)));
+        self.rooms.release(&group);
+        self.output
+            .changes
+            .extend(group.offsets.partitions().map(|partition| records::of_offset(id, &partition, None)));
         self.output.changes.push(records::of_group(id, None));
     }
 
     /// Applies a group's time limits, and passes on its responses and its record.
-    fn settle(&mut self, id: &str, around: &Surroundings<'_>) {
+    /// `user` has sent a request for it.
+    fn settle(&mut self, id: &str, user: Option<&str>, around: &Surroundings<'_>) {
         let Some(group) = self.groups.get_mut(id) else { return };
-        if group.advance(around) {
-            self.output.changes.push(records::of_group(id, Some(group)));
-        }
+        let has_changed = group.advance(around);
         self.output.answers.append(&mut group.classic.answers);
         if group.members() > 0 || !group.classic.expected.is_empty() {
+            group.is_doomed = false;
             self.active.insert(id.to_owned());
-            return;
-        }
-        self.active.remove(id);
-        // The request that created the group has failed.
-        if group.changed_ms == 0 && group.offsets.is_empty() {
+        } else if group.changed_ms > 0 || !group.offsets.is_empty() {
+            self.active.remove(id);
+        } else if group.charge == Charge::default() {
+            // The request that created the group has failed.
             self.groups.remove(id);
+            return;
+        } else {
+            return self.remove(id);
+        }
+        // Members of the consumer protocol take long to count, and never change without their record.
+        let is_counted = !has_changed && !group.consumers.members.is_empty();
+        let members = if is_counted { group.charge.members } else { group.member_bytes() };
+        let charge = Charge { offsets: group.stored_bytes(), members };
+        if self.rooms.recharge(group, charge, user) || has_changed {
+            self.output.changes.push(records::of_group(id, Some(group)));
         }
     }
 
     /// Call this a few times a second.
     pub fn tick(&mut self, around: &Surroundings<'_>) {
-        self.active.clone().iter().for_each(|id| self.settle(id, around));
-        if around.now_ms >= self.swept_ms + SWEEP_EVERY_MS {
-            self.swept_ms = around.now_ms;
-            self.expire_offsets(around);
-            self.bytes = self.groups.values().map(Group::bytes).sum();
-        }
+        self.active.clone().iter().for_each(|id| self.settle(id, None, around));
+        self.sweep(around);
     }
 }

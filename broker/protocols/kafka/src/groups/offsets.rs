@@ -1,24 +1,27 @@
 //! The offsets of groups.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use holdfast_queue::ids::QueueId;
 #[cfg(feature = "mutants")]
 use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::queue::GroupChange;
 
 use super::classic::Rebalance;
 use super::group::{Offset, Partition};
-use super::{Caller, Coordinator, Guards, Surroundings, code_of, records, take_room};
+use super::room::{Claimant, Part};
+use super::{Caller, Coordinator, Guards, Surroundings, code_of, records};
 use crate::Code;
 use crate::messages::*;
 
 /// The default of Kafka's `offset.metadata.max.bytes`.
 const MOST_METADATA_BYTES: usize = 4096;
-const DAY_MS: u64 = 24 * 3_600_000;
-/// How long an empty group keeps its offsets.
-const RETENTION_MS: u64 = 7 * DAY_MS;
-/// How long an empty group without offsets is listed.
-const LINGER_MS: u64 = 600_000;
+/// What the positions of groups with members may take, and those of the others.
+const ACTIVE_POSITION_BYTES: usize = 8 << 20;
+const IDLE_POSITION_BYTES: usize = 1 << 20;
+/// Without its group's id.
+const POSITION_BYTES: usize = 48;
 /// A request that was under way for less is never late, so small differences between members' times reject nothing.
 const LATE_AFTER_MS: u64 = 250;
 
@@ -66,9 +69,22 @@ impl Coordinator {
         stream_of(partition, around).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)
     }
 
-    /// The committed offsets of all groups, from which their lag is computed. Negative ones are left out.
+    /// The committed offsets from which the lag of groups is computed. Negative ones are left out. If there are too many,
+    /// so are the oldest groups of the users who hold most.
     pub fn positions(&self) -> impl Iterator<Item = Position<'_>> {
-        self.groups.iter().flat_map(|(id, group)| {
+        let mut groups = Vec::from_iter(&self.groups);
+        groups.sort_by_cached_key(|(_, group)| {
+            let committed_ms = group.offsets.values().map(|it| it.committed_ms).max();
+            (self.rooms.of(Part::Offsets).held_by(&group.user), Reverse(committed_ms))
+        });
+        let (mut for_active, mut for_idle) = (ACTIVE_POSITION_BYTES, IDLE_POSITION_BYTES);
+        groups.retain(|(id, group)| {
+            let left = if group.members() > 0 { &mut for_active } else { &mut for_idle };
+            let bytes = group.offsets.values().count() * (POSITION_BYTES + id.len());
+            std::mem::replace(left, left.saturating_sub(bytes)) > 0
+        });
+        groups.sort_unstable_by_key(|(id, _)| *id);
+        groups.into_iter().flat_map(|(id, group)| {
             group.offsets.values().filter_map(|it| {
                 let offset = it.offset.try_into().ok()?;
                 Some(Position { group: id, members: group.members(), stream: QueueId(it.stream), offset })
@@ -85,7 +101,9 @@ impl Coordinator {
             None if request.generation >= 0 && caller.header.version >= 9 => return Err(Code::GROUP_ID_NOT_FOUND),
             None if request.generation >= 0 => return Err(Code::ILLEGAL_GENERATION),
             // A consumer that assigns its own partitions uses a group only for its offsets.
-            None => return self.growing(&request.group, 0).map(drop).map_err(|_| Code::INVALID_COMMIT_OFFSET_SIZE),
+            None => {
+                return self.growing(caller, &request.group, 0).map(drop).map_err(|_| Code::INVALID_COMMIT_OFFSET_SIZE);
+            }
         };
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::StaleCommit) {
@@ -106,20 +124,28 @@ impl Coordinator {
     }
 
     /// An unchanged offset is stored too, since its time decides when it expires.
-    fn store(&mut self, id: &str, partition: Partition, offset: Offset) -> Result<(), Code> {
-        let offsets = &mut self.groups.get_mut(id).ok_or(Code::GROUP_ID_NOT_FOUND)?.offsets;
-        let old = offsets.get(&partition).map_or(0, |old| old.bytes(&partition));
+    fn store(
+        &mut self,
+        caller: &Caller<'_>,
+        id: &str,
+        partition: &Partition,
+        offset: Offset,
+    ) -> Result<GroupChange, Code> {
+        let group = self.groups.get(id).ok_or(Code::GROUP_ID_NOT_FOUND)?;
         if offset.metadata.len() > MOST_METADATA_BYTES {
             return Err(Code::OFFSET_METADATA_TOO_LARGE);
         }
-        if !take_room(&mut self.bytes, offset.bytes(&partition).saturating_sub(old)) {
+        let more = group.offsets.bytes_with(partition, &offset).saturating_sub(group.offsets.bytes());
+        // The group is charged when the request ends.
+        let uncharged = group.stored_bytes().saturating_sub(group.charge.offsets);
+        if more > 0 && !self.has_room(caller, Part::Offsets, uncharged + more, Claimant::ExistingGroup) {
             return Err(Code::INVALID_COMMIT_OFFSET_SIZE);
         }
-        self.output.changes.push(records::of_offset(id, &partition, Some(&offset)));
-        #[cfg(feature = "mutants")]
-        self.output.changes.pop_if(|_| is_planted(Mutant::CommitNotStored));
-        offsets.insert(partition, offset);
-        Ok(())
+        let change = records::of_offset(id, partition, Some(&offset));
+        let group = self.groups.get_mut(id).ok_or(Code::GROUP_ID_NOT_FOUND)?;
+        group.offsets.insert(partition, offset);
+        group.is_doomed = false;
+        Ok(change)
     }
 
     /// Each partition succeeds or fails by itself. The response has no code for the group, so all repeat such an error.
@@ -131,14 +157,22 @@ impl Coordinator {
     ) -> OffsetCommitResponse {
         let (committed_ms, connection) = (around.wall_ms, caller.access.guards.connection);
         let allowed = self.check_committer(caller, &request, around.now_ms);
+        // Repeating a partition must not multiply what is replicated.
+        let mut changes = BTreeMap::new();
         let topics = map_partitions(request.topics, |topic, ToCommit { index, offset, metadata, .. }| {
             let partition = Partition { topic: topic.to_owned(), index };
             let stored =
                 allowed.and_then(|()| self.changeable(&request.group, &partition, caller, around)).and_then(|stream| {
-                    self.store(&request.group, partition, Offset { stream, offset, metadata, committed_ms, connection })
+                    let offset = Offset { stream, offset, metadata, committed_ms, connection };
+                    let change = self.store(caller, &request.group, &partition, offset)?;
+                    changes.insert(partition, change);
+                    Ok(())
                 });
             PartitionResult { index, code: code_of(stored) }
         });
+        #[cfg(feature = "mutants")]
+        changes.retain(|_, _| !is_planted(Mutant::CommitNotStored));
+        self.output.changes.extend(changes.into_values());
         OffsetCommitResponse { throttle_ms: 0, topics }
     }
 
@@ -159,8 +193,10 @@ impl Coordinator {
             Some(topics) => topics.into_iter().for_each(|it| listed.entry(it.name).or_default().extend(it.partitions)),
             // Null asks for all offsets of the group.
             None => {
-                for partition in group.iter().flat_map(|group| group.offsets.keys()).filter(|it| stored(it).is_some()) {
-                    listed.entry(partition.topic.clone()).or_default().insert(partition.index);
+                for partition in
+                    group.iter().flat_map(|group| group.offsets.partitions()).filter(|it| stored(it).is_some())
+                {
+                    listed.entry(partition.topic).or_default().insert(partition.index);
                 }
             }
         }
@@ -220,29 +256,11 @@ impl Coordinator {
             let is_unused = if subscribed.contains(topic) { Err(Code::GROUP_SUBSCRIBED_TO_TOPIC) } else { Ok(()) };
             let code = code_of(self.changeable(&request.group, &partition, caller, around).and(is_unused));
             let group = self.groups.get_mut(&request.group).filter(|_| code == Code::NONE);
-            if group.is_some_and(|group| group.offsets.remove(&partition).is_some()) {
+            if group.is_some_and(|group| group.offsets.remove(&partition)) {
                 self.output.changes.push(records::of_offset(&request.group, &partition, None));
             }
             PartitionResult { index, code }
         });
         OffsetDeleteResponse { topics, ..Default::default() }
-    }
-
-    /// Drops the offsets of deleted streams, and those of groups that were empty for long. A coordinator waits a day
-    /// before the latter, so that consumers find their offsets after the restore of an old backup.
-    pub(super) fn expire_offsets(&mut self, around: &Surroundings<'_>) {
-        let mut gone = Vec::new();
-        for (id, group) in &mut self.groups {
-            let unused_ms = |since_ms: u64| match self.active.contains(id) {
-                true => 0,
-                false => around.wall_ms.saturating_sub(since_ms.max(group.changed_ms)),
-            };
-            let is_old =
-                |it: &Offset| unused_ms(it.committed_ms) > RETENTION_MS && around.now_ms > self.loaded_ms + DAY_MS;
-            let expired = group.offsets.extract_if(.., |_, it| is_old(it) || (around.is_deleted)(QueueId(it.stream)));
-            self.output.changes.extend(expired.map(|(partition, _)| records::of_offset(id, &partition, None)));
-            gone.extend((group.offsets.is_empty() && unused_ms(0) > LINGER_MS).then(|| id.clone()));
-        }
-        gone.iter().for_each(|id| self.remove(id));
     }
 }

@@ -6,6 +6,7 @@ use holdfast_queue::queue::GroupChange;
 
 use super::Coordinator;
 use super::group::{Group, Offset, Partition};
+use super::room::Charge;
 use crate::codec::{Format, Malformed, Nullable, Reader, Wire, Writer, structures};
 
 /// Flexible, so that an older release skips the tagged fields of a newer one.
@@ -24,13 +25,16 @@ pub(super) fn encode(value: &impl Wire) -> Bytes {
 
 /// # Errors
 /// [`encode`] has not written these bytes.
-fn decode<T: Wire>(bytes: &Bytes) -> Result<T, Malformed> {
-    T::read(&mut Reader::trusting(bytes.clone(), FORMAT))
+fn decode<T: Wire>(bytes: Bytes) -> Result<T, Malformed> {
+    T::read(&mut Reader::trusting(bytes, FORMAT))
 }
 
 /// `None` deletes the record, here and in [`of_offset`].
 pub(super) fn of_group(id: &str, group: Option<&Group>) -> GroupChange {
-    GroupChange { key: encode(&Key { group: id.to_owned(), partition: Nullable(None) }), value: group.map(encode) }
+    // Gateways name users only once all members can read them.
+    let value =
+        group.map(|it| if it.user.is_empty() { encode(it) } else { [encode(it), encode(&it.user)].concat().into() });
+    GroupChange { key: encode(&Key { group: id.to_owned(), partition: Nullable(None) }), value }
 }
 
 pub(super) fn of_offset(id: &str, partition: &Partition, offset: Option<&Offset>) -> GroupChange {
@@ -43,22 +47,28 @@ impl Coordinator {
     ///
     /// # Errors
     /// A record is malformed.
-    pub fn load<'a>(records: impl Iterator<Item = (&'a Bytes, &'a Bytes)>, now_ms: u64) -> Result<Self, Malformed> {
+    pub fn load(records: impl Iterator<Item = (Bytes, Bytes)>, now_ms: u64) -> Result<Self, Malformed> {
         let mut loaded = Coordinator { loaded_ms: now_ms, ..Coordinator::default() };
         for (key, value) in records {
             let Key { group: id, partition } = decode(key)?;
             let group = loaded.groups.entry(id.clone()).or_default();
             if let Some(partition) = partition.0 {
-                group.offsets.insert(partition, decode(value)?);
+                group.offsets.insert(&partition, decode(value)?);
                 continue;
             }
+            let input = &mut Reader::trusting(value, FORMAT);
+            let stored = Group::read(input)?;
+            let user = if input.is_at_end() { String::new() } else { String::read(input)? };
             // Records come in any order, so offsets may be there before their group.
-            *group = Group { offsets: std::mem::take(&mut group.offsets), ..decode(value)? };
+            *group = Group { offsets: std::mem::take(&mut group.offsets), user, ..stored };
             group.classic.resume(now_ms);
             group.consumers.resume(now_ms);
             loaded.active.insert(id);
         }
-        loaded.bytes = loaded.groups.values().map(Group::bytes).sum();
+        for group in loaded.groups.values_mut() {
+            group.charge = Charge { offsets: group.stored_bytes(), members: group.member_bytes() };
+            loaded.rooms.charge(group);
+        }
         Ok(loaded)
     }
 }

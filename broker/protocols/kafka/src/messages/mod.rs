@@ -30,6 +30,8 @@ pub struct OfTopic<P> {
 impl<P: Wire> Wire for OfTopic<P> {
     fn read(input: &mut Reader) -> Result<Self, Malformed> {
         let value = OfTopic { name: Wire::read(input)?, partitions: Wire::read(input)? };
+        // Each partition is looked up by the name, so one that is too long for a topic multiplies the work.
+        input.count(value.partitions.len() * (value.name.len() / 256))?;
         input.skip_tags()?;
         Ok(value)
     }

@@ -19,6 +19,8 @@ const MOST_REQUEST_BYTES: usize = 256 << 20;
 const LEAST_UNPACKED_BYTES: usize = 16 << 10;
 /// Checking this many uncompressed bytes costs about as much as copying them.
 const QUICK_BYTES: usize = 2 << 20;
+/// A header of two bytes takes 32 while its record is rewritten.
+const MOST_REWRITTEN_HEADERS: usize = 100_000;
 
 /// The result for one partition. The others of its request do not depend on it.
 #[derive(Debug)]
@@ -44,31 +46,65 @@ fn is_compressed(batch: &[u8]) -> bool {
     BatchHeader::of(batch).is_some_and(|header| Compression::of(&header) != Some(Compression::None))
 }
 
-impl ProduceRequest {
-    /// Whether [`ProduceRequest::check`] takes too little time to be worth another thread.
-    pub fn is_quick_to_check(&self) -> bool {
-        let batches = || self.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.batches.0);
-        !batches().any(|it| is_compressed(&it.batch))
-            && batches().map(|it| it.batch.len()).sum::<usize>() <= QUICK_BYTES
-    }
+/// A Produce request on its way to a [`CheckedProduce`]. It needs nothing else, so any thread can go on with it.
+#[derive(Debug)]
+pub struct Checking {
+    /// Only the batches before `topic` and `partition` are checked.
+    request: CheckedProduce,
+    topic: usize,
+    partition: usize,
+    /// How many more bytes may be decompressed.
+    budget: usize,
+}
 
-    /// Needs nothing but the request, so it can run on any thread.
-    pub fn check(self, version: i16) -> CheckedProduce {
-        let mut budget = MOST_REQUEST_BYTES;
-        let topics = map_partitions(self.topics, |_, partition| {
-            let mut lacks_a_key = false;
+impl ProduceRequest {
+    /// The records of a partition for which `permit` fails are never read.
+    pub fn begin_check(self, version: i16, mut permit: impl FnMut(&str, i32) -> Result<(), Code>) -> Checking {
+        let topics = map_partitions(self.topics, |topic, partition| {
             let batch = match &partition.batches.0[..] {
                 // Earlier versions carry the message formats 0 and 1.
                 _ if version < 3 => Err(Code::UNSUPPORTED_VERSION.into()),
                 _ if !(-1..=1).contains(&self.acks) => Err(Code::INVALID_REQUIRED_ACKS.into()),
                 _ if self.transactional_id.as_ref().is_some_and(|id| !id.is_empty()) => Err(Failure::no_transactions()),
-                [Placed { batch, .. }] => check(batch, &mut budget, &mut lacks_a_key),
+                [Placed { batch, .. }] => permit(topic, partition.index).map(|()| batch.clone()).map_err(Failure::from),
                 _ => Err(Code::INVALID_RECORD.because("a request needs exactly one batch for each partition")),
             };
             let header = partition.batches.0.first().and_then(|first| BatchHeader::of(&first.batch));
-            Checked { index: partition.index, header, batch, lacks_a_key }
+            Checked { index: partition.index, header, batch, lacks_a_key: false }
         });
-        CheckedProduce { acks: self.acks, timeout_ms: self.timeout_ms, topics }
+        let request = CheckedProduce { acks: self.acks, timeout_ms: self.timeout_ms, topics };
+        Checking { request, topic: 0, partition: 0, budget: MOST_REQUEST_BYTES }
+    }
+}
+
+impl Checking {
+    /// Whether it takes too little time to be worth another thread.
+    pub fn is_quick(&self) -> bool {
+        let batches = || self.request.topics.iter().flat_map(|topic| &topic.partitions).flat_map(|it| &it.batch);
+        !batches().any(|batch| is_compressed(batch)) && batches().map(Bytes::len).sum::<usize>() <= QUICK_BYTES
+    }
+
+    /// Checks one large batch, or several small ones. Returns true if none is left.
+    pub fn step(&mut self) -> bool {
+        let before = self.budget;
+        while let Some(topic) = self.request.topics.get_mut(self.topic) {
+            for Checked { batch, lacks_a_key, .. } in &mut topic.partitions[self.partition..] {
+                if before - self.budget >= QUICK_BYTES {
+                    return false;
+                }
+                if let Ok(unchecked) = batch {
+                    *batch = check(unchecked, &mut self.budget, lacks_a_key);
+                }
+                self.partition += 1;
+            }
+            (self.topic, self.partition) = (self.topic + 1, 0);
+        }
+        true
+    }
+
+    pub fn finish(mut self) -> CheckedProduce {
+        while !self.step() {}
+        self.request
     }
 }
 
@@ -116,6 +152,9 @@ fn check(batch: &Bytes, budget: &mut usize, lacks_a_key: &mut bool) -> Result<By
         return invalid("the batch does not have the records that its header counts");
     }
     if names_a_user {
+        if unpacked.records().any(|record| record.headers().count() > MOST_REWRITTEN_HEADERS) {
+            return invalid("in a batch with the header amqp.user_id, a record may have 100,000 headers");
+        }
         return Ok(without_user_ids(&unpacked));
     }
     // Some clients leave this field unset, and searches by time rely on it.

@@ -11,6 +11,9 @@ use super::{Changes, Topic, View};
 use crate::messages::*;
 use crate::{Code, Failure};
 
+/// Further errors of one response have only their codes.
+const MOST_TEXTS: usize = 100;
+
 /// Where a client is told to find the broker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Address {
@@ -104,14 +107,10 @@ impl View<'_> {
         };
         // A request has one key up to version 3, and a list after it. The encoding picks the form of the response.
         let FoundCoordinator { id, host, port, code, text, .. } = find(&request.key);
-        FindCoordinatorResponse {
-            throttle_ms: 0,
-            code,
-            text,
-            id,
-            host,
-            port,
-            found: request.keys.iter().map(find).collect(),
-        }
+        // Neither repeated keys nor the same text for each may multiply the size of the response.
+        let mut seen = BTreeSet::new();
+        let found = request.keys.iter().filter(|key| seen.insert(*key)).map(find).enumerate();
+        let found = found.map(|(at, it)| FoundCoordinator { text: it.text.filter(|_| at < MOST_TEXTS), ..it });
+        FindCoordinatorResponse { throttle_ms: 0, code, text, id, host, port, found: found.collect() }
     }
 }

@@ -16,7 +16,15 @@ fn batch(value: Option<&[u8]>, compression: Compression) -> Bytes {
 fn check(batch: Bytes) -> Result<Bytes, Code> {
     let partitions = vec![ToProduce { index: 0, batches: Batches(vec![Placed { offset: 0, batch }]) }];
     let request = ProduceRequest { topics: vec![OfTopic { name: "t".into(), partitions }], ..Default::default() };
-    request.check(9).topics.remove(0).partitions.remove(0).batch.map_err(|failure| failure.code)
+    request
+        .begin_check(9, |_, _| Ok(()))
+        .finish()
+        .topics
+        .remove(0)
+        .partitions
+        .remove(0)
+        .batch
+        .map_err(|failure| failure.code)
 }
 
 #[test]
@@ -88,4 +96,12 @@ fn a_record_stays_the_same_wherever_a_link_publishes_it() {
             assert_eq!(arrived.finish(Compression::None), sent);
         }
     }
+}
+
+#[test]
+fn a_record_with_too_many_headers_is_not_rewritten() {
+    let headers: Vec<_> = (0..=100_000).map(|_| RecordHeader { name: b"amqp.user_id", value: None }).collect();
+    let mut builder = Builder::default();
+    builder.push(0, None, None, &headers);
+    assert_eq!(check(builder.finish(Compression::None)), Err(Code::INVALID_RECORD));
 }

@@ -3,8 +3,10 @@
 use bytes::Bytes;
 use holdfast_kafka::Code;
 use holdfast_kafka::api::{BadRequest, Header, Request, Response};
+use holdfast_kafka::audit::{Event, abridged};
 use holdfast_kafka::frames::Frames;
 use holdfast_kafka::groups::{Access, respond_alone};
+use holdfast_kafka::messages::{OfTopic, OffsetDeleteRequest};
 use holdfast_kafka::sasl::Mechanism;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -62,4 +64,23 @@ fn sasl_messages_may_name_a_virtual_host() {
         read(Mechanism::OAuthBearer, "n,,\x01auth=Bearer abc\x01vhost=shop\x01\x01").as_deref(),
         Some("shop  3")
     );
+}
+
+#[test]
+fn a_name_that_is_too_long_counts_for_each_of_its_partitions() {
+    for (name_bytes, elements) in [(249, Some(1_001)), (2_560, Some(11_001)), (30_000, None)] {
+        let topics = vec![OfTopic { name: "x".repeat(name_bytes), partitions: vec![0; 1_000] }];
+        let request = Request::OffsetDelete(OffsetDeleteRequest { topics, ..Default::default() });
+        let frame = request.encode(&request.header(0)).slice(4..);
+        assert!(Request::decode_if_small(frame.clone(), 1_000).is_none());
+        assert_eq!(Request::decode(frame).ok().map(|(header, _)| header.elements), elements);
+    }
+}
+
+#[test]
+fn the_audit_log_gets_every_change_of_a_request_and_a_thousand_denials() {
+    let codes = std::iter::repeat_n(Code::TOPIC_AUTHORIZATION_FAILED, 10_000).chain([Code::NONE]);
+    let events = abridged(codes.map(|code| Event::new("topic.delete", "t", code)).collect());
+    assert_eq!((events.len(), events[1_000].code), (1_001, Code::NONE));
+    assert_eq!(events[999].detail, "and 9000 more of the same request");
 }

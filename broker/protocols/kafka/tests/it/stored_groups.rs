@@ -100,7 +100,7 @@ fn groups_are_stored_as_the_release_stored_them() {
 fn the_groups_that_the_release_stored_are_loaded() {
     let pairs = RELEASED.lines().filter_map(|line| line.split_once(' '));
     let records: BTreeMap<_, _> = pairs.map(|(key, value)| (bytes_of(key), bytes_of(value))).collect();
-    let mut loaded = Coordinator::load(records.iter(), 1).expect("readable");
+    let mut loaded = Coordinator::load(records.into_iter(), 1).expect("readable");
     for (request, expected) in [
         (Request::OffsetFetch(OffsetFetchRequest { group: "classic".into(), ..Default::default() }), "offset: 1234"),
         (

@@ -118,7 +118,7 @@ fn produce_is_checked() {
         let topics = vec![OfTopic { name: "t".into(), partitions: vec![ToProduce { index: 0, batches }] }];
         let request = Request::Produce(ProduceRequest { acks, topics, ..Default::default() });
         let (_, Request::Produce(request)) = sent(&request, version) else { panic!("{what}") };
-        let result = request.check(version).topics.remove(0).partitions.remove(0).batch;
+        let result = request.begin_check(version, |_, _| Ok(())).finish().topics.remove(0).partitions.remove(0).batch;
         let expected = if code == Code::NONE { Ok(good.clone()) } else { Err(code) };
         assert_eq!(result.map(Vec::from).map_err(|it| it.code), expected, "{what}");
     }

@@ -133,6 +133,7 @@ impl Batch<QueueCommand> {
             QueueCommand::Publish { message, .. }
             | QueueCommand::Offer { message, .. }
             | QueueCommand::Produce { message, .. } => 32 + of(message),
+            QueueCommand::ProduceAs { sender, message, .. } => 36 + sender.user.len() + of(message),
             QueueCommand::StoreGroups { changes, .. } => {
                 64 + changes.iter().map(GroupChange::about_bytes).sum::<usize>()
             }

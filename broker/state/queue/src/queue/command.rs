@@ -4,12 +4,13 @@ use super::forwarded::Provenance;
 use super::group_store::GroupChange;
 use super::limits::QueueLimits;
 use super::mqtt::{Mark, MqttRequest};
-use super::stream::{Pack, StreamStart};
+use super::stream::{BatchSender, Pack, StreamStart, UseTime};
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{BootId, ChannelRef, ConsumerId, GroupId, QueueId, SessionId};
 use crate::meta::StreamRules;
 use crate::version::MachineVersion;
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 /// A command to the machine of a queue group.
 ///
@@ -274,6 +275,13 @@ pub enum QueueCommand {
     Compact { queue: QueueId, checksum: u32, pack: Box<Pack> },
     /// Records that a pass of compaction has covered all offsets below `end`.
     EndPass { queue: QueueId, end: u64, first_tombstone: Option<u64> },
+    /// Request. As `Produce`, for an idempotent producer. The reply may also be `NoRoomForProducer`. This command and
+    /// the next two need [`MachineVersion::OWNED_PRODUCERS`].
+    ProduceAs { queue: QueueId, sender: Box<BatchSender>, message: Message },
+    /// Counts as a use of a producer whose batch a gateway has rejected: that may be the retry of a stored one.
+    KeepProducer { queue: QueueId, producer: i64 },
+    /// Forgets the producers of these users that were not used after these times.
+    ForgetProducers { queue: QueueId, idle_since: BTreeMap<String, UseTime> },
 }
 
 /// What becomes of a dead letter for which its target queue has no room.
@@ -343,6 +351,9 @@ codec_enum!(QueueCommand, "queue command" {
     73 => CloseChunk { queue },
     74 => Compact { queue, checksum, pack },
     75 => EndPass { queue, end, first_tombstone },
+    76 => ProduceAs { queue, sender, message },
+    77 => KeepProducer { queue, producer },
+    78 => ForgetProducers { queue, idle_since },
 });
 
 impl QueueCommand {
@@ -378,6 +389,9 @@ impl QueueCommand {
             | QueueCommand::ConfigureStream { queue, .. }
             | QueueCommand::Pack { queue, .. }
             | QueueCommand::Produce { queue, .. }
+            | QueueCommand::ProduceAs { queue, .. }
+            | QueueCommand::KeepProducer { queue, .. }
+            | QueueCommand::ForgetProducers { queue, .. }
             | QueueCommand::DeleteRecords { queue, .. }
             | QueueCommand::StoreGroups { queue, .. }
             | QueueCommand::Compact { queue, .. }

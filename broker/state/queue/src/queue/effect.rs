@@ -285,6 +285,8 @@ pub enum QueueReply {
     StaleEpoch,
     /// To `Produce`: the batch does not follow its producer's last one.
     OutOfSequence,
+    /// To `ProduceAs`: the producer had to be known, and is not.
+    NoRoomForProducer,
     /// To `DeleteRecords`: the records below this offset are gone.
     Floor { offset: u64 },
     /// To `DeleteRecords`: the offset lies beyond the end.
@@ -323,6 +325,7 @@ codec_enum!(QueueReply, "queue reply" {
     42 => OutOfSequence,
     43 => Floor { offset },
     44 => OutOfRange,
+    45 => NoRoomForProducer,
 });
 
 impl QueueReply {

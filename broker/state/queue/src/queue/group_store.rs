@@ -1,10 +1,11 @@
 //! What the coordinator of Kafka's consumer groups has stored. The machine does not interpret the records.
 
 use super::{QueueMachine, QueueReply};
+use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::dense::DenseMap;
 use crate::ids::QueueId;
 use bytes::Bytes;
-use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupChange {
@@ -26,7 +27,7 @@ pub(super) struct GroupStore {
     /// That of the last coordinator to claim the store. The commands of an earlier one may still arrive, since its
     /// member sends them again to the next leader.
     token: u64,
-    pub(super) records: BTreeMap<Bytes, Bytes>,
+    pub(super) records: DenseMap,
 }
 
 impl GroupStore {
@@ -36,38 +37,42 @@ impl GroupStore {
         }
         self.token = token;
         for GroupChange { key, value } in changes {
-            match value {
-                Some(value) => self.put(&key, &value),
-                None => drop(self.records.remove(&key)),
-            }
+            self.records.set(&key, value.as_deref());
         }
         QueueReply::Taken
     }
 
-    /// Copies the bytes, which would otherwise keep a whole entry or snapshot in memory.
-    fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.records.insert(Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
-    }
-}
-
-impl Codec for GroupStore {
-    fn encode(&self, out: &mut Writer) {
+    pub(super) fn encode(&self, version: MachineVersion, out: &mut Writer) {
         self.token.encode(out);
-        self.records.encode(out);
+        if version >= MachineVersion::OWNED_GROUPS {
+            return self.records.encode(out);
+        }
+        out.varint(self.records.len() as u64);
+        for record in self.records.iter() {
+            out.bytes(&record.key());
+            out.bytes(record.value);
+        }
     }
 
-    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
-        let mut store = GroupStore { token: Codec::decode(input)?, records: BTreeMap::new() };
-        for _ in 0..input.length()? {
-            store.put(&input.bytes()?, &input.bytes()?);
+    pub(super) fn decode(version: MachineVersion, input: &mut Reader) -> Result<Self, DecodeError> {
+        let (token, mut records) = (Codec::decode(input)?, DenseMap::default());
+        if version >= MachineVersion::OWNED_GROUPS {
+            return Ok(GroupStore { token, records: Codec::decode(input)? });
         }
-        Ok(store)
+        for _ in 0..input.length()? {
+            records.set(&input.bytes()?, Some(&input.bytes()?));
+        }
+        Ok(GroupStore { token, records })
     }
 }
 
 impl QueueMachine {
     /// The keys and values that [`super::QueueCommand::StoreGroups`] has stored.
-    pub fn group_records(&self, queue: QueueId) -> impl Iterator<Item = (&Bytes, &Bytes)> {
-        self.queues.get(&queue).and_then(|queue| queue.groups.as_ref()).into_iter().flat_map(|store| &store.records)
+    pub fn group_records(&self, queue: QueueId) -> impl Iterator<Item = (Bytes, Bytes)> {
+        let store = self.queues.get(&queue).and_then(|queue| queue.groups.as_ref());
+        store
+            .into_iter()
+            .flat_map(|store| store.records.iter())
+            .map(|it| (it.key().into(), Bytes::copy_from_slice(it.value)))
     }
 }

@@ -318,6 +318,12 @@ impl QueueMachine {
                 self.version = self.version.max(MachineVersion::KAFKA);
                 return self.apply_for_kafka(at, command, effects);
             }
+            QueueCommand::ProduceAs { .. }
+            | QueueCommand::KeepProducer { .. }
+            | QueueCommand::ForgetProducers { .. } => {
+                self.version = self.version.max(MachineVersion::OWNED_PRODUCERS);
+                return self.apply_for_kafka(at, command, effects);
+            }
             QueueCommand::CheckRoom { queue, messages, bytes } => self.check_room(queue, messages, bytes, effects),
             QueueCommand::PauseTimers { queue } => {
                 self.version = self.version.max(MachineVersion::PAUSED_TIMERS);

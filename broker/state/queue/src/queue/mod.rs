@@ -46,6 +46,7 @@ pub use limits::{Overflow, QueueLimits, Retry};
 pub use lost_messages::{LostBatch, LostRecord};
 pub use machine::{Outstanding, QueueMachine};
 pub use stream::{
-    BatchHeader, Cleaned, ClosedChunk, MOST_NAMES, NamedConsumer, Pack, Packer, Payload, RECORD_TIMESTAMP, Stream,
-    StreamDamage, StreamMessage, StreamStart, StreamSummary, filter_value, stored_size,
+    BatchHeader, BatchSender, Cleaned, ClosedChunk, MOST_NAMES, NamedConsumer, Pack, Packer, Payload, Producers,
+    RECORD_TIMESTAMP, Stream, StreamDamage, StreamMessage, StreamStart, StreamSummary, UseTime, filter_value,
+    stored_size,
 };

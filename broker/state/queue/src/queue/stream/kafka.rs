@@ -1,9 +1,12 @@
 //! The commands for Kafka clients, and their part of a snapshot.
 
 use super::compaction::Cleaned;
+use super::producers::{BatchSender, Producers};
 use super::state::Stream;
+use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer};
 use crate::ids::{MessageRef, QueueId};
+use crate::queue::group_store::GroupStore;
 use crate::queue::{QueueCommand, QueueEffect, QueueMachine, QueueReply};
 
 impl Stream {
@@ -23,8 +26,14 @@ impl Stream {
         chunk.map_or(self.next, |chunk| chunk.first.max(self.floor))
     }
 
+    pub fn producers(&self) -> &Producers {
+        &self.producers
+    }
+
     fn has_kafka_state(&self) -> bool {
-        self.producers.len() > 0 || self.cleaned != Cleaned::default() || self.chunks.iter().any(|it| it.has_batches())
+        self.producers.were_used()
+            || self.cleaned != Cleaned::default()
+            || self.chunks.iter().any(|it| it.has_batches())
     }
 }
 
@@ -39,7 +48,17 @@ impl QueueMachine {
         let arrival = self.arrival(at);
         match command {
             QueueCommand::Produce { queue, message } => {
-                return Some(self.produce(at, queue, &message, effects).unwrap_or_else(|reply| reply));
+                let sender = (self.version >= MachineVersion::OWNED_PRODUCERS).then(BatchSender::default);
+                return Some(self.produce(at, queue, sender.as_ref(), &message, effects).unwrap_or_else(|reply| reply));
+            }
+            QueueCommand::ProduceAs { queue, sender, message } => {
+                return Some(self.produce(at, queue, Some(&sender), &message, effects).unwrap_or_else(|reply| reply));
+            }
+            QueueCommand::KeepProducer { queue, producer } => {
+                self.touch_stream(queue)?.producers.keep(producer, arrival.now_ms)
+            }
+            QueueCommand::ForgetProducers { queue, idle_since } => {
+                self.touch_stream(queue)?.producers.forget(&idle_since)
             }
             QueueCommand::DeleteRecords { queue, before } => {
                 let Some(stream) = self.touch_stream(queue) else { return Some(QueueReply::NoSuchQueue) };
@@ -75,13 +94,14 @@ impl QueueMachine {
         &mut self,
         at: MessageRef,
         queue: QueueId,
+        sender: Option<&BatchSender>,
         message: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> Result<QueueReply, QueueReply> {
         let now_ms = self.time_ms;
         let (stream, batch) = self.touch_stream(queue).zip(message.batch()).ok_or(QueueReply::NoSuchQueue)?;
         let offset = stream.next;
-        stream.producers.admit(&batch, offset, now_ms)?;
+        stream.producers.admit(&batch, sender, offset, now_ms)?;
         self.append(at, queue, message, effects);
         Ok(QueueReply::Produced { offset })
     }
@@ -91,20 +111,25 @@ impl QueueMachine {
     }
 
     pub(in crate::queue) fn encode_kafka_state(&self, out: &mut Writer) {
-        self.queues.values().for_each(|queue| queue.groups.encode(out));
+        for queue in self.queues.values() {
+            queue.groups.is_some().encode(out);
+            queue.groups.iter().for_each(|groups| groups.encode(self.version, out));
+        }
         for (_, stream) in self.streams() {
-            stream.producers.encode(out);
+            stream.producers.encode(self.version, out);
             stream.cleaned.encode(out);
             stream.chunks.iter().for_each(|chunk| chunk.max_timestamp.encode(out));
         }
     }
 
     pub(in crate::queue) fn decode_kafka_state(&mut self, input: &mut Reader) -> Result<(), DecodeError> {
+        let version = self.version;
         for queue in self.queues.values_mut() {
-            queue.groups = Codec::decode(input)?;
+            queue.groups =
+                bool::decode(input)?.then(|| GroupStore::decode(version, input).map(Box::new)).transpose()?;
         }
         for (_, stream) in self.streams_mut() {
-            (stream.producers, stream.cleaned) = Codec::decode(input)?;
+            (stream.producers, stream.cleaned) = (Producers::decode(version, input)?, Codec::decode(input)?);
             for chunk in &mut stream.chunks {
                 chunk.max_timestamp = Codec::decode(input)?;
             }

@@ -14,7 +14,7 @@
 //! | `recovery` | the jump of offsets, and lost payloads |
 //! | `named` | named consumers: their stored offsets, and whose turn it is |
 //! | `commands` | what the machine of the group does with its streams |
-//! | `batch`, `producers` | Kafka's record batches; the last batches of idempotent producers |
+//! | `batch`, `producer`, `producers` | Kafka's record batches; the last batches of idempotent producers |
 //! | `compaction` | replaces a run of chunks by the records that survive |
 //! | `kafka` | the commands for Kafka clients |
 //! | `checks` | invariants, and the comparison of payloads with checksums |
@@ -29,6 +29,7 @@ mod kafka;
 mod named;
 mod packing;
 mod payload;
+mod producer;
 mod producers;
 mod reading;
 mod recovery;
@@ -42,5 +43,7 @@ pub use filter::filter_value;
 pub use named::{MOST_NAMES, NamedConsumer};
 pub use packing::{Pack, Packer};
 pub use payload::{Payload, StreamMessage, stored_size};
+pub use producer::UseTime;
+pub use producers::{BatchSender, Producers};
 pub use reading::{StreamStart, StreamSummary};
 pub use state::Stream;

@@ -97,6 +97,7 @@ pub(super) fn carries_messages(command: &QueueCommand) -> bool {
             | QueueCommand::OfferDeadLetter { .. }
             | QueueCommand::Pack { .. }
             | QueueCommand::Produce { .. }
+            | QueueCommand::ProduceAs { .. }
             | QueueCommand::Compact { .. }
     )
 }
@@ -106,6 +107,7 @@ fn into_message(command: QueueCommand) -> Option<Message> {
         QueueCommand::Publish { message, .. }
         | QueueCommand::Offer { message, .. }
         | QueueCommand::Produce { message, .. }
+        | QueueCommand::ProduceAs { message, .. }
         | QueueCommand::Forward { message, .. }
         | QueueCommand::PublishOnce { message, .. }
         | QueueCommand::AppendLost { message, .. }

@@ -160,7 +160,7 @@ impl Stream {
 
     /// The number of records in a snapshot.
     pub(in crate::queue) fn records(&self) -> usize {
-        self.chunks.len() + self.payloads.len() + self.producers.len()
+        self.chunks.len() + self.payloads.len() + self.producers.count()
     }
 
     /// Computes the derived fields from the chunks.
