@@ -250,6 +250,9 @@ impl Router {
                 let at =
                     rules.iter().position(|(arguments, other)| *arguments == binding.arguments && *other == target);
                 at.map(|at| rules.remove(at));
+                if rules.len() < rules.capacity() / 4 {
+                    rules.shrink_to_fit();
+                }
             }
         }
     }
