@@ -1,10 +1,13 @@
 //! Who holds what on this member: for administrators, and to find the virtual hosts that have caused an alarm.
 
 use holdfast_queue::holdings::{Ledger, Owner};
+use holdfast_queue::meta::{MetaCommand, MetaHolding};
 use holdfast_queue::queue::{QueueMachine, QueueStats};
 use holdfast_queue::{Machine, MachineVersion};
 
+use crate::admin::ManagementAction;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
+use crate::clients::adapters::mqtt::memory::ReplicaMemory;
 use crate::clients::connections::charges;
 use crate::clients::streams::memory::stored_offsets;
 use crate::figures::{Held, Holding};
@@ -29,6 +32,13 @@ fn transient_bytes(stats: &QueueStats) -> u64 {
 impl Member {
     fn ledger_of(&self, kind: Holding) -> Ledger {
         let connections = &self.clients.connections;
+        let in_metadata = |kind| {
+            self.cluster
+                .metadata()
+                .map(|meta| meta.ledger_of(kind, self.cx.config.budgets.topology()))
+                .unwrap_or_default()
+        };
+        let in_replicas = || ReplicaMemory::of(self.leaders.transient_machine(), &self.cluster);
         let mut ledger = match kind {
             Holding::Connections => charges::ledger_of(connections, |charge| charge.lasting),
             Holding::Input => charges::ledger_of(connections, |charge| charge.input),
@@ -41,6 +51,11 @@ impl Member {
                 self.messages_in(machines, index_bytes)
             }
             Holding::StreamOffsets => stored_offsets(&self.cluster),
+            Holding::Topology => in_metadata(MetaHolding::Topology),
+            Holding::MqttSessions => in_metadata(MetaHolding::MqttSessions),
+            Holding::MqttSubscriptions => in_metadata(MetaHolding::MqttSubscriptions),
+            Holding::MqttRetained => in_replicas().retained,
+            Holding::MqttQos2 => in_replicas().of_qos_2(),
             Holding::KafkaProducers | Holding::KafkaGroups | Holding::KafkaMembers => Ledger::default(),
         };
         self.kafka.add_holdings(kind, &mut ledger, &self.cluster);
@@ -50,7 +65,7 @@ impl Member {
     /// Frees what `user` holds in a virtual host, or without one, what all do. Returns as [`Member::manage`] does.
     pub(super) fn free_holdings(
         &mut self,
-        _request: AdminRequestId,
+        request: AdminRequestId,
         kind: Holding,
         vhost: &str,
         user: Option<&str>,
@@ -61,8 +76,39 @@ impl Member {
                 .free(kept, vhost, user, &mut self.cluster, &mut self.cx)
                 .map(|()| Some(AdminReply::Done));
         }
-        let remedy = kind.manual_remedy().unwrap_or("close its connections");
-        Err(refused(AdminErrorKind::BadRequest, "this cannot be freed as a whole", remedy))
+        let refuse = |remedy| Err(refused(AdminErrorKind::BadRequest, "this cannot be freed as a whole", remedy));
+        match kind {
+            Holding::Topology if user.is_none_or(str::is_empty) => {
+                refuse("name a user, or delete single queues and exchanges")
+            }
+            Holding::Topology => self.free_in_metadata(request, MetaHolding::Topology, vhost, user),
+            Holding::MqttSessions => self.free_in_metadata(request, MetaHolding::MqttSessions, vhost, user),
+            Holding::MqttSubscriptions => self.free_in_metadata(request, MetaHolding::MqttSubscriptions, vhost, user),
+            Holding::MqttRetained if user.is_some() => {
+                refuse("retained messages belong to their vhost, so name no user")
+            }
+            Holding::MqttRetained => {
+                let queue = self.cluster.metadata().and_then(|meta| meta.queue(meta.retained_queue(vhost)?));
+                let Some(name) = queue.map(|queue| queue.name.clone()) else { return Ok(Some(AdminReply::Done)) };
+                self.manage(request, ManagementAction::Purge { vhost: vhost.to_owned(), name })
+            }
+            _ => refuse(kind.manual_remedy().unwrap_or("close its connections")),
+        }
+    }
+
+    fn free_in_metadata(
+        &mut self,
+        request: AdminRequestId,
+        kind: MetaHolding,
+        vhost: &str,
+        user: Option<&str>,
+    ) -> Result<Option<AdminReply>, AdminError> {
+        if self.cluster.metadata().is_none_or(|meta| meta.version() < MachineVersion::OWNED_TOPOLOGY) {
+            let error = "this can be freed once all members run this release";
+            return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
+        }
+        let command = MetaCommand::Free { kind, vhost: vhost.to_owned(), user: user.map(str::to_owned) };
+        self.cluster.ask_for_admin(request, Some(request), command, &self.cx).map(|()| None)
     }
 
     /// Streams keep no record for each message.
@@ -90,8 +136,14 @@ impl Member {
         all
     }
 
-    /// While this member has an alarm, finds who has caused it, and tells the others.
+    /// Counts what replicas hold. While this member has an alarm, finds who has caused it, and tells the others.
     pub(crate) fn tick_causes(&mut self) {
+        self.clients.mqtt.memory.tick(
+            self.leaders.transient_machine(),
+            &mut self.clients.commands,
+            &mut self.cluster,
+            &mut self.cx,
+        );
         let is_known = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::HOLDINGS);
         if !is_known || !self.cluster.alarms.wants_causes(self.cx.now) {
             return;

@@ -14,7 +14,7 @@ use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;
 use crate::admin::{AdminError, AdminErrorKind};
 use crate::api::refused;
-use crate::clients::topology::queue_limits::check_room_for_queue;
+use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
 use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
 
@@ -72,7 +72,8 @@ pub(super) fn create_super_stream(
     for (_, name) in new.streams() {
         check_room_for_queue(&new.vhost, &name, true, metadata, alarms, cx).map_err(|refusal| bad(refusal.text))?;
     }
-    Ok(MetaCommand::CreateSuperStream { new, silent })
+    charged(MetaCommand::CreateSuperStream { new, silent }, Some(user), metadata, alarms, cx)
+        .map_err(|refusal| bad(refusal.text))
 }
 
 pub(super) fn delete_super_stream(

@@ -1,6 +1,6 @@
 //! The limits for all connections of a member together, and for the number of queues.
 
-use holdfast_queue::meta::MetaMachine;
+use holdfast_queue::meta::{MetaMachine, TopologyBudget};
 use holdfast_queue::queue::MOST_NAMES;
 
 /// One client may use this part (1/4) of the delivery budget that the others leave free.
@@ -53,6 +53,12 @@ pub struct Budgets {
     pub consumer_group_bytes: u64,
     /// The connections and bindings of the links that run on this member. Links that do not fit are down.
     pub link_state_bytes: u64,
+    /// Queues, exchanges, bindings and MQTT sessions. With its reserves, it stays below the memory watermark.
+    pub topology_bytes: u64,
+    /// The topics of MQTT's retained messages in this member's replicas.
+    pub retained_bytes: u64,
+    /// The open QoS 2 exchanges in this member's replicas. The marks of queues may take as much again.
+    pub qos_2_bytes: u64,
     /// At this limit, clients cannot declare new durable queues.
     pub queues: QueueLimit,
 }
@@ -73,6 +79,9 @@ impl Default for Budgets {
             producer_bytes: 64 << 20,
             consumer_group_bytes: 256 << 20,
             link_state_bytes: u64::MAX,
+            topology_bytes: u64::MAX,
+            retained_bytes: u64::MAX,
+            qos_2_bytes: u64::MAX,
             queues: QueueLimit::default(),
         }
     }
@@ -98,6 +107,9 @@ impl Budgets {
             producer_bytes: most.producer_bytes.min(eighth as u64),
             consumer_group_bytes: most.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
             link_state_bytes: eighth as u64 * 3,
+            topology_bytes: (memory_bytes / 2).max(32 << 20),
+            retained_bytes: (memory_bytes / 4).max(32 << 20),
+            qos_2_bytes: (memory_bytes / 16).max(8 << 20),
             queues: QueueLimit::within(memory_bytes),
         }
     }
@@ -113,6 +125,12 @@ impl Budgets {
     pub(crate) fn counted_backlog(&self, mut clients_bytes: Vec<u64>) -> u64 {
         clients_bytes.sort_unstable_by(|one, other| other.cmp(one));
         clients_bytes.into_iter().fold(0, |taken, bytes| taken + bytes.min(self.client_share(taken)))
+    }
+
+    /// Whoever sets the number of queues has decided that their replicas fit.
+    pub(crate) fn topology(&self) -> TopologyBudget {
+        let is_set = matches!(self.queues, QueueLimit::Queues(most) if most < u64::MAX);
+        TopologyBudget { bytes: self.topology_bytes, replica_bytes: if is_set { 0 } else { QUEUE_BYTES as u32 } }
     }
 
     /// Limits the durable queues in the whole cluster, if `most` is given.

@@ -17,6 +17,13 @@ pub enum Holding {
     /// With their committed offsets.
     KafkaGroups,
     KafkaMembers,
+    /// Queues, exchanges and bindings, except those of MQTT.
+    Topology,
+    /// With their wills.
+    MqttSessions,
+    MqttSubscriptions,
+    MqttRetained,
+    MqttQos2,
 }
 
 /// The names that members and the management API use.
@@ -31,6 +38,11 @@ const NAMES: &[(Holding, &str)] = &[
     (Holding::KafkaProducers, "kafka-producers"),
     (Holding::KafkaGroups, "kafka-groups"),
     (Holding::KafkaMembers, "kafka-members"),
+    (Holding::Topology, "topology"),
+    (Holding::MqttSessions, "mqtt-sessions"),
+    (Holding::MqttSubscriptions, "mqtt-subscriptions"),
+    (Holding::MqttRetained, "mqtt-retained"),
+    (Holding::MqttQos2, "mqtt-qos2"),
 ];
 
 impl Holding {
@@ -52,6 +64,7 @@ impl Holding {
         match self {
             Self::TransientMessages | Self::QueuedMessages => Some("consume, purge or delete the longest queues"),
             Self::StreamOffsets => Some("delete the offsets of unused consumer names, or their streams"),
+            Self::MqttQos2 => Some("delete the queues of abandoned sessions, or free the owner's mqtt-subscriptions"),
             _ => None,
         }
     }

@@ -7,7 +7,7 @@ use holdfast_kafka::topics::{Address, Changes, Pending};
 use holdfast_queue::meta::{MetaCommand, MetaReply, TopicCommand};
 
 use super::serving::Serving;
-use crate::clients::topology::queue_limits::check_room_for_queue;
+use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
 use crate::waiting::Waiter;
 
 /// About what a command takes. It may list a thousand partitions.
@@ -87,9 +87,15 @@ impl AboutTopics {
                         continue;
                     }
                 }
-                serving.cluster.ask_metadata(command, Waiter::Topic { conn: serving.conn, item });
                 serving.count_work(COMMAND_WORK);
-                self.awaited += 1;
+                let Serving { conn, user, cluster, cx, .. } = serving;
+                match charged(command, Some(&user.identity), cluster.replicas.metadata(), &mut cluster.alarms, cx) {
+                    Ok(command) => {
+                        cluster.ask_metadata(command, Waiter::Topic { conn: *conn, item });
+                        self.awaited += 1;
+                    }
+                    Err(refusal) => self.changes.refuse(item, refusal.text),
+                }
             }
         }
         None

@@ -4,17 +4,12 @@
 use bytes::Bytes;
 use holdfast_queue::codec::{Codec, Message};
 use holdfast_queue::ids::{GroupId, MessageRef};
-use holdfast_queue::queue::mqtt::Search;
+use holdfast_queue::queue::mqtt::{MOST_KEYS_SEEN, PAGE_BYTES, PAGE_MESSAGES, Search};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::Unread;
-
-const MOST_KEYS_SEEN: usize = 10_000;
-const PAGE_MESSAGES: usize = 256;
-/// The last message of a page may exceed this.
-const PAGE_BYTES: usize = 128 << 10;
 
 impl Leaders {
     /// The body of the result is the list of messages. Its routing key is the last key that was looked at, or empty if

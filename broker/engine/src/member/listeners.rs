@@ -17,6 +17,7 @@ pub(super) fn connected(member: &mut Member, conn: ConnId, client: ListenerClien
             let limits = holdfast_mqtt::Limits {
                 most_expiry_s: client.listener.max_session_expiry_s,
                 most_backlog_bytes: client.listener.max_clean_session_bytes,
+                offline: client.listener.offline,
             };
             speaks(member, conn, Dialect::Mqtt(limits), client)
         }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use holdfast_kafka::topics::Address;
+pub use holdfast_session::mqtt::OfflineRules;
 
 use super::certificates::CertifiedUser;
 
@@ -28,6 +29,7 @@ pub struct Listener {
     pub allowed_origins: Vec<String>,
     pub max_session_expiry_s: u32,
     pub max_clean_session_bytes: u64,
+    pub offline: OfflineRules,
 }
 
 /// The first three fields are those of [`super::Input::ClientConnected`].

@@ -3,13 +3,17 @@
 use std::time::Duration;
 
 use holdfast_amqp_codec::Method;
-use holdfast_engine::{Address, Budgets, Input, Listener, ListenerClient, Protocol};
+use holdfast_engine::{Address, Budgets, Input, Listener, ListenerClient, OfflineRules, Protocol};
 use holdfast_queue::Machine;
 use holdfast_queue::ids::GroupId;
 
 use crate::test_cluster::{Client, Cluster};
 
 pub fn connect(cluster: &mut Cluster, at: usize, protocol: Protocol) -> Client {
+    connect_under(cluster, at, protocol, OfflineRules::default())
+}
+
+pub fn connect_under(cluster: &mut Cluster, at: usize, protocol: Protocol, offline: OfflineRules) -> Client {
     let listener = Listener {
         protocol,
         default_vhost: "/".into(),
@@ -18,6 +22,7 @@ pub fn connect(cluster: &mut Cluster, at: usize, protocol: Protocol) -> Client {
         allowed_origins: Vec::new(),
         max_session_expiry_s: 999,
         max_clean_session_bytes: 64 << 20,
+        offline,
     };
     let address = Address { host: "test".into(), port: 1 };
     cluster.connect_with(at, |conn, peer| {

@@ -45,6 +45,7 @@ mod management;
 mod messages;
 mod monitoring;
 mod mqtt_exchanges;
+mod mqtt_limits;
 mod named_consumers;
 mod next_incarnation;
 mod paged_out;

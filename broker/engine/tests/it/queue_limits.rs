@@ -131,3 +131,26 @@ fn queues_declared_between_memory_checks_are_estimated() {
     let taken = taken.count();
     assert!((50..500).contains(&taken), "{taken} queues were taken for a MiB");
 }
+
+#[test]
+fn the_memory_for_topology_limits_queues_unless_their_number_is_set() {
+    for (queues, expected) in [(QueueLimit::Replicas(1000), 9), (QueueLimit::Queues(20), 20)] {
+        let mut cluster = Cluster::ready_with(1, Budgets { queues, topology_bytes: 100_000, ..Budgets::default() });
+        let mut client = cluster.client(0);
+        let taken =
+            (0..30).filter(|n| refusal(&mut cluster, &mut client, declare(&format!("q{n}"), true, false)).is_none());
+        assert_eq!((taken.count(), cluster.logged("is refused")), (expected, 1));
+    }
+}
+
+#[test]
+fn what_outlives_its_connection_stays_charged() {
+    let mut cluster = Cluster::ready_with(1, Budgets { topology_bytes: 10_000, ..Budgets::default() });
+    let taken = (0..10).filter(|n| {
+        let mut client = cluster.client(0);
+        let why = refusal(&mut cluster, &mut client, declare(&format!("q{n}"), false, false));
+        client.drop_connection(&mut cluster);
+        why.inspect(|why| assert!(why.contains("guest"), "{why}")).is_none()
+    });
+    assert_eq!(taken.count(), 4);
+}

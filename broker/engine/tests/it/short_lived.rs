@@ -28,25 +28,26 @@ fn long_topic(queue: &str, number: usize) -> Method {
     bind(queue, "amq.topic", &format!("{number}{}", ".a".repeat(120)))
 }
 
+fn with_header(queue: &str, number: usize, bytes: usize) -> Method {
+    let arguments = FieldTable::from_entries([("h", FieldValue::text(&"x".repeat(bytes)))]).expect("a table");
+    let (queue, exchange, routing_key) = (short(queue), short("amq.headers"), short(&number.to_string()));
+    Method::QueueBind { queue, exchange, routing_key, no_wait: false, arguments }
+}
+
 fn delete(queue: &str) -> Method {
     Method::QueueDelete { queue: short(queue), if_unused: false, if_empty: false, no_wait: false }
 }
 
 #[test]
 fn each_kind_of_short_lived_object_is_limited() {
-    let with_arguments = |number: usize| {
-        let arguments = FieldTable::from_entries([("h", FieldValue::text(&"x".repeat(20_000)))]).expect("a table");
-        let (queue, exchange, routing_key) = (short("own"), short("amq.headers"), short(&number.to_string()));
-        Method::QueueBind { queue, exchange, routing_key, no_wait: false, arguments }
-    };
     let kinds: [(&dyn Fn(usize) -> Method, usize); 7] = [
         (&|_| declare("", false, true), 63),
         (&|number| declare(&format!("t{number}"), false, false), 63),
         (&|number| exchange(&format!("e{number}"), "fanout", false, false), 63),
         (&|number| consume("own", &format!("c{number}"), false), 63),
         (&|number| bind("own", "amq.direct", &format!("{number:04}")), 238),
-        (&|number| long_topic("own", number), 2),
-        (&with_arguments, 3),
+        (&|number| long_topic("own", number), 90),
+        (&|number| with_header("own", number, 20_000), 3),
     ];
     for (at, (method, expected)) in kinds.into_iter().enumerate() {
         let mut cluster = ready();
@@ -103,7 +104,7 @@ fn a_new_consumer_has_room_while_memory_is_low_and_another_is_refused() {
     cluster.input(0, Input::Memory(memory));
     let mut greedy = cluster.client(0);
     assert!(is_taken(&mut cluster, &mut greedy, declare("greedy", false, true)));
-    let bound = taken(&mut cluster, &mut greedy, |number| long_topic("greedy", number));
+    let bound = taken(&mut cluster, &mut greedy, |number| with_header("greedy", number, 25_000));
     assert!((70..100).contains(&bound), "{bound}");
     let mut client = cluster.client(0);
     for call in [declare("own", false, true), bind("own", "amq.topic", "orders.#"), consume("own", "c", false)] {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::BytesMut;
 use holdfast_session::dialect::Session;
-use holdfast_session::mqtt::{MqttCall, PacketId};
+use holdfast_session::mqtt::{FEW_EXCHANGES, MqttCall, PacketId};
 
 use crate::connection::QUEUE_CHANNEL;
 
@@ -76,6 +76,9 @@ impl Barrier {
     pub(crate) fn batch_stored(&mut self, session: &mut Session) {
         self.stored += 1;
         self.write(session);
+        if self.waiting.is_empty() {
+            self.waiting.shrink_to(FEW_EXCHANGES);
+        }
     }
 
     fn write(&mut self, session: &mut Session) {

@@ -18,7 +18,7 @@ use crate::reason::{Fault, Reason};
 /// The limit for all packets but `PUBLISH`. A token and a will fit.
 const MOST_CONTROL_BYTES: u64 = 128 << 10;
 const CONNECT: u8 = 1;
-const PUBLISH: u8 = 3;
+pub(crate) const PUBLISH: u8 = 3;
 const QOS_BITS: u8 = 0b110;
 /// Mosquitto's bridges add this to the protocol levels 3 and 4.
 const BRIDGE_BIT: u8 = 0x80;
@@ -59,11 +59,16 @@ pub(crate) fn after_string(bytes: &[u8]) -> &[u8] {
         .unwrap_or_default()
 }
 
-/// Checks the size of the properties of a `PUBLISH` in version 5, and makes them readable for the library.
-fn prepare_publish(flags: u8, content: &mut [u8]) -> Result<(), Fault> {
+/// The properties and the payload of a `PUBLISH`.
+pub(crate) fn after_topic_and_id(flags: u8, content: &[u8]) -> &[u8] {
     // Only QoS 1 and 2 have a packet id between the topic and the properties (§3.3.2.2).
     let id_bytes = if flags & QOS_BITS == 0 { 0 } else { 2 };
-    let properties = after_string(content).get(id_bytes..).unwrap_or_default();
+    after_string(content).get(id_bytes..).unwrap_or_default()
+}
+
+/// Checks the size of the properties of a `PUBLISH` in version 5, and makes them readable for the library.
+fn prepare_publish(flags: u8, content: &mut [u8]) -> Result<(), Fault> {
+    let properties = after_topic_and_id(flags, content);
     if varint(properties)?.is_some_and(|length| length.value > MOST_HEADER_BYTES) {
         return Err(crate::message::large_properties());
     }

@@ -7,12 +7,13 @@ use std::num::NonZeroU16;
 use bytes::BytesMut;
 use holdfast_amqp_codec::{Method, ReplyCode, ShortStr};
 use holdfast_session::dialect::{Dialect, Event, Message, Session, Step};
-use holdfast_session::mqtt::{MqttCall, MqttReply, without_share};
+use holdfast_session::mqtt::{MqttCall, MqttReply, OfflineRules, without_share};
 use holdfast_session::{Needs, Refusal};
 use rmqtt_codec::types::Publish;
 use rmqtt_codec::v5::Packet;
 
 use crate::barrier::{Barrier, Traffic};
+use crate::blocked::Blocked;
 use crate::codec::Codec;
 use crate::delivering::Deliveries;
 use crate::login::Terms;
@@ -43,6 +44,7 @@ pub struct Limits {
     pub most_expiry_s: u32,
     /// A clean session ends if more waits for its client.
     pub most_backlog_bytes: u64,
+    pub offline: OfflineRules,
 }
 
 /// It only moves forward, and decides which packet reports an error.
@@ -107,6 +109,7 @@ pub struct Mqtt {
     pub(crate) barrier: Barrier,
     pub(crate) sys: Sys,
     pub(crate) limits: Limits,
+    blocked: Option<Blocked>,
     /// The difference between the time since 1970 and the session's monotonic time.
     clock_offset_ms: u64,
     /// Why this dialect has closed the connection.
@@ -211,6 +214,9 @@ impl Mqtt {
         // Most connections are idle, and should not keep the memory of one large `SUBSCRIBE`.
         self.tasks.shrink_to(2);
         let Some(input) = input else { return Ok(Step::Waits) };
+        if !input.is_empty() && self.blocked.as_mut().is_some_and(|it| !it.bring_forward(input, self.codec.is_v5())) {
+            return Ok(Step::Waits);
+        }
         let Some(packet) = self.codec.decode(input, session.config().message_max_bytes).transpose() else {
             return Ok(Step::NeedsInput);
         };
@@ -291,6 +297,7 @@ impl Dialect for Mqtt {
     }
 
     fn step(&mut self, input: Option<&mut BytesMut>, session: &mut Session) -> Result<Step, Refusal> {
+        self.blocked = session.is_blocked().then(|| self.blocked.take().unwrap_or_default());
         let step = self.advance(input, session).map_err(|fault| self.refusal(fault))?;
         // Only after all readable input, so that one batch has the packet ids of many packets.
         if step != Step::Again {
@@ -310,7 +317,11 @@ impl Dialect for Mqtt {
 
     fn assembling_bytes(&self) -> usize {
         let waiting = if let Some(Task::Publish(publish)) = self.tasks.back() { publish.payload.len() } else { 0 };
-        self.tasks.len() * size_of::<Task>() + waiting + self.publishes.line.bytes
+        self.tasks.len() * size_of::<Task>() + waiting + self.publishes.line.bytes + self.publishes.exchanges.bytes()
+    }
+
+    fn restrains_publishers(&self) -> bool {
+        self.blocked.as_ref().is_some_and(Blocked::wants_input)
     }
 
     fn parked_bytes(&self) -> usize {

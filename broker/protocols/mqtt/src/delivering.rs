@@ -23,8 +23,8 @@ use crate::topic::{matches, pattern_of, shared};
 pub(crate) const MOST_IN_FLIGHT: u16 = 128;
 /// Reason codes from this one on are failures (§2.4).
 const FIRST_FAILURE: u8 = 0x80;
-/// A session uses one of 128 ranges of packet ids.
-const IDS_IN_RANGE: u16 = 512;
+/// A session uses one of 256 ranges of packet ids.
+const IDS_IN_RANGE: u16 = 256;
 
 /// A delivery from a queue.
 #[derive(Clone, Copy, Debug)]
@@ -82,10 +82,11 @@ pub(crate) struct Deliveries {
 }
 
 /// After a restore, the client may await the `PUBREL` of ids that the session does not know. It would take a new message
-/// with such an id for a repeat. So four incarnations in a row never share a range, and other copies rarely do.
-fn first_id_of(Storage { queue, incarnation, nonce }: Storage) -> u16 {
+/// with such an id for a repeat. So four incarnations in a row never share a range, nor does a queue that is restored in
+/// place with one that a client has declared. Other copies rarely do.
+fn first_id_of(Storage { queue, incarnation, nonce, is_restored_in_place }: Storage) -> u16 {
     let (quarter, range) = (incarnation.wrapping_sub(1) % 4, (queue ^ nonce) % 32);
-    (quarter as u16 * 32 + range as u16) * IDS_IN_RANGE
+    (u16::from(is_restored_in_place) * 128 + quarter as u16 * 32 + range as u16) * IDS_IN_RANGE
 }
 
 /// Removes a message from its queue.
@@ -331,5 +332,21 @@ impl Mqtt {
         for id in self.deliveries.in_flight.keys().copied().collect::<Vec<_>>() {
             self.send_release(id, session);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn a_session_that_is_restored_in_place_never_has_the_packet_ids_of_its_original() {
+        let ids = |is_restored_in_place| -> BTreeSet<u16> {
+            let storage = |n: u32| Storage { queue: 7, incarnation: n / 32, nonce: n.into(), is_restored_in_place };
+            (0..128).map(storage).map(first_id_of).flat_map(|first| first..=first + (IDS_IN_RANGE - 1)).collect()
+        };
+        assert!(ids(true).is_disjoint(&ids(false)));
     }
 }

@@ -8,7 +8,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use holdfast_session::mqtt::{ExchangeId, Mark, Opening, PacketId};
+use holdfast_session::mqtt::{ExchangeId, FEW_EXCHANGES, Mark, Opening, PacketId};
 use rmqtt_codec::types::Publish;
 use sha2::{Digest, Sha256};
 
@@ -70,6 +70,11 @@ fn digest_of(publish: &Publish) -> u64 {
 impl Exchanges {
     pub(crate) fn is_empty(&self) -> bool {
         self.open.is_empty()
+    }
+
+    /// The memory that is held until the client releases exchanges. The nodes of a map are about half full.
+    pub(crate) fn bytes(&self) -> usize {
+        self.open.len().saturating_sub(FEW_EXCHANGES) * 2 * size_of::<Open>()
     }
 
     /// A repeat takes no further room, so a client at the limit can still finish its exchanges.
@@ -137,6 +142,9 @@ impl Exchanges {
     pub(crate) fn batch_stored(&mut self, barrier: &Barrier) {
         while let Some(Ending { number, .. }) = self.ending.pop_front_if(|it| barrier.has_stored(it.batch)) {
             self.done_below = number + 1;
+        }
+        if self.ending.is_empty() {
+            self.ending.shrink_to(FEW_EXCHANGES);
         }
     }
 

@@ -41,9 +41,11 @@
 //! | `publishing`, `line`, `exchanges` | messages from the client; those that wait to be routed; their QoS 2 |
 //! | `subscriptions`, `delivering` | `SUBSCRIBE`; live and retained messages to the client |
 //! | `barrier` | packets that wait until packet ids are durable |
+//! | `blocked` | the packets that are still read during an alarm |
 //! | `sys` | the topics below `$SYS` |
 
 mod barrier;
+mod blocked;
 mod codec;
 mod connection;
 mod delivering;
@@ -63,4 +65,6 @@ mod topic;
 mod tables;
 
 pub use connection::{Limits, Mqtt};
+pub use message::QOS as QOS_HEADER;
+pub use subscriptions::is_owed_by_binding;
 pub use topic::swap;

@@ -97,6 +97,7 @@ impl Mqtt {
             expiry_s: self.terms.expiry_s,
             will: connect.last_will.map(will_of).transpose()?,
             most_backlog_bytes: self.limits.most_backlog_bytes,
+            offline: self.limits.offline,
         })));
         session.set_heartbeats(0, self.terms.lost_after_us);
         self.publishes.exchanges.run = session.config().tag_seed;

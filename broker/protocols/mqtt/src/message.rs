@@ -14,7 +14,7 @@ use crate::reason::{Fault, Reason};
 use crate::topic::{is_brokers, is_clean, is_topic, swap};
 
 /// Left out for QoS 1, so that the usual message needs no headers.
-const QOS: &str = "x-mqtt-publish-qos";
+pub const QOS: &str = "x-mqtt-publish-qos";
 const RETAIN: &str = "x-mqtt-retain";
 /// The Payload Format Indicator.
 const IS_UTF8: &str = "x-mqtt-utf8";

@@ -16,10 +16,10 @@ use crate::connection::{CONTROL_CHANNEL, FIRST_SHARED_CHANNEL, Mqtt, QUEUE_CHANN
 use crate::delivering::MOST_IN_FLIGHT;
 use crate::message::qos_of;
 use crate::reason::{Fault, Reason};
-use crate::topic::{Shared, filter_of, is_filter, pattern_of, shared};
+use crate::topic::{Shared, filter_of, is_filter, matches, pattern_of, shared, swap};
 
 const MOST_SUBSCRIPTIONS: usize = 1000;
-/// No session owns a group's queue, so it expires when it has had no consumer for this long.
+/// Unless all its subscribers unsubscribe, a group's queue expires when it has had no consumer for this long.
 const SHARED_EXPIRES_MS: i64 = 24 * 3600 * 1000;
 /// More than the client takes at a time, so that its next message need not wait until an acknowledgement is replicated.
 const DURABLE_PREFETCH: u16 = 1024;
@@ -68,6 +68,12 @@ impl Options {
             id: id.and_then(NonZeroU32::new),
         }
     }
+}
+
+/// Whether this binding of a session's queue is a subscription with QoS 1 or 2 that may match the routing key.
+pub fn is_owed_by_binding(key: &[u8], pattern: &[u8], arguments: impl FnOnce() -> FieldTable) -> bool {
+    matches(&filter_of(&String::from_utf8_lossy(pattern)), &swap(&String::from_utf8_lossy(key)))
+        && Options::of(&arguments()).qos != QoS::AtMostOnce
 }
 
 /// One filter of a `SUBSCRIBE`.
@@ -303,6 +309,7 @@ impl Mqtt {
             for arguments in subscription.bindings {
                 self.tasks.push_back(self.unbind(filter, arguments));
             }
+            self.tasks.extend(shared_queue(filter).map(|(queue, _)| Task::Ask(MqttCall::Unsubscribe { queue })));
             status.push(UnsubscribeAckReason::Success);
         }
         let ack =

@@ -146,7 +146,10 @@ impl Connection {
             | Phase::OpeningVhost { deadline_us }
             | Phase::Closing { deadline_us } => Some(deadline_us),
             Phase::Open => {
-                let of_dialect = self.dialect().and_then(|dialect| dialect.deadline_us());
+                // A dialect that is unblocked makes requests without any new input.
+                let of_dialect = self
+                    .dialect()
+                    .and_then(|dialect| if self.shared.out.has_requests() { Some(0) } else { dialect.deadline_us() });
                 self.heartbeat.next_due().into_iter().chain(self.shared.ends_by_us).chain(of_dialect).min()
             }
             Phase::Draining | Phase::ClientClosing => self.heartbeat.next_due(),
@@ -455,6 +458,10 @@ impl Connection {
         self.fail(0, AmqpError::new(refusal.code, refusal.text, MethodId::NONE), now_us);
     }
 
+    pub fn is_blocked(&self) -> bool {
+        self.blocked
+    }
+
     /// Sends `connection.blocked`, or `connection.unblocked` for `None`, to clients that support it. Does nothing if
     /// the state has not changed.
     pub fn set_blocked(&mut self, reason: Option<&str>) {
@@ -464,8 +471,8 @@ impl Connection {
         self.blocked = reason.is_some();
         if self.needs().individual_results {
             self.shared.tell_link(0, LinkEvent::Blocked(self.blocked));
-            self.drive();
         }
+        self.drive();
         if self.shared.client.reads_blocked {
             let method = match reason {
                 Some(reason) => Method::ConnectionBlocked { reason: ShortStr::truncated(reason) },

@@ -9,6 +9,8 @@ use crate::dialect::Message;
 pub const EXCHANGE: &str = "amq.topic";
 /// The reason with which the engine closes a connection that has lost its client id.
 pub const TAKEN_OVER: &str = "another connection has taken over the client id";
+/// So many open QoS 2 exchanges are part of what any session takes. Clients usually keep 10 or 20 in flight.
+pub const FEW_EXCHANGES: usize = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MqttCall {
@@ -22,6 +24,8 @@ pub enum MqttCall {
     Store(Vec<PacketId>),
     /// Replaces the retained messages of topics; an empty body deletes one. → [`MqttReply::Kept`].
     Retain(Vec<Retain>),
+    /// Leaves a shared subscription for good. Its queue goes with the last subscriber. → [`MqttReply::Done`].
+    Unsubscribe { queue: ShortStr },
     /// → [`MqttReply::Facts`].
     Facts,
     /// Reads the retained messages whose keys match and come after `after`. → [`MqttReply::Retained`].
@@ -36,6 +40,15 @@ pub struct Connect {
     pub will: Option<Will>,
     /// How much may wait in the queue of a clean session.
     pub most_backlog_bytes: u64,
+    pub offline: OfflineRules,
+}
+
+/// What a persistent session keeps while its client is absent. The default is everything.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OfflineRules {
+    pub most_messages: Option<u64>,
+    pub most_bytes: Option<u64>,
+    pub skips_qos_0: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,6 +98,8 @@ pub struct Storage {
     pub incarnation: u32,
     /// Tells two restores of one backup apart.
     pub nonce: u64,
+    /// Such a queue begins with the first incarnation again.
+    pub is_restored_in_place: bool,
 }
 
 /// The values of the topics below `$SYS`.

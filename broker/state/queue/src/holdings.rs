@@ -20,6 +20,15 @@ pub struct Owner<'a> {
     pub user: &'a str,
 }
 
+impl std::fmt::Display for Owner<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if !self.user.is_empty() {
+            write!(f, "user '{}' in ", self.user)?;
+        }
+        write!(f, "vhost '{}'", self.vhost)
+    }
+}
+
 /// What counts against one limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Shares {

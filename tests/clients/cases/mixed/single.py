@@ -51,3 +51,17 @@ class Configured(Case):
         self.start("default_user = u", "default_pass = p", "mqtt.default_user = u", "mqtt.default_pass = p")
         self.assertEqual(self.mqtt(user="").code, 0)
         self.assertRegex(exchange(self.port("stomp"), CONNECT.encode()), b"^ERROR")
+
+    def test_offline_sessions_can_be_limited(self) -> None:
+        self.start("mqtt.max_offline_messages = 2", "mqtt.max_offline_bytes = 1000", "mqtt.keep_offline_qos0 = false")
+        sender = self.mqtt()
+        for topic, bodies, kept in ("few", ["a", "b", "c"], 2), ("large", ["a" * 600, "b" * 600], 1):
+            device = self.mqtt(topic, expiry=99, will={"topic": "gone", "payload": topic})
+            device.subscribe(topic)
+            sender.subscribe("gone")
+            device.vanish()
+            self.assertEqual(sender.bodies(1), [topic])
+            for body in bodies:
+                sender.publish(topic, "skipped", qos=0)
+                sender.publish(topic, body)
+            self.assertEqual(self.mqtt(topic, expiry=99).bodies(kept), bodies[-kept:])

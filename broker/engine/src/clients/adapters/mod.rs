@@ -10,5 +10,5 @@
 pub(super) mod dialects;
 pub(crate) mod forwarding;
 pub(super) mod link_calls;
-pub(super) mod mqtt;
+pub(crate) mod mqtt;
 pub(crate) mod plain_text;

@@ -15,6 +15,7 @@ use holdfast_session::Refusal;
 
 use crate::amqp::arguments::refusal_of;
 use crate::clients::Connections;
+use crate::clients::adapters::mqtt::offline::skip_absent;
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::sessions::Client;
 use crate::clients::gate::audit::Audit;
@@ -104,5 +105,7 @@ pub(super) fn route(
     queues: &mut Vec<QueueId>,
 ) -> Result<(), RouteError> {
     assert_eq!(permit.name_for(Operation::Publish), publication.exchange, "a message passes its permit's exchange");
-    meta.router().route(publication, queues)
+    meta.router().route(publication, queues)?;
+    skip_absent(publication, meta, queues);
+    Ok(())
 }

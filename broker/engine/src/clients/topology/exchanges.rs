@@ -8,7 +8,7 @@ use holdfast_session::{Call, ChannelId, Refusal};
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::Connections;
 use crate::clients::gate::ClientGate;
-use crate::clients::topology::queue_limits::check_room_for_exchange;
+use crate::clients::topology::queue_limits::{charged, check_room_for_exchange};
 use crate::clients::topology::short_lived::Object;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -109,7 +109,9 @@ impl PermittedChange {
             }
             _ => {}
         }
-        cluster.ask_metadata(self.0, Waiter::Call { conn, channel, then: Then::Done });
+        let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
+        let command = charged(self.0, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
+        cluster.ask_metadata(command, Waiter::Call { conn, channel, then: Then::Done });
         Ok(())
     }
 }

@@ -4,13 +4,17 @@
 //!
 //! The number of durable queues is limited for the whole cluster. While a member's memory is nearly used up, clients
 //! also cannot declare new queues, exchanges and bindings through it. Those that exist can always be declared again.
-//! Queues and exchanges that are exclusive, `auto-delete` or not durable are always allowed, and so are bindings to
+//! Queues and exchanges that are exclusive, `auto-delete` or not durable are exempt from both, and so are bindings to
 //! them, because they end by themselves: with their clients or, if they are not durable, with the members.
 //! [`crate::clients::topology::short_lived`] limits those for each connection.
+//!
+//! All of them are also [`charged`] to their owners, who are refused before they can cause a memory alarm.
 
+use holdfast_access::Identity;
 use holdfast_amqp_codec::ReplyCode;
-use holdfast_queue::meta::{Binding, Destination, MetaMachine};
+use holdfast_queue::meta::{Binding, Charged, Destination, MetaCommand, MetaMachine};
 use holdfast_queue::time::Duration;
+use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::Refusal;
 
 use crate::cluster::alarms::AlarmState;
@@ -20,6 +24,27 @@ use crate::seam::Severity;
 
 /// The interval between log lines about refusals. A program that declares names without end is refused again and again.
 const SAID_EVERY: Duration = Duration::from_secs(60);
+
+/// Returns the command with which a declaration is charged to its user, if that user has room for it. Without a user, and
+/// until all members know owners, the virtual host is charged.
+pub(crate) fn charged(
+    command: MetaCommand,
+    by: Option<&Identity>,
+    metadata: Option<&MetaMachine>,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<MetaCommand, Refusal> {
+    let Some(meta) = metadata else { return Ok(command) };
+    let knows_owners = meta.version() >= MachineVersion::OWNED_TOPOLOGY;
+    let charged = Charged {
+        user: by.filter(|_| knows_owners).map(|user| user.name.clone()).unwrap_or_default(),
+        subscriber: by.and_then(|user| user.client_id.as_ref()).map(|id| id.digest),
+        budget: cx.config.budgets.topology(),
+        command,
+    };
+    refuse_new(meta.check_charged(&charged).err().map(|refusal| refusal.text), "declaration", alarms, cx)?;
+    Ok(if knows_owners { MetaCommand::Charged { charged: charged.into() } } else { charged.command })
+}
 
 /// Refuses a new queue if there is no room for it. `lasting` queues are durable and do not end with their clients.
 pub(crate) fn check_room_for_queue(

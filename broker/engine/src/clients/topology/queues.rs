@@ -11,7 +11,7 @@ use holdfast_session::{Call, ChannelId, Refusal, Reply};
 use crate::amqp::arguments::{arguments_of, refusal_of};
 use crate::clients::gate::PermittedQueue;
 use crate::clients::streams::refuse_for_stream;
-use crate::clients::topology::queue_limits::check_room_for_queue;
+use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
 use crate::clients::topology::short_lived::Object;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
@@ -78,6 +78,8 @@ pub(in crate::clients) fn declare(
     } else {
         MetaCommand::DeclareQueueElsewhere { silent, vhost, name, auto_delete, arguments, session }
     };
+    let user = connections.endpoint(conn).map(|endpoint| &*endpoint.identity);
+    let command = charged(command, user, cluster.replicas.metadata(), &mut cluster.alarms, cx)?;
     let name = declared;
     ask_to_declare(conn, channel, Box::new(Declaration { name, exclusive, command, repeats: 3 }), cluster);
     Ok(())

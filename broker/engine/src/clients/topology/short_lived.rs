@@ -25,8 +25,8 @@ use crate::seam::ConnId;
 const OBJECT_BYTES: usize = 2 << 10;
 /// What a binding takes, without its names, key and arguments.
 const BINDING_BYTES: usize = 512;
-/// What each word of a topic takes in the router.
-const WORD_BYTES: usize = 416;
+/// What a topic takes in the router, however many words it has.
+const TOPIC_BYTES: usize = 416;
 /// What each value in arguments takes, besides its own bytes.
 const VALUE_BYTES: usize = 64;
 /// The allowance while the member's memory is nearly used up.
@@ -63,9 +63,9 @@ impl Object {
             Object::Binding(binding) => {
                 let kind = meta.exchange(vhost, &binding.source).map(|source| source.kind);
                 let has_words = matches!(kind, Ok(ExchangeKind::Topic | ExchangeKind::Delayed));
-                let words = if has_words { binding.routing_key.split(|byte| *byte == b'.').count() } else { 0 };
+                let in_tree = if has_words { TOPIC_BYTES } else { 0 };
                 // The metadata and the router each have a copy.
-                BINDING_BYTES + words * WORD_BYTES + 2 * (binding.source.len() + binding.routing_key.len() + arguments)
+                BINDING_BYTES + in_tree + 2 * (binding.source.len() + binding.routing_key.len() + arguments)
             }
         }
     }

@@ -23,6 +23,7 @@ impl KafkaClient {
             allowed_origins: Vec::new(),
             max_session_expiry_s: 0,
             max_clean_session_bytes: 0,
+            offline: Default::default(),
         }
         .into();
         let address = Address { host: "test".into(), port: 9092 };

@@ -54,8 +54,7 @@ pub(super) fn listeners(
             default_vhost: vhost.or_else(|| Some(account.vhost.clone())),
             anonymous_user,
             anonymous_password,
-            max_session_expiry_seconds: if plugin == "mqtt" { session_expiry_s(conf)? } else { None },
-            ..ListenerConfig::default()
+            ..if plugin == "mqtt" { of_sessions(conf)? } else { ListenerConfig::default() }
         };
         if let Some(kind) = enabled(web_key) {
             // Every path is served.
@@ -69,6 +68,18 @@ pub(super) fn listeners(
         }
     }
     Ok(all)
+}
+
+/// RabbitMQ has only the expiry.
+fn of_sessions(conf: &mut Conf) -> Result<ListenerConfig, Failure> {
+    let mut limit = |key| conf.take(&[key], "a number above 0", |text| text.parse().ok());
+    Ok(ListenerConfig {
+        max_offline_messages: limit("mqtt.max_offline_messages")?,
+        max_offline_bytes: limit("mqtt.max_offline_bytes")?,
+        keep_offline_qos0: switch(conf, "mqtt.keep_offline_qos0")?,
+        max_session_expiry_seconds: session_expiry_s(conf)?,
+        ..ListenerConfig::default()
+    })
 }
 
 /// Before RabbitMQ 3.13, the key had another name and unit.

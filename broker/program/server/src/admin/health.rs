@@ -20,6 +20,9 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "shovels",
             "proxyProtocol",
             "maxCleanSessionBytes",
+            "maxOfflineMessages",
+            "maxOfflineBytes",
+            "keepOfflineQos0",
         ]
         .into_iter()
         .chain(crate::config::listeners::KINDS.iter().map(|kind| kind.key))

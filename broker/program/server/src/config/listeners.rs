@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::num::NonZero;
 use std::sync::Arc;
 
-use holdfast_engine::{Address, Listener, Protocol};
+use holdfast_engine::{Address, Listener, OfflineRules, Protocol};
 use holdfast_queue::queue::mqtt::LEAST_BACKLOG_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -86,6 +86,10 @@ pub struct ListenerConfig {
     pub max_session_expiry_seconds: Option<u32>,
     /// Default: 64 MiB.
     pub max_clean_session_bytes: Option<u64>,
+    /// What a persistent session keeps without its client. Default: everything.
+    pub max_offline_messages: Option<NonZero<u64>>,
+    pub max_offline_bytes: Option<NonZero<u64>>,
+    pub keep_offline_qos0: Option<bool>,
 }
 
 /// A listener that is on.
@@ -138,6 +142,11 @@ impl Config {
                 allowed_origins: config.allowed_origins.clone(),
                 max_session_expiry_s: config.max_session_expiry_seconds.unwrap_or(86_400),
                 max_clean_session_bytes: config.max_clean_session_bytes.unwrap_or(64 << 20),
+                offline: OfflineRules {
+                    most_messages: config.max_offline_messages.map(NonZero::get),
+                    most_bytes: config.max_offline_bytes.map(NonZero::get),
+                    skips_qos_0: config.keep_offline_qos0 == Some(false),
+                },
             });
             let address = config.listen.unwrap_or(Listen::on_every_address(kind.port)).address()?;
             Some(ExtraListener { kind, address, config, settings })

@@ -88,7 +88,7 @@ const V3_PERSISTENT: &str = "'MQTT' 04 c0 0000 'c'";
 const V5: &str = "'MQTT' 05 c2 0000 00 'c'";
 
 fn new() -> Engine {
-    Engine::new(Mqtt::new(Limits { most_expiry_s: 60, most_backlog_bytes: 1 << 20 }, 0, 0), read)
+    Engine::new(Mqtt::new(Limits { most_expiry_s: 60, most_backlog_bytes: 1 << 20, ..Limits::default() }, 0, 0), read)
 }
 
 fn connected(connect: &str) -> Engine {
@@ -171,7 +171,7 @@ fn filters_become_bindings() {
         (packet("SUBSCRIBE 0004 00 '#/a' 00 'a+' 00 '$share/g' 00 '$queue/t' 00"), "", "SUBACK 0004 00 8f 8f 8f 8f"),
         (packet("SUBSCRIBE 0005 00 '$share/g/t' 02"), shared, "SUBACK 0005 00 01"),
         (packet("UNSUBSCRIBE 0006 00 't' 'other'"), "unbind amq.topic:t", "UNSUBACK 0006 00 00 11"),
-        (packet("UNSUBSCRIBE 0007 00 '$share/g/t'"), "close channel", "UNSUBACK 0007 00 00"),
+        (packet("UNSUBSCRIBE 0007 00 '$share/g/t'"), "close channel; leave mqtt-shared-g/t", "UNSUBACK 0007 00 00"),
     ]);
 }
 
@@ -267,6 +267,37 @@ fn qos_2_stores_each_step_before_its_packet() {
         (Respond, "", "PUBREL 0001"),
         (packet("PUBCOMP 0001"), "store [Completed(1)]", ""),
     ]);
+}
+
+#[test]
+fn an_alarm_blocks_only_what_would_take_memory() {
+    subscribed(V5, "00 't' 01 'u' 01").play([
+        (Deliver("t"), "", "PUBLISH1 't' 0001 00"),
+        (Alarm(Some("low on memory")), "", ""),
+        (packet("PUBLISH1+RETAIN 'old' 0006 00"), "retain 1; publish amq.topic:old", ""),
+        (packet("PUBLISH1+RETAIN 'a' 0007 00 6d"), "", ""),
+        (packet("PUBLISH0 'b' 00"), "", ""),
+        (packet("PUBACK 0001"), "Ack 0-0", ""),
+        (packet("UNSUBSCRIBE 0002 00 't'"), "unbind amq.topic:t", "UNSUBACK 0002 00 00"),
+        (packet("SUBSCRIBE 0003 00 'u' 21"), "", ""),
+        (packet("UNSUBSCRIBE 0004 00 'u'"), "", ""),
+        (packet("PUBREL 0009"), "", ""),
+        (packet("PINGREQ"), "", "PINGRESP"),
+        (
+            Alarm(None),
+            "retain 1; publish amq.topic:a; publish amq.topic:b; bind amq.topic:u; unbind amq.topic:u",
+            "SUBACK 0003 00 01; UNSUBACK 0004 00 00; PUBCOMP 0009 92 00",
+        ),
+    ]);
+}
+
+#[test]
+fn many_unreleased_exchanges_count_as_incomplete_input() {
+    let mut engine = connected(V3);
+    for id in 1..=40 {
+        engine.run(packet(&format!("PUBLISH2 't' {id:04x}")));
+        assert_eq!(engine.connection.assembling_bytes() > 0, id > 32);
+    }
 }
 
 #[test]

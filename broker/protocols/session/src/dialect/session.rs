@@ -34,6 +34,11 @@ impl Session<'_> {
         self.now_us
     }
 
+    /// Whether the client's publishes must wait.
+    pub fn is_blocked(&self) -> bool {
+        self.connection.is_blocked()
+    }
+
     pub fn takes_deliveries(&self) -> bool {
         self.connection.is_open() && !self.connection.has_hung_up()
     }

@@ -237,6 +237,7 @@ fn describe(call: &Call) -> String {
             MqttCall::Store(steps) => {
                 format!("store [{}]", steps.iter().map(describe_step).collect::<Vec<_>>().join(", "))
             }
+            MqttCall::Unsubscribe { queue } => format!("leave {queue}"),
             MqttCall::Retain(all) => format!("retain {}", all.len()),
             MqttCall::FindRetained { pattern, .. } => format!("find {pattern}"),
             other => format!("{other:?}").to_lowercase(),
@@ -278,7 +279,10 @@ fn reply_to(call: Call) -> Reply {
             MqttCall::Claim(_) => {
                 MqttReply::Claimed { is_resumed: false, queue: ShortStr::from_static("own"), bindings: None }
             }
-            MqttCall::Resume => MqttReply::Resumed(Storage { queue: 0, incarnation: 1, nonce: 0 }, Vec::new()),
+            MqttCall::Resume => MqttReply::Resumed(
+                Storage { queue: 0, incarnation: 1, nonce: 0, is_restored_in_place: false },
+                Vec::new(),
+            ),
             MqttCall::Store(_) => MqttReply::Stored,
             MqttCall::Retain(all) => MqttReply::Kept(vec![true; all.len()]),
             MqttCall::FindRetained { .. } => MqttReply::Retained { messages: Vec::new(), more_after: ShortStr::EMPTY },

@@ -50,6 +50,7 @@ pub(crate) fn anonymous(peer: String, protocol: Protocol) -> Box<ListenerClient>
         allowed_origins: Vec::new(),
         max_session_expiry_s: 3600,
         max_clean_session_bytes: 64 << 20,
+        offline: Default::default(),
     };
     let address = Address { host: "sim".into(), port: 9092 };
     Box::new(ListenerClient { peer, tls_subject: None, plain_port: true, listener: listener.into(), address })

@@ -8,7 +8,9 @@ use super::safekeeping::archiving::ArchiveCommand;
 use super::safekeeping::next_incarnation::NextIncarnation;
 use super::settings::policies::{NewPolicy, PolicyKind};
 use super::state::Vhost;
+use super::topology::budget::Charged;
 use super::topology::closed_queues::ClosedQueues;
+use super::topology::freeing::MetaHolding;
 use super::topology::super_streams::NewSuperStream;
 use crate::arguments::Arguments;
 use crate::codec::{codec_enum, codec_struct};
@@ -238,6 +240,10 @@ pub enum MetaCommand {
         arguments: Arguments,
         session: SessionId,
     },
+    /// Runs a declaration if its user has room for it. Used from [`MachineVersion::OWNED_TOPOLOGY`] on.
+    Charged { charged: Box<Charged> },
+    /// Deletes what a user holds in a virtual host, or without one, what all do. It needs the same version.
+    Free { kind: MetaHolding, vhost: String, user: Option<String> },
     /// Removes a queue and its bindings. The queue's own machine has checked `if-unused` and `if-empty` before. Has no
     /// effect if the queue does not exist.
     DeleteQueue {
@@ -383,6 +389,8 @@ codec_enum!(MetaCommand, "metadata command" {
     20 => DeleteQueue { queue },
     21 => DeclareQueueElsewhere { silent, vhost, name, auto_delete, arguments, session },
     22 => DropTransientExchanges,
+    23 => Charged { charged },
+    24 => Free { kind, vhost, user },
     30 => CloseQueues { order, at_ms },
     40 => SetTarget { group, voters, learners, preferred_leader },
     41 => RenewReplica { group, replica },

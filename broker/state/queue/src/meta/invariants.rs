@@ -115,6 +115,9 @@ impl MetaMachine {
         ensure(self.unsynchronised == waiting, || "the list of unsynchronised groups is wrong".to_owned())?;
         ensure(self.transients == Transients::of(&self.queues), || "the list of transient queues is wrong".to_owned())?;
         ensure(self.effective == self.match_all_policies(), || "the effective policies are wrong".to_owned())?;
+        let counted = self.recounted_accounts();
+        let is_right = self.accounts.bytes == counted.bytes && self.accounts.groups == counted.groups;
+        ensure(is_right, || "the accounts of queues and exchanges are wrong".to_owned())?;
         let differs = self.router.difference(&self.routes());
         ensure(differs.is_none(), || format!("the routes are wrong: {differs:?}"))
     }

@@ -14,6 +14,7 @@ use super::safekeeping::first_copies::FirstCopies;
 use super::safekeeping::in_place::Restoring;
 use super::settings::policies::EffectivePolicy;
 use super::state::{ClusterInfo, ExchangeInfo, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, UserInfo, Vhost};
+use super::topology::accounts::Accounts;
 use super::topology::queues::Declarer;
 use super::topology::transients::Transients;
 use crate::codec::{Batch, Codec, DecodeError, Entry, Positioned, Reader, Writer};
@@ -52,6 +53,8 @@ const SNAPSHOT_WITH_MQTT: u8 = 11;
 const SNAPSHOT_WITH_NAMESAKES: u8 = 12;
 /// The snapshot format that adds [`MetaMachine::ancestors`]. It is only written if there are any.
 const SNAPSHOT_WITH_ANCESTORS: u8 = 13;
+/// The snapshot format that adds [`Accounts`]. It is only written if a queue or exchange has a known creator.
+const SNAPSHOT_WITH_ACCOUNTS: u8 = 14;
 
 /// The result of a command.
 pub(super) type Outcome = Result<MetaReply, Refusal>;
@@ -81,6 +84,7 @@ pub struct MetaMachine {
     pub(super) namesakes: Namesakes,
     pub(super) tenants: Tenants,
     pub(super) mqtt: MqttSessions,
+    pub(super) accounts: Accounts,
     /// Global parameters by name. The values are JSON texts.
     pub(super) global_parameters: BTreeMap<String, String>,
     pub(super) ancestors: Vec<String>,
@@ -182,7 +186,7 @@ impl MetaMachine {
         outcome.unwrap_or_else(|refusal| MetaReply::Refused { refusal })
     }
 
-    fn run(&mut self, meta: &ApplyMeta, command: MetaCommand, changes: &mut Vec<Change>) -> Outcome {
+    pub(super) fn run(&mut self, meta: &ApplyMeta, command: MetaCommand, changes: &mut Vec<Change>) -> Outcome {
         match command {
             MetaCommand::Init {
                 cluster_id,
@@ -252,6 +256,8 @@ impl MetaMachine {
                 let asked = QueueInfo { vhost, name, durable, exclusive, auto_delete, arguments, placement };
                 self.declare_queue(meta, asked, Declarer { session, silent: &silent }, changes)
             }
+            MetaCommand::Charged { charged } => self.run_charged(meta, *charged, changes),
+            MetaCommand::Free { kind, vhost, user } => self.free(kind, &vhost, user.as_deref(), changes),
             MetaCommand::DeleteQueue { queue } => {
                 self.drop_queue(queue, changes);
                 Ok(MetaReply::Done)
@@ -318,6 +324,7 @@ impl MetaMachine {
         let waits = |group: &GroupInfo| !group.target.unsynchronised.is_empty();
         self.unsynchronised = self.groups.iter().filter(|(_, group)| waits(group)).map(|(id, _)| *id).collect();
         self.transients = Transients::of(&self.queues);
+        self.accounts = self.recounted_accounts();
         self.derive_routes();
         self.derive_policies();
     }
@@ -346,6 +353,7 @@ impl Machine for MetaMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version >= MachineVersion::MANAGEMENT {
+            true if self.accounts.has_holders() => SNAPSHOT_WITH_ACCOUNTS,
             true if !self.ancestors.is_empty() => SNAPSHOT_WITH_ANCESTORS,
             true if !self.namesakes.is_empty() => SNAPSHOT_WITH_NAMESAKES,
             true if !self.mqtt.is_empty() => SNAPSHOT_WITH_MQTT,
@@ -393,11 +401,14 @@ impl Machine for MetaMachine {
             if format >= SNAPSHOT_WITH_ANCESTORS {
                 self.ancestors.encode(out);
             }
+            if format >= SNAPSHOT_WITH_ACCOUNTS {
+                self.accounts.encode(out);
+            }
         })
     }
 
     fn restore(bytes: &Bytes) -> Result<MetaMachine, DecodeError> {
-        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ANCESTORS, bytes, |format, input| {
+        snapshot::open("metadata snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_ACCOUNTS, bytes, |format, input| {
             let (version, outgrown) = (Codec::decode(input)?, Codec::decode(input)?);
             let mut machine = MetaMachine { outgrown, ..MetaMachine::decode_state(version, input)? };
             machine.undeclared = Codec::decode(input)?;
@@ -430,6 +441,10 @@ impl Machine for MetaMachine {
             }
             if format >= SNAPSHOT_WITH_ANCESTORS {
                 machine.ancestors = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_ACCOUNTS {
+                machine.accounts = Codec::decode(input)?;
+                machine.accounts = machine.recounted_accounts();
             }
             Ok(machine)
         })

@@ -60,7 +60,10 @@ pub use state::{
     ClusterInfo, ExchangeInfo, ExchangeKind, GroupInfo, MemberInfo, Owner, Placement, QueueInfo, Standing, Target,
     UserInfo, Vhost,
 };
+pub use topology::accounts::Cost;
+pub use topology::budget::{Charged, TopologyBudget};
 pub use topology::closed_queues::ClosedQueues;
+pub use topology::freeing::MetaHolding;
 pub(crate) use topology::internal_queues::names as queue_names;
 pub use topology::internal_queues::names::{GROUPS_QUEUE, name_in_restored_vhost};
 pub use topology::internal_queues::{

@@ -1,9 +1,10 @@
 //! The queues of MQTT sessions whose clients are far behind. Only a client's connection knows which messages it gets
-//! with QoS 0, so the gateway decides what a clean session drops.
+//! with QoS 0, so the gateway decides what a clean session drops. A persistent one may have an [`OfflineLimit`].
 
 use super::dead_letters::{DeathReason, Departed};
 use super::machine::QueueMachine;
 use super::state::Queue;
+use crate::codec::codec_struct;
 use crate::ids::{MessageRef, QueueId};
 use crate::meta::queue_names;
 
@@ -12,7 +13,23 @@ pub const LEAST_BACKLOG_BYTES: u64 = 1 << 20;
 /// What a message counts besides its properties and body.
 const MESSAGE_BYTES: u64 = 128;
 
+/// How much a persistent session keeps while its client is absent. The oldest messages give way.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct OfflineLimit {
+    pub messages: Option<u64>,
+    pub bytes: Option<u64>,
+}
+
+codec_struct! {
+    OfflineLimit { messages, bytes }
+}
+
 impl Queue {
+    fn exceeds(&self, OfflineLimit { messages, bytes }: OfflineLimit) -> bool {
+        messages.is_some_and(|most| self.ready.len() as u64 > most)
+            || bytes.is_some_and(|most| self.backlog_bytes() > most)
+    }
+
     pub(super) fn has_mqtt_backlog(&self) -> bool {
         self.backlog_bytes() > LEAST_BACKLOG_BYTES && queue_names::client_id(&self.name).is_some()
     }
@@ -32,6 +49,19 @@ impl QueueMachine {
     pub fn mqtt_backlog(&self, id: QueueId) -> impl Iterator<Item = (MessageRef, u64)> {
         let waiting = self.queues.get(&id).into_iter().flat_map(|queue| queue.ready.in_order(0));
         waiting.map(|held| (held.at, u64::from(held.size) + MESSAGE_BYTES))
+    }
+
+    /// After a gap in the log, nothing is dropped, as in [`QueueMachine::drop_excess`].
+    pub(super) fn limit_offline_backlog(&mut self, id: QueueId) {
+        let Some(&limit) = self.mqtt.offline_limits.get(&id).filter(|_| !self.has_gap) else { return };
+        let Some(queue) = self.queues.get_mut(&id).filter(|queue| queue.active == 0) else { return };
+        let mut departed = Departed::default();
+        while queue.exceeds(limit)
+            && let Some(message) = queue.ready.pop()
+        {
+            queue.give_up(message, DeathReason::MaxLength, &mut departed);
+        }
+        self.depart(id, departed);
     }
 
     pub(super) fn shed(&mut self, id: QueueId, through: MessageRef) {

@@ -34,10 +34,13 @@ fn value_of(message: &Message) -> Option<Bytes> {
 pub(super) struct KnownValues {
     pub(super) places: BTreeMap<Bytes, MessageRef>,
     values: BTreeMap<MessageRef, Bytes>,
+    /// The size of all values.
+    pub(super) bytes: u64,
 }
 
 impl KnownValues {
     fn add(&mut self, value: Bytes, at: MessageRef) {
+        self.bytes += value.len() as u64;
         self.places.insert(value.clone(), at);
         self.values.insert(at, value);
     }
@@ -47,6 +50,7 @@ impl KnownValues {
         if !self.values.is_empty()
             && let Some(value) = self.values.remove(at)
         {
+            self.bytes -= value.len() as u64;
             self.places.remove(&value);
         }
     }
@@ -55,6 +59,7 @@ impl KnownValues {
     pub(super) fn forget_entries(&mut self, is_lost: &dyn Fn(u64) -> bool) {
         self.values.retain(|at, _| !is_lost(at.index));
         self.places.retain(|_, at| !is_lost(at.index));
+        self.bytes = self.values.values().map(|value| value.len() as u64).sum();
     }
 
     /// Each message with its value, for snapshots.

@@ -15,6 +15,8 @@ const MOST_OF_PUBLISHER: u64 = 16_384;
 const MOST_RUNS: usize = 16;
 /// A run counts as this many exchanges.
 const RUN_WEIGHT: u64 = 8;
+const WEIGHT_BYTES: u64 = 16;
+const PUBLISHER_BYTES: u64 = 192;
 const DAY_MS: u64 = 24 * 3_600_000;
 const KEPT_MS: u64 = 7 * DAY_MS;
 
@@ -86,6 +88,26 @@ impl Publisher {
 }
 
 impl Marks {
+    pub(super) fn bytes(&self) -> u64 {
+        self.weight * WEIGHT_BYTES + self.publishers.len() as u64 * PUBLISHER_BYTES
+    }
+
+    /// The publishers, the one that was silent longest first.
+    fn by_age(&self) -> Vec<QueueId> {
+        let mut all: Vec<_> = self.publishers.iter().map(|(session, it)| (it.used_ms, *session)).collect();
+        all.sort_unstable();
+        all.into_iter().map(|(_, session)| session).collect()
+    }
+
+    pub(super) fn trim(&mut self, to_bytes: u64) {
+        let mut by_age = self.by_age().into_iter();
+        while self.bytes() > to_bytes
+            && let Some(publisher) = by_age.next().and_then(|session| self.publishers.remove(&session))
+        {
+            self.weight = self.weight.saturating_sub(publisher.weight());
+        }
+    }
+
     fn has(&self, Mark { session, exchange, .. }: &Mark) -> bool {
         #[cfg(feature = "mutants")]
         if crate::mutants::is_planted(crate::mutants::Mutant::ExchangeStoredTwice) {
@@ -113,9 +135,8 @@ impl Marks {
 
     fn sweep(&mut self, now_ms: u64) {
         if self.weight > MOST_MARKS {
-            let mut by_age: Vec<_> = self.publishers.iter().map(|(session, it)| (it.used_ms, *session)).collect();
-            by_age.sort_unstable();
-            for (_, session) in &by_age[..by_age.len().div_ceil(8)] {
+            let by_age = self.by_age();
+            for session in &by_age[..by_age.len().div_ceil(8)] {
                 self.publishers.remove(session);
             }
         }

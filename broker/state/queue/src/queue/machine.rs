@@ -43,6 +43,8 @@ const SNAPSHOT_WITH_LOST: u8 = 11;
 const SNAPSHOT_WITH_MQTT: u8 = 12;
 /// The snapshot format that adds the names of QoS 2 exchanges. Only groups that have some write it.
 const SNAPSHOT_WITH_EXCHANGE_IDS: u8 = 13;
+/// The snapshot format that adds the offline limits of MQTT sessions. Only groups that have one write it.
+const SNAPSHOT_WITH_OFFLINE_LIMITS: u8 = 14;
 
 /// If at least this many messages are removed together, the indexes of their log entries are sorted and looked up in
 /// one pass.
@@ -607,6 +609,7 @@ impl QueueMachine {
         if self.queues.get(&id).is_some_and(|queue| queue.ready.has_overdue(self.time_ms)) {
             self.expire_messages_of(id, self.time_ms.saturating_sub(1));
         }
+        self.limit_offline_backlog(id);
         if let Some(queue) = self.queues.get_mut(&id).filter(|_| !self.has_gap) {
             queue.dispatch(self.time_ms, effects);
             self.mqtt.note_backlog(queue);
@@ -731,6 +734,7 @@ impl Machine for QueueMachine {
 
     fn snapshot(&self) -> Bytes {
         let format = match self.version {
+            _ if !self.mqtt.offline_limits.is_empty() => SNAPSHOT_WITH_OFFLINE_LIMITS,
             _ if self.mqtt.has_exchange_ids() => SNAPSHOT_WITH_EXCHANGE_IDS,
             _ if !self.mqtt.sessions.is_empty() => SNAPSHOT_WITH_MQTT,
             _ if self.has_lost_positions() => SNAPSHOT_WITH_LOST,
@@ -770,6 +774,9 @@ impl Machine for QueueMachine {
                 self.mqtt.openings.encode(out);
                 self.mqtt.marks.encode(out);
             }
+            if format >= SNAPSHOT_WITH_OFFLINE_LIMITS {
+                self.mqtt.offline_limits.encode(out);
+            }
         })
     }
 
@@ -785,7 +792,7 @@ impl Machine for QueueMachine {
     }
 
     fn restore(bytes: &Bytes) -> Result<QueueMachine, DecodeError> {
-        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_EXCHANGE_IDS, bytes, |format, input| {
+        snapshot::open("queue snapshot", FIRST_SNAPSHOT..=SNAPSHOT_WITH_OFFLINE_LIMITS, bytes, |format, input| {
             let version = Codec::decode(input)?;
             let (time_ms, adrift_since) = decode_time(input)?;
             let mut machine = QueueMachine {
@@ -818,6 +825,9 @@ impl Machine for QueueMachine {
             }
             if format >= SNAPSHOT_WITH_EXCHANGE_IDS {
                 (machine.mqtt.openings, machine.mqtt.marks) = Codec::decode(input)?;
+            }
+            if format >= SNAPSHOT_WITH_OFFLINE_LIMITS {
+                machine.mqtt.offline_limits = Codec::decode(input)?;
             }
             Ok(machine)
         })

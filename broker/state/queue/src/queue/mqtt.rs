@@ -6,7 +6,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 
-pub use super::backlogs::LEAST_BACKLOG_BYTES;
+pub use super::backlogs::{LEAST_BACKLOG_BYTES, OfflineLimit};
 use super::effect::{CancelReason, QueueEffect, QueueReply};
 use super::exactly_once::Marks;
 pub use super::exactly_once::{ExchangeId, MOST_MARKS, Mark};
@@ -27,6 +27,30 @@ pub enum MqttRequest {
     Find { search: Box<Search> },
     /// Drops the oldest ready messages. A member tells this only its own transient queues, so it is in no log.
     Shed { through: MessageRef },
+    /// `Resume` with a limit, which lasts until the next one. This request and the next need
+    /// [`MachineVersion::OWNED_TOPOLOGY`].
+    ResumeWithin { holder: SessionId, limit: OfflineLimit },
+    /// Forgets the QoS 2 messages of the publishers that were silent longest, until the rest takes this much.
+    TrimMarks { to_bytes: u64 },
+}
+
+/// The limits for one page of a [`Search`].
+pub const MOST_KEYS_SEEN: usize = 10_000;
+pub const PAGE_MESSAGES: usize = 256;
+/// The last message of a page may exceed this.
+pub const PAGE_BYTES: usize = 128 << 10;
+
+/// What the topic of a retained message takes, besides its own bytes.
+pub const RETAINED_BYTES: u64 = 256;
+/// What an open exchange of a client's message takes.
+pub const EXCHANGE_BYTES: u64 = 80;
+
+/// About how much memory a replica of a queue needs for MQTT.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MqttBytes {
+    pub retained: u64,
+    pub exchanges: u64,
+    pub marks: u64,
 }
 
 /// A step of a QoS 2 exchange. The first three are of a message from the client. `Opened` needs
@@ -70,6 +94,7 @@ pub(super) struct MqttState {
     pub openings: BTreeMap<(QueueId, u16), Opening>,
     /// By the queue that has got the messages.
     pub marks: BTreeMap<QueueId, Marks>,
+    pub offline_limits: BTreeMap<QueueId, OfflineLimit>,
     /// Not in snapshots: see [`QueueMachine::mqtt_backlogs`].
     pub backlogs: BTreeSet<QueueId>,
 }
@@ -79,6 +104,8 @@ codec_enum!(MqttRequest, "MQTT request" {
     2 => Store { holder, steps },
     3 => Find { search },
     4 => Shed { through },
+    5 => ResumeWithin { holder, limit },
+    6 => TrimMarks { to_bytes },
 });
 codec_enum!(PacketId, "step of a packet id" {
     1 => Received { id },
@@ -110,6 +137,7 @@ impl MqttState {
         self.sessions.remove(&id);
         self.openings.retain(|(queue, _), _| *queue != id);
         self.marks.remove(&id);
+        self.offline_limits.remove(&id);
         self.backlogs.remove(&id);
     }
 }
@@ -143,6 +171,21 @@ impl QueueMachine {
         self.mqtt.marks.clear();
     }
 
+    pub fn mqtt_bytes(&self, id: QueueId) -> MqttBytes {
+        let topics = self.queues.get(&id).filter(|queue| queue.retains()).map(|queue| &queue.known_values);
+        // A session's queue is alone in its group.
+        let open = self.mqtt.sessions.get(&id).map_or(0, |it| it.received.len().max(self.mqtt.openings.len()));
+        MqttBytes {
+            retained: topics.map_or(0, |topics| topics.len() as u64 * RETAINED_BYTES + topics.bytes),
+            exchanges: open as u64 * EXCHANGE_BYTES,
+            marks: self.mqtt.marks.get(&id).map_or(0, Marks::bytes),
+        }
+    }
+
+    pub fn is_retained(&self, id: QueueId, key: &[u8]) -> bool {
+        self.queues.get(&id).is_some_and(|queue| queue.known_values.places.contains_key(key))
+    }
+
     /// The keys that begin as the pattern does, in order. The caller checks [`Search::matches`].
     pub fn retained<'a>(&'a self, search: &'a Search) -> impl Iterator<Item = (&'a Bytes, &'a MessageRef)> {
         let prefix = search.pattern.split(['*', '#']).next().unwrap_or_default().trim_end_matches('.').as_bytes();
@@ -151,6 +194,15 @@ impl QueueMachine {
         let queue = self.queues.get(&search.queue).into_iter();
         let rest = queue.flat_map(move |queue| queue.known_values.places.range::<[u8], _>((from, Bound::Unbounded)));
         rest.take_while(move |(key, _)| key.starts_with(prefix))
+    }
+
+    /// At least the size of the next page of a search. Its topics, which [`PAGE_BYTES`] leaves out, take less than that.
+    pub fn page_bytes(&self, search: &Search) -> u64 {
+        let Some(queue) = self.queues.get(&search.queue) else { return 0 };
+        let found = self.retained(search).take(MOST_KEYS_SEEN + 1).filter(|(key, _)| search.matches(key));
+        let sizes =
+            found.take(PAGE_MESSAGES).filter_map(|(key, at)| Some(key.len() + queue.ready.size_at(at)? as usize));
+        sizes.fold(0, |page, size| if page < 2 * PAGE_BYTES { page + size } else { page }) as u64
     }
 
     /// Removes the retained message that this one replaces. Returns true if that is all, because this one is empty.
@@ -183,7 +235,22 @@ impl QueueMachine {
                     });
                     self.close(consumer..=consumer, EndedBy::Broker, effects);
                 }
+                self.mqtt.offline_limits.remove(&id);
                 self.resume_exchanges(id, holder)
+            }
+            MqttRequest::ResumeWithin { holder, limit } => {
+                self.version = self.version.max(MachineVersion::OWNED_TOPOLOGY);
+                let reply = self.apply_for_mqtt(id, MqttRequest::Resume { holder }, effects);
+                if self.queues.contains_key(&id) {
+                    self.mqtt.offline_limits.insert(id, limit);
+                }
+                reply
+            }
+            MqttRequest::TrimMarks { to_bytes } => {
+                if let Some(marks) = self.mqtt.marks.get_mut(&id) {
+                    marks.trim(to_bytes);
+                }
+                QueueReply::Taken
             }
             MqttRequest::Store { holder, steps } => self.store_steps(id, holder, steps),
             MqttRequest::Shed { through } => {

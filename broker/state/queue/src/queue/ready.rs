@@ -247,6 +247,11 @@ impl ReadyLine {
             || self.resting.iter().any(|resting| resting.0.at == *at)
     }
 
+    /// The size of a message without a priority.
+    pub(super) fn size_at(&self, at: &MessageRef) -> Option<u32> {
+        self.line.get(at).map(|held| held.size)
+    }
+
     pub(super) fn remove(&mut self, priority: u8, at: &MessageRef) -> Option<Held> {
         let message = match self.higher.get_mut(&priority) {
             Some(line) => {

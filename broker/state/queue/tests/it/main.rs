@@ -24,6 +24,7 @@ mod mqtt_bytes;
 mod mqtt_cases;
 mod next_incarnation_cases;
 mod old_logs;
+mod owner_cases;
 mod policy_cases;
 mod queue_cases;
 mod queue_model;

@@ -4,7 +4,7 @@ use crate::support::*;
 use holdfast_queue::Machine;
 use holdfast_queue::codec::Message;
 use holdfast_queue::ids::{QueueId, SessionId};
-use holdfast_queue::queue::mqtt::{ExchangeId, MOST_MARKS, Mark, MqttRequest, Opening, PacketId};
+use holdfast_queue::queue::mqtt::{ExchangeId, MOST_MARKS, Mark, MqttRequest, OfflineLimit, Opening, PacketId};
 use holdfast_queue::queue::{Overflow, QueueCommand, QueueLimits, QueueMachine, QueueReply};
 
 fn queue() -> Group<QueueMachine> {
@@ -86,4 +86,17 @@ fn marks_are_limited_and_one_publisher_displaces_no_other() {
     assert!(!stores(group, once(1, 1, 0, 0)));
     flood(group, |session| once(4 + session, 1, 0, 0));
     assert!(stores(group, once(1, 1, 0, 0)), "what is forgotten is stored again");
+}
+
+#[test]
+fn an_offline_limit_is_in_snapshots_and_spares_a_slow_client() {
+    let (group, limit) = (&mut queue(), OfflineLimit { messages: Some(2), bytes: None });
+    let holder = consumer(1).channel.session;
+    group.lead(QueueCommand::Mqtt { queue: QUEUE, request: MqttRequest::ResumeWithin { holder, limit } });
+    group.reload();
+    group.lead(subscribe(consumer(1), 1));
+    group.send(HOME, vec![publish("x"); 9]);
+    assert_eq!(group.machine.records(), 9);
+    group.lead(QueueCommand::SessionClosed { session: holder });
+    assert_eq!(group.machine.records(), 2);
 }

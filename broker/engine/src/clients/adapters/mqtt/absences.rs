@@ -15,6 +15,7 @@ use holdfast_queue::time::Instant;
 use holdfast_session::mqtt::EXCHANGE;
 
 use super::claims::name_client;
+use super::memory::ReplicaMemory;
 use crate::amqp::arguments::arguments_of;
 use crate::amqp::messages::{OVERHEAD_BYTES, property_of};
 use crate::clients::Commands;
@@ -113,7 +114,14 @@ impl Absences {
         }
     }
 
-    pub(super) fn tick(&mut self, audit: &mut Audit, commands: &mut Commands, cluster: &mut Cluster, cx: &Cx) {
+    pub(super) fn tick(
+        &mut self,
+        audit: &mut Audit,
+        memory: &mut ReplicaMemory,
+        commands: &mut Commands,
+        cluster: &mut Cluster,
+        cx: &Cx,
+    ) {
         if !cluster.leaders.leads(GroupId::META) {
             *self = Self::default();
             return;
@@ -146,7 +154,11 @@ impl Absences {
                     (Some(Step::RemoveWill), _) => changes.push(change(SessionCommand::WillSent)),
                     (Some(Step::Expire), _) => changes.push(change(SessionCommand::Expire)),
                     (Some(Step::Retain), Some((will, _))) => {
-                        copies.extend(meta.retained_queue(&id.vhost).map(|queue| (holder, queue, will.message.clone())))
+                        let Message { routing_key, body, .. } = &will.message;
+                        let queue = meta.retained_queue(&id.vhost).filter(|queue| {
+                            body.is_empty() || memory.admits_retained(*queue, routing_key, &mut 0, cluster, cx)
+                        });
+                        copies.extend(queue.map(|queue| (holder, queue, will.message.clone())))
                     }
                     (Some(Step::Route), Some((will, permit))) => copies.extend(
                         routes_of(permit, &will.message, &id.vhost, meta, cx)

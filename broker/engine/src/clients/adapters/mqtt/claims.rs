@@ -2,9 +2,10 @@
 
 use holdfast_access::{Identity, Operation, Resource};
 use holdfast_amqp_codec::{ReplyCode, ShortStr};
-use holdfast_queue::ids::QueueId;
-use holdfast_queue::meta::mqtt::{ClientId, SessionCommand, Will};
-use holdfast_queue::meta::{Binding, ClientIdInKeys, Destination, MetaCommand, MetaMachine};
+use holdfast_queue::ids::{QueueId, SessionId};
+use holdfast_queue::meta::mqtt::{ClientId, MqttSession, SessionCommand, Terms, Will};
+use holdfast_queue::meta::{Binding, ClientIdInKeys, Cost, Destination, MetaCommand, MetaMachine};
+use holdfast_queue::queue::mqtt::{MqttRequest, OfflineLimit};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::Refusal;
@@ -12,7 +13,7 @@ use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, without_share};
 
 use super::conversions::stored_message;
 use super::{MqttSessions, Next, declare_retained};
-use crate::amqp::arguments::table_of;
+use crate::amqp::arguments::{refusal_of, table_of};
 use crate::clients::Connections;
 use crate::clients::connections::sessions::Client;
 use crate::clients::gate::ClientGate;
@@ -35,8 +36,18 @@ enum Stage {
 pub(super) struct Claim {
     pub id: ClientId,
     pub most_backlog_bytes: u64,
+    /// See [`super::retaining`].
+    pub idle_deletions: u32,
+    offline_limit: OfflineLimit,
     since: Instant,
     stage: Stage,
+}
+
+impl Claim {
+    fn new(id: ClientId, wish: &Connect, stage: Stage, since: Instant) -> Self {
+        let offline_limit = OfflineLimit { messages: wish.offline.most_messages, bytes: wish.offline.most_bytes };
+        Self { id, most_backlog_bytes: wish.most_backlog_bytes, idle_deletions: 0, offline_limit, since, stage }
+    }
 }
 
 /// Makes an identity that of an MQTT client.
@@ -80,6 +91,35 @@ fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Result<(), Refu
         .try_for_each(|it| gate.admit(Operation::RouteFrom, Resource::Topic(without_share(&it.routing_key))).map(drop))
 }
 
+/// Checks the room here too, so that a refused will is not written to the log.
+fn command_to_claim(
+    id: &ClientId,
+    wish: &Connect,
+    is_forced: bool,
+    ClientGate { client, meta, .. }: ClientGate<'_>,
+    cx: &Cx,
+) -> Result<SessionCommand, Refusal> {
+    let (identity, &Connect { clean_start, expiry_s, .. }) = (&client.endpoint.identity, wish);
+    let user = identity.stored_name().filter(|_| meta.version() >= MachineVersion::WILL_USERS);
+    let will = wish.will.as_ref().map(|it| {
+        let message = stored_message(&it.message);
+        Box::new(Will { message, retain: it.retain, delay_s: it.delay_s, user: user.map(str::to_owned) })
+    });
+    if meta.version() < MachineVersion::OWNED_TOPOLOGY {
+        return Ok(SessionCommand::Claim { clean_start, expiry_s, will, is_forced });
+    }
+    let terms = Terms { user: identity.name.clone(), skips_qos_0: wish.offline.skips_qos_0 && expiry_s > 0 };
+    let new = MqttSession { holder: client.id, is_released: false, is_resumed: false, expiry_s, will, terms };
+    let bytes = meta.check_room_for_session(id, &new).map_err(refusal_of)?;
+    // The client of a queue must get in, since it can empty the queue and unsubscribe.
+    if let Err(refusal) = meta.check_cost(new.owner(id), Cost { bytes, groups: 0 }, cx.config.budgets.topology())
+        && meta.mqtt_queue(id).is_none()
+    {
+        return Err(refusal_of(refusal));
+    }
+    Ok(SessionCommand::ClaimWith { terms: new.terms, clean_start, expiry_s, will: new.will, is_forced })
+}
+
 impl MqttSessions {
     pub(super) fn claim(
         &mut self,
@@ -97,12 +137,7 @@ impl MqttSessions {
         if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
             return Ok(declare_retained(client, cluster));
         }
-        let claim = self.claims.entry(client.id).or_insert_with(|| Claim {
-            id: id.clone(),
-            most_backlog_bytes: wish.most_backlog_bytes,
-            since: cx.now,
-            stage: Stage::Asked,
-        });
+        let claim = self.claims.entry(client.id).or_insert_with(|| Claim::new(id.clone(), wish, Stage::Asked, cx.now));
         let is_forced = cx.now.since(claim.since) >= WILL_WITHIN;
         Ok(match meta.mqtt_session(&id) {
             Some(own) if own.holder == client.id => {
@@ -120,21 +155,33 @@ impl MqttSessions {
                 Next::Wait
             }
             _ => {
-                let user =
-                    client.endpoint.identity.stored_name().filter(|_| meta.version() >= MachineVersion::WILL_USERS);
-                let will = wish.will.as_ref().map(|it| {
-                    Box::new(Will {
-                        message: stored_message(&it.message),
-                        retain: it.retain,
-                        delay_s: it.delay_s,
-                        user: user.map(str::to_owned),
-                    })
-                });
-                let command =
-                    SessionCommand::Claim { clean_start: wish.clean_start, expiry_s: wish.expiry_s, will, is_forced };
+                let command = command_to_claim(&id, wish, is_forced, gate, cx)?;
                 Next::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
             }
         })
+    }
+
+    pub(super) fn request_to_resume(&self, holder: SessionId, meta: &MetaMachine) -> MqttRequest {
+        let limit = self.claims.get(&holder).map(|claim| claim.offline_limit).unwrap_or_default();
+        match limit != OfflineLimit::default() && meta.version() >= MachineVersion::OWNED_TOPOLOGY {
+            true => MqttRequest::ResumeWithin { holder, limit },
+            false => MqttRequest::Resume { holder },
+        }
+    }
+
+    /// A client that has lost its id, or the permission to delete the queue, counts as disconnected.
+    pub(super) fn unsubscribe(&self, queue: &str, gate: ClientGate<'_>) -> Next {
+        let (ClientGate { client, meta, .. }, holder) = (gate, gate.client.id);
+        if let Some(Claim { id, .. }) = self.claims.get(&holder)
+            && let Some(subscriber) = client.endpoint.identity.client_id.as_ref().map(|id| id.digest)
+            && meta.mqtt_session(id).is_some_and(|session| session.holder == holder)
+            && meta.is_shared_subscriber(&id.vhost, queue, subscriber)
+            && gate.allows(Operation::Delete, Resource::Queue(queue))
+        {
+            let command = SessionCommand::Unsubscribe { queue: queue.to_owned(), subscriber };
+            return Next::Metadata(Box::new(MetaCommand::Mqtt { id: id.clone(), holder, command }));
+        }
+        Next::Reply(MqttReply::Done)
     }
 
     /// Such a user may connect, as health checks do, but leaves nothing in the way of the id's real owner.
@@ -153,8 +200,7 @@ impl MqttSessions {
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
         let private = ClientId { name: format!("auto-{:x}-{}", client.id.boot.0, client.id.conn), ..id.clone() };
-        let claim = Claim { id, most_backlog_bytes: wish.most_backlog_bytes, since: cx.now, stage: Stage::Released };
-        self.claims.insert(client.id, claim);
+        self.claims.insert(client.id, Claim::new(id, wish, Stage::Released, cx.now));
         self.withheld.insert(client.id);
         Ok(Next::Reply(MqttReply::Withheld { queue: ShortStr::truncated(&private.queue_name()) }))
     }

@@ -6,7 +6,10 @@
 //! | `conversions` | between the session's types and those of the machines |
 //! | `absences` | the wills and the expiry of sessions, on the leader of the metadata |
 //! | `retaining` | batches of retained messages |
+//! | `searches` | retained messages on their way to subscribers |
 //! | `backlogs` | clean sessions whose clients fall behind |
+//! | `offline` | absent sessions that keep no QoS 0 |
+//! | `memory` | the limits for retained topics and the state of QoS 2 |
 //! | `census` | the number of connected clients |
 
 mod absences;
@@ -14,7 +17,10 @@ mod backlogs;
 mod census;
 mod claims;
 mod conversions;
+pub(crate) mod memory;
+pub(in crate::clients) mod offline;
 mod retaining;
+mod searches;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -50,7 +56,9 @@ pub(crate) struct MqttSessions {
     withheld: BTreeSet<SessionId>,
     next_look_at_withheld: Instant,
     retaining: BTreeMap<SessionId, retaining::Results>,
+    searches: searches::Searches,
     census: census::Census,
+    pub(crate) memory: memory::ReplicaMemory,
     /// Calls that are made again at the next tick.
     deferred: Vec<((ConnId, ChannelId), MqttCall)>,
     pub(in crate::clients) absences: absences::Absences,
@@ -74,6 +82,13 @@ struct Order {
 
 fn queue_is_gone() -> Refusal {
     Refusal::new(ReplyCode::ConnectionForced, "the session's queue was deleted or taken over")
+}
+
+/// Live messages wait for the retained ones. If those waited for them in turn, neither would ever be sent.
+fn must_read_first(client: &Client, connections: &Connections) -> bool {
+    let unread = client.endpoint.backlog() + client.session.queued_bytes() as u64;
+    let has_live_messages = client.backlog() > unread;
+    unread >= BACKLOG_BYTES || (!has_live_messages && connections.charges.has_too_much_output(&client.endpoint))
 }
 
 fn declare_retained(client: &Client, cluster: &Cluster) -> Next {
@@ -111,7 +126,7 @@ impl MqttSessions {
         let Some(meta) = cluster.metadata().filter(|_| cluster.lease_fresh(cx)) else {
             return self.deferred.push(((conn, channel), call));
         };
-        match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, cluster, cx)) {
+        match connections.gate(conn, cluster, cx).and_then(|gate| self.next(&call, gate, connections, cluster, cx)) {
             Err(refusal) => connections.reply(conn, channel, Reply::Failed(refusal), cx),
             Ok(Next::Reply(reply)) => connections.reply(conn, channel, Reply::Mqtt(reply), cx),
             Ok(Next::Wait) => self.deferred.push(((conn, channel), call)),
@@ -143,6 +158,9 @@ impl MqttSessions {
         connections: &mut Connections,
         cx: &Cx,
     ) {
+        if matches!(then, MqttThen::Find) {
+            self.searches.end(conn);
+        }
         let Some(client) = connections.connected.get(&conn).filter(|client| !client.has_ended()) else { return };
         let reply = match then {
             MqttThen::Retain { position, count } => {
@@ -155,7 +173,14 @@ impl MqttSessions {
         }
     }
 
-    fn next(&mut self, call: &MqttCall, gate: ClientGate<'_>, cluster: &Cluster, cx: &Cx) -> Result<Next, Refusal> {
+    fn next(
+        &mut self,
+        call: &MqttCall,
+        gate: ClientGate<'_>,
+        connections: &Connections,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
         let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
@@ -170,14 +195,19 @@ impl MqttSessions {
                 claims::check_queue(queue, gate)?;
                 let group = group_of(meta, queue).and_then(|group| meta.group(group));
                 let Incarnation { counter, nonce } = group.map(|group| group.incarnation).unwrap_or_default();
-                let storage = Storage { queue: queue.0, incarnation: counter, nonce };
-                ask(queue, MqttRequest::Resume { holder }, 0, MqttThen::Resume(storage))
+                let is_restored_in_place =
+                    meta.queue(queue).is_some_and(|it| meta.restoring(&it.vhost, &it.name).is_some());
+                let storage = Storage { queue: queue.0, incarnation: counter, nonce, is_restored_in_place };
+                ask(queue, self.request_to_resume(holder, meta), 0, MqttThen::Resume(storage))
             }
             MqttCall::Store(steps) => {
                 let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
-                ask(own()?, request, size_of_val(&steps[..]), MqttThen::Store)
+                let queue = own()?;
+                self.memory.admit_steps(queue, steps, cluster, cx)?;
+                ask(queue, request, size_of_val(&steps[..]), MqttThen::Store)
             }
-            MqttCall::Retain(batch) => retaining::retain(batch, gate, cluster)?,
+            MqttCall::Retain(batch) => self.retain(batch, gate, cluster, cx)?,
+            MqttCall::Unsubscribe { queue } => self.unsubscribe(queue.as_str(), gate),
             MqttCall::Facts => Next::Reply(MqttReply::Facts(Facts {
                 uptime_s: cx.now.since(cx.started).as_secs(),
                 clients: self.census.connected(&client.endpoint.vhost, meta, cx.now),
@@ -185,16 +215,17 @@ impl MqttSessions {
             // The subscription's binding has just passed the permission check.
             MqttCall::FindRetained { pattern, after } => match retained {
                 None => Next::Reply(MqttReply::Retained { messages: Vec::new(), more_after: ShortStr::EMPTY }),
-                Some(_) if client.endpoint.backlog() + client.session.queued_bytes() as u64 >= BACKLOG_BYTES => {
-                    Next::Wait
-                }
+                Some(_) if must_read_first(client, connections) => Next::Wait,
                 Some(queue) => {
                     let search = Box::new(Search {
                         queue,
                         pattern: pattern.as_str().to_owned(),
                         after: after.as_str().to_owned(),
                     });
-                    ask(queue, MqttRequest::Find { search }, 0, MqttThen::Find)
+                    match self.searches.begin(ConnId(holder.conn), gate.vhost(), &search, cluster, cx) {
+                        true => ask(queue, MqttRequest::Find { search }, 0, MqttThen::Find),
+                        false => Next::Wait,
+                    }
                 }
             },
         })
@@ -207,10 +238,11 @@ impl MqttSessions {
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
+        self.searches.tick(cx.now);
         for (place, call) in std::mem::take(&mut self.deferred) {
             self.call(place, call, connections, commands, cluster, cx);
         }
         self.close_newly_permitted(connections, cluster, cx);
-        self.absences.tick(&mut connections.audit, commands, cluster, cx);
+        self.absences.tick(&mut connections.audit, &mut self.memory, commands, cluster, cx);
     }
 }

@@ -1,5 +1,7 @@
 //! Stores a batch of a connection's retained messages.
 
+use std::collections::BTreeSet;
+
 use holdfast_access::{Operation, Resource};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaMachine;
@@ -8,10 +10,16 @@ use holdfast_session::mqtt::{MqttReply, Retain};
 use holdfast_session::{Refusal, Reply};
 
 use super::conversions::{stored_mark, stored_message};
-use super::{Next, Order, declare_retained, queue_is_gone};
+use super::memory::own_replica;
+use super::{MqttSessions, Next, Order, declare_retained, queue_is_gone};
 use crate::clients::gate::ClientGate;
 use crate::cluster::Cluster;
+use crate::cx::Cx;
 use crate::waiting::MqttThen;
+
+/// A deletion passes an alarm, but subscribers get it as a message. So a blocked connection may send only this many that
+/// are not known to delete anything.
+const MOST_IDLE_DELETIONS: u32 = 1000;
 
 /// The replies to a batch so far. They can arrive in any order.
 #[derive(Default)]
@@ -49,18 +57,56 @@ fn topic_of(retain: &Retain) -> Resource<'_> {
     Resource::Topic(retain.message.routing_key.as_bytes())
 }
 
-/// The messages before a forbidden one are stored, as if each had come alone.
-pub(super) fn retain(batch: &[Retain], gate: ClientGate<'_>, cluster: &Cluster) -> Result<Next, Refusal> {
-    let ClientGate { client, meta, .. } = gate;
-    let Some((first, rest)) = batch.split_first() else { return Ok(Next::Reply(MqttReply::Kept(Vec::new()))) };
-    gate.admit(Operation::Publish, topic_of(first))?;
-    let count = 1 + rest.iter().take_while(|retain| gate.allows(Operation::Publish, topic_of(retain))).count();
-    let Some(queue) = meta.retained_queue(&client.endpoint.vhost) else { return Ok(declare_retained(client, cluster)) };
-    let order = |(position, retain): (usize, &Retain)| Order {
-        command: command(queue, retain, meta),
-        bytes: retain.message.size_bytes(),
-        copies: super::copies_for(queue, meta),
-        then: MqttThen::Retain { position, count },
-    };
-    Ok(Next::Queue(queue, batch[..count].iter().enumerate().map(order).collect()))
+impl MqttSessions {
+    /// The messages before a forbidden one are stored, as if each had come alone. The session asks again for the rest.
+    pub(super) fn retain(
+        &mut self,
+        batch: &[Retain],
+        gate: ClientGate<'_>,
+        cluster: &Cluster,
+        cx: &Cx,
+    ) -> Result<Next, Refusal> {
+        let ClientGate { client, meta, .. } = gate;
+        let Some((first, rest)) = batch.split_first() else { return Ok(Next::Reply(MqttReply::Kept(Vec::new()))) };
+        gate.admit(Operation::Publish, topic_of(first))?;
+        let count = 1 + rest.iter().take_while(|retain| gate.allows(Operation::Publish, topic_of(retain))).count();
+        let Some(queue) = meta.retained_queue(&client.endpoint.vhost) else {
+            return Ok(declare_retained(client, cluster));
+        };
+        let mut planned = 0;
+        let mut fits = |Retain { message, .. }: &Retain| {
+            message.body.is_empty()
+                || self.memory.admits_retained(queue, message.routing_key.as_bytes(), &mut planned, cluster, cx)
+        };
+        let has_room = fits(first);
+        let mut count = 1 + batch[1..count].iter().take_while(|retain| fits(retain) == has_room).count();
+        if !has_room {
+            return Ok(Next::Reply(MqttReply::Kept(vec![false; count])));
+        }
+        if let Some(claim) = self.claims.get_mut(&client.id).filter(|_| client.session.is_blocked()) {
+            count = pass_alarm(&batch[..count], queue, &mut claim.idle_deletions, cluster);
+        }
+        let order = |(position, retain): (usize, &Retain)| Order {
+            command: command(queue, retain, meta),
+            bytes: retain.message.size_bytes(),
+            copies: super::copies_for(queue, meta),
+            then: MqttThen::Retain { position, count },
+        };
+        Ok(if count == 0 {
+            Next::Wait
+        } else {
+            Next::Queue(queue, batch[..count].iter().enumerate().map(order).collect())
+        })
+    }
+}
+
+/// How many messages of a blocked connection go on.
+fn pass_alarm(batch: &[Retain], queue: QueueId, idle_deletions: &mut u32, cluster: &Cluster) -> usize {
+    let (replica, mut seen) = (own_replica(queue, cluster), BTreeSet::new());
+    let passing = batch.iter().map(|retain| retain.message.routing_key.as_bytes()).take_while(|key| {
+        let is_known = replica.is_some_and(|replica| replica.is_retained(queue, key)) && seen.insert(&key[..]);
+        *idle_deletions = idle_deletions.saturating_add((!is_known).into());
+        is_known || *idle_deletions <= MOST_IDLE_DELETIONS
+    });
+    passing.count()
 }

@@ -132,7 +132,7 @@ impl MetaMachine {
             self.namesakes.user_deleted(name, self.version);
         }
         self.tenants.user_deleted(name);
-        self.mqtt.user_deleted(name);
+        self.free_mqtt_sessions_of_user(name);
         for vhost in self.vhosts.values_mut() {
             vhost.grants.remove(name);
         }

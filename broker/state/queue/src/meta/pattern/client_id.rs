@@ -10,6 +10,8 @@ const VARIABLE: &str = "{client_id}";
 /// The id of an MQTT client, as it appears in routing keys.
 #[derive(Debug)]
 pub struct ClientIdInKeys {
+    /// Stands for the id in the lists of shared subscriptions.
+    pub digest: u64,
     escaped: String,
     last: Mutex<Option<Expanded>>,
 }
@@ -25,7 +27,7 @@ impl ClientIdInKeys {
     /// An id with a wildcard matches nothing: as a binding key, it would match the topics of all other clients.
     pub fn new(id: &str) -> Self {
         let escaped = if id.contains(['*', '#']) { NOTHING.into() } else { fancy_regex::escape(id).into() };
-        Self { escaped, last: Mutex::default() }
+        Self { digest: crate::snapshot::digest(id.as_bytes()), escaped, last: Mutex::default() }
     }
 
     pub fn matches(&self, template: &Pattern, key: &str) -> bool {

@@ -4,18 +4,22 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
+use bytes::Bytes;
+
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
+use crate::holdings::{Ledger, Owner};
 use crate::ids::{QueueId, SessionId};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::queue_names;
 use crate::meta::state::QueueInfo;
+use crate::version::MachineVersion;
 
 pub use crate::meta::queue_names::RETAINED_QUEUE;
 
 pub const MOST_RETAINED: u64 = 100_000;
 /// The limit for all records with their wills.
-const MOST_BYTES: u64 = 64 << 20;
+pub const MOST_BYTES: u64 = 64 << 20;
 const RECORD_BYTES: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,6 +38,15 @@ pub struct Will {
     pub user: Option<String>,
 }
 
+/// What a session has from [`MachineVersion::OWNED_TOPOLOGY`] on.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Terms {
+    /// The user to whom the record and the will are charged.
+    pub user: String,
+    /// While the client is absent, what it would get with QoS 0 is not routed to the session.
+    pub skips_qos_0: bool,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MqttSession {
     /// The connection that has claimed the id last.
@@ -43,9 +56,10 @@ pub struct MqttSession {
     pub is_resumed: bool,
     pub expiry_s: u32,
     pub will: Option<Box<Will>>,
+    pub terms: Terms,
 }
 
-/// All but `Claim` have no effect unless they name the holder.
+/// All but the claims have no effect unless they name the holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SessionCommand {
     /// If the holder leaves a will that is due now, this only ends the holder, unless `is_forced`. The claim is repeated
@@ -62,18 +76,32 @@ pub enum SessionCommand {
     },
     WillSent,
     Expire,
+    /// `Claim` from [`MachineVersion::OWNED_TOPOLOGY`] on, which the next command needs too.
+    ClaimWith {
+        terms: Terms,
+        clean_start: bool,
+        expiry_s: u32,
+        will: Option<Box<Will>>,
+        is_forced: bool,
+    },
+    /// Leaves a shared subscription. `subscriber` is as in [`crate::meta::Charged`].
+    Unsubscribe {
+        queue: String,
+        subscriber: u64,
+    },
 }
 
 #[derive(Clone, Debug, Default)]
 pub(in crate::meta) struct MqttSessions {
     by_id: BTreeMap<ClientId, MqttSession>,
-    bytes: u64,
+    ledger: Ledger,
+    /// How many sessions have [`Terms::skips_qos_0`].
+    skipping: usize,
 }
 
 codec_struct! {
     ClientId { vhost, name }
-    MqttSession { holder, is_released, is_resumed, expiry_s, will }
-    MqttSessions { by_id, bytes }
+    Terms { user, skips_qos_0 }
 }
 
 codec_enum!(SessionCommand, "command for an MQTT session" {
@@ -81,6 +109,8 @@ codec_enum!(SessionCommand, "command for an MQTT session" {
     2 => Release { keeps_will, expiry_s },
     3 => WillSent,
     4 => Expire,
+    5 => ClaimWith { terms, clean_start, expiry_s, will, is_forced },
+    6 => Unsubscribe { queue, subscriber },
 });
 
 const RETAINS: u8 = 1;
@@ -107,6 +137,64 @@ impl Codec for Will {
     }
 }
 
+const IS_RELEASED: u8 = 1;
+const HAS_TERMS: u8 = 2;
+
+/// Without terms, these are the bytes of machine version 10, which has `is_released` in place of the flags.
+impl Codec for MqttSession {
+    fn encode(&self, out: &mut Writer) {
+        let has_terms = self.terms != Terms::default();
+        self.holder.encode(out);
+        out.u8(if self.is_released { IS_RELEASED } else { 0 } | if has_terms { HAS_TERMS } else { 0 });
+        (self.is_resumed, self.expiry_s).encode(out);
+        self.will.encode(out);
+        if has_terms {
+            self.terms.encode(out);
+        }
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (holder, flags) = (Codec::decode(input)?, input.u8()?);
+        if flags & !(IS_RELEASED | HAS_TERMS) != 0 {
+            return Err(DecodeError::Invalid("an MQTT session has unknown flags"));
+        }
+        let ((is_resumed, expiry_s), will) = Codec::decode(input)?;
+        let terms = if flags & HAS_TERMS != 0 { Codec::decode(input)? } else { Terms::default() };
+        Ok(MqttSession {
+            holder,
+            is_released: flags & IS_RELEASED != 0,
+            is_resumed,
+            expiry_s,
+            will: detached(will),
+            terms,
+        })
+    }
+}
+
+impl Codec for MqttSessions {
+    fn encode(&self, out: &mut Writer) {
+        self.by_id.encode(out);
+        self.ledger.total().encode(out);
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let (all, _bytes): (Vec<(ClientId, MqttSession)>, u64) = Codec::decode(input)?;
+        let mut sessions = MqttSessions::default();
+        all.into_iter().for_each(|(id, session)| sessions.put(id, session));
+        Ok(sessions)
+    }
+}
+
+/// The copy keeps no log entry or snapshot in memory, and has no spare capacity.
+fn detached(mut will: Option<Box<Will>>) -> Option<Box<Will>> {
+    if let Some(Will { message: Message { exchange, routing_key, properties, body }, .. }) = will.as_deref_mut() {
+        for part in [exchange, routing_key, properties, body] {
+            *part = Bytes::copy_from_slice(part);
+        }
+    }
+    will
+}
+
 impl ClientId {
     pub fn queue_name(&self) -> String {
         queue_names::of_session(&self.name)
@@ -114,6 +202,10 @@ impl ClientId {
 }
 
 impl MqttSession {
+    pub fn owner<'a>(&'a self, id: &'a ClientId) -> Owner<'a> {
+        Owner { vhost: &id.vhost, user: &self.terms.user }
+    }
+
     fn will_user(&self) -> Option<&str> {
         self.will.as_ref()?.user.as_deref()
     }
@@ -122,7 +214,7 @@ impl MqttSession {
 fn bytes_of(id: &ClientId, session: &MqttSession) -> u64 {
     let will = session.will.as_ref().map(|will| &will.message);
     let will = will.map_or(0, |it| RECORD_BYTES + it.routing_key.len() + it.properties.len() + it.body.len());
-    let user = session.will_user().map_or(0, str::len);
+    let user = session.will_user().map_or(0, str::len) + session.terms.user.len();
     (RECORD_BYTES + id.vhost.len() + id.name.len() + will + user) as u64
 }
 
@@ -133,26 +225,25 @@ impl MqttSessions {
 
     fn put(&mut self, id: ClientId, session: MqttSession) {
         self.take(&id);
-        self.bytes += bytes_of(&id, &session);
+        self.ledger.charge(session.owner(&id), bytes_of(&id, &session));
+        self.skipping += usize::from(session.terms.skips_qos_0);
         self.by_id.insert(id, session);
     }
 
     fn take(&mut self, id: &ClientId) -> Option<MqttSession> {
-        self.by_id.remove(id).inspect(|session| self.bytes -= bytes_of(id, session))
+        let session = self.by_id.remove(id)?;
+        self.ledger.release(session.owner(id), bytes_of(id, &session));
+        self.skipping -= usize::from(session.terms.skips_qos_0);
+        Some(session)
+    }
+
+    fn ids(&self, is_wanted: impl Fn(&ClientId, &MqttSession) -> bool) -> Vec<ClientId> {
+        self.by_id.iter().filter(|(id, session)| is_wanted(id, session)).map(|(id, _)| id.clone()).collect()
     }
 
     pub(in crate::meta) fn vhost_deleted(&mut self, vhost: &str) {
-        for (id, session) in self.by_id.extract_if(.., |id, _| id.vhost == vhost) {
-            self.bytes -= bytes_of(&id, &session);
-        }
-    }
-
-    /// A later user of the same name must not inherit the wills.
-    pub(in crate::meta) fn user_deleted(&mut self, user: &str) {
-        for (id, session) in self.by_id.iter_mut().filter(|(_, session)| session.will_user() == Some(user)) {
-            self.bytes -= bytes_of(id, session);
-            session.will = None;
-            self.bytes += bytes_of(id, session);
+        for id in self.ids(|id, _| id.vhost == vhost) {
+            self.take(&id);
         }
     }
 
@@ -177,6 +268,38 @@ impl MqttSessions {
 impl MetaMachine {
     pub fn mqtt_session(&self, id: &ClientId) -> Option<&MqttSession> {
         self.mqtt.by_id.get(id)
+    }
+
+    /// The bytes of the records and their wills.
+    pub fn mqtt_ledger(&self) -> &Ledger {
+        &self.mqtt.ledger
+    }
+
+    pub fn has_sessions_that_skip_qos_0(&self) -> bool {
+        self.mqtt.skipping > 0
+    }
+
+    pub fn mqtt_session_of_queue(&self, queue: &QueueInfo) -> Option<&MqttSession> {
+        let name = queue_names::client_id(&queue.name)?.to_owned();
+        self.mqtt_session(&ClientId { vhost: queue.vhost.clone(), name })
+    }
+
+    /// A later user of the same name must not inherit the wills.
+    pub(in crate::meta) fn free_mqtt_sessions_of_user(&mut self, user: &str) {
+        let is_owner = |session: &MqttSession| !user.is_empty() && session.terms.user == user;
+        // The will of a token with the same name stays.
+        self.free_mqtt_sessions(|_, it| it.will_user() == Some(user) || (it.will.is_none() && is_owner(it)));
+    }
+
+    /// Drops wills without publishing them. A record stays for a connected client, and for a queue: its messages were
+    /// acknowledged, and the client may return as another user.
+    pub(in crate::meta) fn free_mqtt_sessions(&mut self, is_wanted: impl Fn(&ClientId, &MqttSession) -> bool) {
+        for id in self.mqtt.ids(is_wanted) {
+            let Some(session) = self.mqtt.take(&id) else { continue };
+            if self.is_mqtt_client_connected(&session) || self.mqtt_queue(&id).is_some() {
+                self.mqtt.put(id, MqttSession { will: None, ..session });
+            }
+        }
     }
 
     pub fn mqtt_sessions_after(&self, id: &ClientId) -> impl Iterator<Item = (&ClientId, &MqttSession)> + use<'_> {
@@ -211,19 +334,26 @@ impl MetaMachine {
     ) -> Outcome {
         let own = self.mqtt_session(&id).filter(|session| session.holder == holder).cloned();
         let session = match (command, own) {
-            (SessionCommand::Claim { clean_start, expiry_s, will, is_forced }, None) => {
+            (SessionCommand::Claim { clean_start, expiry_s, will, is_forced }, _) => {
+                let claim =
+                    SessionCommand::ClaimWith { terms: Terms::default(), clean_start, expiry_s, will, is_forced };
+                return self.run_mqtt(id, holder, claim, changes);
+            }
+            (SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced }, None) => {
                 let will = will.filter(|will| will.user.as_ref().is_none_or(|user| self.user(user).is_some()));
-                // The copy does not keep its log entry in memory.
-                let will = Codec::from_bytes(&will.to_bytes()).unwrap_or(will);
                 let is_resumed = !clean_start && self.is_mqtt_session_kept(&id);
                 return self.claim_client_id(
                     id,
-                    MqttSession { holder, is_released: false, is_resumed, expiry_s, will },
+                    MqttSession { holder, is_released: false, is_resumed, expiry_s, will: detached(will), terms },
                     is_forced,
                     changes,
                 );
             }
-            (SessionCommand::Claim { .. }, Some(_)) | (_, None) => return Ok(MetaReply::Done),
+            (SessionCommand::ClaimWith { .. }, Some(_)) | (_, None) => return Ok(MetaReply::Done),
+            (SessionCommand::Unsubscribe { queue, subscriber }, Some(_)) => {
+                self.unsubscribe(&id.vhost, queue, subscriber, changes);
+                return Ok(MetaReply::Done);
+            }
             (SessionCommand::Release { keeps_will, expiry_s }, Some(own)) => MqttSession {
                 is_released: true,
                 expiry_s: expiry_s.filter(|_| own.expiry_s > 0).unwrap_or(own.expiry_s),
@@ -241,6 +371,34 @@ impl MetaMachine {
         Ok(MetaReply::Done)
     }
 
+    /// Returns how many bytes the session adds that need room.
+    ///
+    /// # Errors
+    /// There is no room for them.
+    pub fn check_room_for_session(&self, id: &ClientId, new: &MqttSession) -> Result<u64, Refusal> {
+        let more = bytes_of(id, new).saturating_sub(self.mqtt_session(id).map_or(0, |old| bytes_of(id, old)));
+        let (owner, most) = (new.owner(id), MOST_BYTES >> 20);
+        let held = self.mqtt.ledger.shares(owner);
+        let text = if self.version < MachineVersion::OWNED_TOPOLOGY {
+            if held.total + more <= MOST_BYTES {
+                return Ok(more);
+            }
+            format!("the cluster's MQTT sessions and wills take {most} MiB, which is the limit")
+        } else {
+            // A record that ends with its connection is bounded like connections. A client needs one to clear a session.
+            let more = if new.expiry_s == 0 && new.will.is_none() { 0 } else { more };
+            if held.admit(more, MOST_BYTES) {
+                return Ok(more);
+            }
+            format!(
+                "the {most} MiB for MQTT sessions and wills are used up, {} MiB of them by {owner}: reuse client ids, \
+                 shorten will delays and session expiries, or have an administrator free them",
+                held.of_user >> 20
+            )
+        };
+        Err(Refusal { code: 406, text })
+    }
+
     fn claim_client_id(
         &mut self,
         id: ClientId,
@@ -249,13 +407,7 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Outcome {
         self.vhost_mut(&id.vhost)?;
-        if self.mqtt.bytes + bytes_of(&id, &new)
-            > MOST_BYTES + self.mqtt_session(&id).map_or(0, |old| bytes_of(&id, old))
-        {
-            let text =
-                format!("the cluster's MQTT sessions and wills take {} MiB, which is the limit", MOST_BYTES >> 20);
-            return Err(Refusal { code: 406, text });
-        }
+        self.check_room_for_session(&id, &new)?;
         if let Some(old) = self.mqtt.by_id.get_mut(&id) {
             if !std::mem::replace(&mut old.is_released, true) {
                 changes.push(Change::ClientIdTaken { from: old.holder });

@@ -104,6 +104,7 @@ impl MetaMachine {
         new.exchanges.extend(content.exchanges);
         new.policies = content.policies;
         new.operator_policies = content.operator_policies;
+        self.accounts = self.recounted_accounts();
         self.route_alternates(&vhost);
         self.restores.entry(vhost).or_default().insert(WHOLE.to_owned(), Restoring { id, complete: false });
         Ok(MetaReply::Done)
@@ -197,6 +198,7 @@ impl MetaMachine {
             new.grants.entry(user).or_insert(grant);
         }
         self.mark_complete(vhost, WHOLE);
+        self.accounts = self.recounted_accounts();
         self.derive_routes();
         changes.extend([Change::Access, Change::Replication]);
         Ok(MetaReply::Done)

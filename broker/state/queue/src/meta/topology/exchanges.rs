@@ -8,6 +8,7 @@ use crate::meta::command::{Binding, Destination};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::state::{ExchangeInfo, ExchangeKind, Vhost};
+use crate::meta::topology::accounts::Cost;
 use crate::meta::topology::internal_queues::QueueOperation;
 use crate::meta::topology::queues::{boolean, inequivalent, inequivalent_arguments};
 use crate::router::{MAX_HOPS, Target, weight};
@@ -95,6 +96,7 @@ impl MetaMachine {
         self.traced.remove(name);
         self.links.vhost_deleted(name);
         self.mqtt.vhost_deleted(name);
+        self.accounts.vhost_deleted(name);
         self.restores.remove(name);
         self.router.remove_vhost(name);
         changes.push(Change::Access);
@@ -161,6 +163,8 @@ impl MetaMachine {
         state.exchanges.insert(name.to_owned(), info.clone());
         let alternate = state.alternate_of(name, &info).map(str::to_owned);
         self.router.add_exchange(vhost, name, &info, alternate);
+        let cost = Cost::of_object(name, &info.arguments);
+        self.accounts.open(vhost, &Destination::Exchange { name: name.to_owned() }, cost);
         self.route_delays(vhost, name);
         Ok(MetaReply::Done)
     }
@@ -222,12 +226,16 @@ impl MetaMachine {
         let kind = state.exchanges.remove(name).map(|info| info.kind);
         for destination in destinations {
             let Some(bindings) = state.bindings.get_mut(&destination) else { continue };
-            bindings.extract_if(between(name, &destination), |_| true).for_each(drop);
+            for binding in bindings.extract_if(between(name, &destination), |_| true) {
+                self.accounts.release(vhost, &destination, Cost::of_binding(&binding));
+            }
             if bindings.is_empty() {
                 state.bindings.remove(&destination);
             }
         }
-        let unused = self.unbind_all_to(vhost, &Destination::Exchange { name: name.to_owned() });
+        let exchange = Destination::Exchange { name: name.to_owned() };
+        let unused = self.unbind_all_to(vhost, &exchange);
+        self.accounts.close(vhost, &exchange);
         self.router.remove_exchange(vhost, name);
         self.exchange_dropped(vhost, name, kind.unwrap_or_default());
         unused
@@ -284,6 +292,7 @@ impl MetaMachine {
         binding.arguments.0.sort();
         let bindings = self.vhost_mut(vhost)?.bindings.entry(binding.destination.clone()).or_default();
         if bindings.insert(binding.clone()) {
+            self.accounts.charge(vhost, &binding.destination, Cost::of_binding(&binding));
             self.router.add_binding(vhost, &binding, target, self.version);
         }
         Ok(MetaReply::Done)
@@ -327,6 +336,7 @@ impl MetaMachine {
     /// Removes a binding from the router. Returns its source if that is an auto-delete exchange without further
     /// bindings.
     fn unroute(&mut self, vhost: &str, binding: &Binding) -> Option<String> {
+        self.accounts.release(vhost, &binding.destination, Cost::of_binding(binding));
         self.router.remove_binding(vhost, binding, self.version);
         let auto_delete = self.exchange(vhost, &binding.source).is_ok_and(|exchange| exchange.auto_delete);
         (auto_delete && !self.router.is_source(vhost, &binding.source)).then(|| binding.source.clone())

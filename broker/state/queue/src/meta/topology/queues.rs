@@ -9,6 +9,7 @@ use crate::meta::groups::placement::{self, Wish};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::settings::streams::{LEAST_FILTER_BYTES, MOST_SEGMENT_BYTES, interval_ms};
 use crate::meta::state::{GroupInfo, Owner, Placement, QueueInfo};
+use crate::meta::topology::accounts::Cost;
 use crate::meta::topology::internal_queues::{LimitRule, Treatment};
 use crate::meta::topology::queue_types::{NamedType, QueueType};
 use crate::queue::QueueSettings;
@@ -77,6 +78,10 @@ impl MetaMachine {
         self.queues.iter().map(|(id, queue)| (*id, queue))
     }
 
+    pub fn queues_after(&self, id: QueueId) -> impl Iterator<Item = QueueId> {
+        self.queues.range(QueueId(id.0.saturating_add(1))..).map(|(id, _)| *id)
+    }
+
     /// The number of queues that have their own Raft group on disk.
     pub fn replicated_queues(&self) -> u64 {
         self.groups.len().saturating_sub(1) as u64
@@ -126,6 +131,8 @@ impl MetaMachine {
                     Some(known) => self.declare_adopted(queue, &asked, &known, changes)?,
                     None => check_equivalent(present, &asked, self.version)?,
                 }
+                // Whoever declares the queue of a shared subscription may rely on it without being on its list.
+                self.accounts.take_subscribers(&asked.vhost, &Destination::Queue { name: asked.name });
                 return Ok(MetaReply::QueueDeclared { queue, created: false });
             }
             Err(refusal) if refusal.code != 404 => return Err(refusal),
@@ -149,6 +156,7 @@ impl MetaMachine {
         }
         let info = QueueInfo { placement, ..asked };
         self.transients.add(queue, &info);
+        self.accounts.open(&info.vhost, &Destination::Queue { name: info.name.clone() }, Cost::of_queue(&info));
         let replaced = self.queues.insert(queue, info);
         invariant!(replaced.is_none(), "a queue's id is never reused");
         if let Placement::Replicated { group } = placement {
@@ -180,6 +188,9 @@ impl MetaMachine {
         check_equivalent(&declared, asked, self.version)?;
         check_arguments(&declared, self.version)?;
         check_settings(&declared, known)?;
+        let object = Destination::Queue { name: asked.name.clone() };
+        self.accounts.release(&asked.vhost, &object, Cost::of_queue(present));
+        self.accounts.charge(&asked.vhost, &object, Cost::of_queue(&declared));
         match self.match_policies(&declared) {
             Some(policy) => drop(self.effective.insert(id, policy)),
             None => drop(self.effective.remove(&id)),
@@ -253,7 +264,9 @@ impl MetaMachine {
         self.undeclared.remove(&id);
         let named = self.vhosts.get_mut(&queue.vhost).and_then(|vhost| vhost.queues.remove(&queue.name));
         invariant!(named == Some(id), "a queue's virtual host lists it under its name");
-        self.drop_bindings_to(&queue.vhost, &Destination::Queue { name: queue.name.clone() });
+        let object = Destination::Queue { name: queue.name.clone() };
+        self.drop_bindings_to(&queue.vhost, &object);
+        self.accounts.close(&queue.vhost, &object);
         self.router.remove_queue(&queue.vhost, &queue.name);
         self.forget_restore(&queue.vhost, &queue.name);
         let owner = match queue.placement {

@@ -62,6 +62,10 @@ pub(crate) fn client_id(queue: &str) -> Option<&str> {
     queue.strip_prefix(SESSION_PREFIX)?.strip_suffix(SESSION_SUFFIX)
 }
 
+pub(crate) fn is_shared_subscription(queue: &str) -> bool {
+    queue.starts_with(SHARED_SUBSCRIPTION_PREFIX)
+}
+
 /// `digest` identifies the shovel.
 pub(crate) fn of_backlog(digest: u64) -> String {
     format!("{BACKLOG_PREFIX}{:015x}", digest >> 4)

@@ -1,0 +1,32 @@
+//! Sessions that keep no messages with QoS 0 while their clients are absent. Such a message is not routed to them, so
+//! their queues stay idle.
+
+use std::cell::LazyCell;
+
+use holdfast_mqtt::{QOS_HEADER, is_owed_by_binding};
+use holdfast_queue::Publication;
+use holdfast_queue::arguments::Value;
+use holdfast_queue::ids::QueueId;
+use holdfast_queue::meta::{Binding, Destination, MetaMachine, QueueInfo};
+
+use crate::amqp::arguments::table_of;
+
+fn skips_qos_0(queue: &QueueInfo, meta: &MetaMachine) -> bool {
+    meta.mqtt_session_of_queue(queue).is_some_and(|it| it.terms.skips_qos_0 && !meta.is_mqtt_client_connected(it))
+}
+
+/// Whether a subscription with QoS 1 or 2 matches.
+fn is_owed(queue: &QueueInfo, key: &[u8], meta: &MetaMachine) -> bool {
+    let own = meta.vhost(&queue.vhost).and_then(|it| it.bindings.get(&Destination::Queue { name: queue.name.clone() }));
+    own.into_iter().flatten().any(|it: &Binding| is_owed_by_binding(key, &it.routing_key, || table_of(&it.arguments)))
+}
+
+/// A message is delivered with the lower of its own QoS and that of the subscription.
+pub(in crate::clients) fn skip_absent(publication: &Publication<'_>, meta: &MetaMachine, queues: &mut Vec<QueueId>) {
+    let Some(key) = publication.routing_keys.first().filter(|_| meta.has_sessions_that_skip_qos_0()) else { return };
+    let has_qos_0 = LazyCell::new(|| (publication.headers)().get(QOS_HEADER).and_then(Value::as_integer) == Some(0));
+    queues.retain(|queue| {
+        let absent = meta.queue(*queue).filter(|queue| skips_qos_0(queue, meta));
+        absent.is_none_or(|queue| !*has_qos_0 && is_owed(queue, key, meta))
+    });
+}
