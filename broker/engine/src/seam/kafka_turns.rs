@@ -37,7 +37,9 @@ impl KafkaTurns {
             let of_vhost = self.running.iter().filter(|other| other.vhost == holder.vhost);
             (of_vhost.clone().count(), of_vhost.filter(|other| other.user == holder.user).count())
         };
-        let job = self.lines.iter_mut().min_by_key(|line| threads_of(&line.holder))?.jobs.pop_front()?;
+        let line = self.lines.iter_mut().min_by_key(|line| threads_of(&line.holder))?;
+        let job = line.jobs.pop_front()?;
+        line.jobs.retain(ClientJob::is_awaited);
         self.lines.retain(|line| !line.jobs.is_empty());
         self.running.push(job.holder.clone());
         Some(job)

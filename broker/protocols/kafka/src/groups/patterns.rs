@@ -15,8 +15,8 @@ const NAME_BYTES_OF_A_STEP: usize = 4 << 10;
 #[derive(Debug)]
 pub struct Matching {
     pattern: String,
-    /// `None` before the first step, and if the pattern is invalid or too large.
-    regex: Option<Regex>,
+    /// False before the first step, and if the pattern is too large.
+    is_valid: bool,
     left: Vec<Arc<Topic>>,
     matched: Vec<Arc<Topic>>,
 }
@@ -28,7 +28,7 @@ fn compile(pattern: &str) -> Option<Regex> {
 
 impl Matching {
     pub fn new(pattern: String, topics: Vec<Arc<Topic>>) -> Matching {
-        Matching { pattern, regex: None, left: topics, matched: Vec::new() }
+        Matching { pattern, is_valid: false, left: topics, matched: Vec::new() }
     }
 
     pub fn bytes(&self) -> usize {
@@ -37,8 +37,9 @@ impl Matching {
 
     /// Returns true if nothing is left to do.
     pub fn step(&mut self) -> bool {
-        self.regex = self.regex.take().or_else(|| compile(&self.pattern));
-        let Some(regex) = &self.regex else { return true };
+        // It is not kept between steps, since it can be a thousand times as large as its text.
+        let Some(regex) = compile(&self.pattern) else { return true };
+        self.is_valid = true;
         let mut bytes = 0;
         while let Some(topic) = self.left.pop_if(|_| bytes < NAME_BYTES_OF_A_STEP) {
             bytes += topic.name.len();
@@ -51,6 +52,6 @@ impl Matching {
     pub fn add_to(self, access: &mut Access, view: &View<'_>) {
         access.matched =
             self.matched.iter().map(|topic| topic.name.clone()).filter(|name| view.may_read(name)).collect();
-        access.pattern = self.regex.map(|_| self.pattern);
+        access.pattern = self.is_valid.then_some(self.pattern);
     }
 }
