@@ -3,6 +3,7 @@
 mod answers;
 mod changes;
 mod host_outputs;
+mod intake;
 mod leading;
 pub(crate) mod lease_facts;
 mod links;
@@ -40,6 +41,7 @@ use crate::safekeeping::in_place::InPlace;
 use crate::seam::{ConnId, Input, Output};
 use crate::shovels::Shovels;
 use crate::subject::{Subject, SubjectNames};
+pub use intake::{Intake, ROUND_BYTES};
 
 const TICK: Duration = Duration::from_millis(50);
 /// A tick that is this late means that the process was paused.
@@ -153,6 +155,18 @@ impl Member {
         if stood_still {
             self.clients.commands.return_held(&mut self.clients.connections, &mut self.cluster);
         }
+        if let Some(input) = self.clients.logins.admission.pass(input, &mut self.cx) {
+            self.dispatch(input);
+        }
+    }
+
+    /// How much the next round may take from clients.
+    pub fn intake(&self) -> Intake {
+        // Twice, because the work for a byte differs far more than that for a login.
+        Intake::of_bytes(self.cx.window.scale(self.cx.window.scale(ROUND_BYTES)))
+    }
+
+    fn dispatch(&mut self, input: Input) {
         match input {
             Input::ClientConnected { conn, peer, tls_subject, plain_port } => {
                 let endpoint = Endpoint::new(Caller::Network, peer, plain_port, &self.cx);
@@ -226,6 +240,11 @@ impl Member {
     /// Ends a round of inputs: proposes one entry for each group with new commands, and sends one frame to each peer.
     pub fn flush(&mut self, now: Instant) {
         self.cx.now = self.cx.now.max(now);
+        for input in self.clients.logins.admission.begin_round(&mut self.cx) {
+            self.dispatch(input);
+        }
+        self.cluster.work_off_envelopes(&mut self.cx);
+        self.leaders.tell_ended_boots(&mut self.cluster, &mut self.cx);
         self.clients.begin_round(&mut self.cluster, &mut self.cx);
         self.shovels.begin_round();
         loop {
@@ -276,6 +295,8 @@ impl Member {
         self.leaders.announce(&mut self.cluster, &mut self.cx);
         self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
+        self.cluster.network.backlog.end_round();
+        self.clients.logins.admission.end_round(&self.clients.connections, &self.cx);
         self.clients.connections.audit.flush(&mut self.cx);
     }
 
@@ -288,6 +309,8 @@ impl Member {
         }
         if self.cx.now >= self.next_tick {
             let late = self.cx.now.since(self.next_tick);
+            self.cx.window.tick(late);
+            self.clients.logins.admission.tick(&mut self.cx);
             if late >= LATE {
                 self.cx.still_ms.add(late.as_millis() as u64, wall_ms);
             }
@@ -311,6 +334,7 @@ impl Member {
             self.shovels.tick_crowding(&self.cx);
             self.tick_service();
             self.clients.commands.tick_sequences(&mut self.cluster, &mut self.cx);
+            self.clients.commands.tick_congestion(&mut self.clients.connections, &self.cx);
             self.clients.commands.drop_leftovers(&self.clients.connections, &self.cx);
             self.leaders.tick_copies(&mut self.cluster, &mut self.cx);
             self.leaders.tick_reads(&mut self.cluster, &mut self.cx);
@@ -398,7 +422,7 @@ impl Member {
     }
 
     pub fn next_deadline(&self) -> Instant {
-        if self.clients.wants_round(&self.cluster, &self.cx) {
+        if self.clients.wants_round(&self.cluster, &self.cx) || !self.cluster.network.backlog.is_empty() {
             return self.cx.now;
         }
         let host = self.cluster.replicas.hosts().and_then(Hosts::next_deadline);
@@ -484,6 +508,7 @@ impl Member {
 
     pub fn metrics(&self) -> Metrics {
         let mut metrics = self.cx.metrics;
+        metrics.waiting_connections = self.clients.logins.admission.waiting_count() as u64;
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.roster());
         self.cluster.time.count_clocks(&mut metrics, &self.cx);

@@ -224,6 +224,24 @@ impl<C: Codec + Clone, P: Copy, W> GatewaySequence<C, P, W> {
         self.retained.is_empty()
     }
 
+    /// The numbers of the commands that the group does not have.
+    pub(crate) fn unconfirmed(&self) -> std::ops::Range<u64> {
+        self.first..self.next_seq()
+    }
+
+    /// The unconfirmed commands from this number on, as far as they are tracked.
+    pub(crate) fn tracked_from(&self, seq: u64) -> impl Iterator<Item = &P> {
+        self.retained.iter().skip(seq.saturating_sub(self.first) as usize).filter_map(|it| it.publish.as_ref())
+    }
+
+    /// Whether nothing is under way or awaited, and all commands are tracked ones that satisfy `is_it`.
+    pub(crate) fn has_only_unsent(&self, is_it: impl Fn(&P) -> bool) -> bool {
+        self.ever_sent < self.first
+            && self.waiting.is_empty()
+            && self.uncopied.is_empty()
+            && self.retained.iter().all(|it| it.publish.as_ref().is_some_and(&is_it))
+    }
+
     pub(crate) fn attachment(&self) -> Attachment {
         self.attachment
     }

@@ -59,6 +59,8 @@ pub struct Metrics {
     pub archive_written_bytes: u64,
     /// Raft entries proposed here.
     pub proposals: u64,
+    /// Envelopes that the replicas here have handled or sent.
+    pub envelopes: u64,
     /// Commands that this member, as a gateway, sent to the leaders of groups. Repeated ones count again.
     pub commands: u64,
     /// Failovers in which a replica here became leader.
@@ -77,6 +79,8 @@ pub struct Metrics {
     /// Replicas of groups led here that do not catch up.
     pub replicas_stuck: u64,
     pub connections: u64,
+    /// New connections that wait for earlier logins to finish.
+    pub waiting_connections: u64,
     pub channels: u64,
     pub consumers: u64,
     /// Queues led here, and transient queues of this member. The sum over all members is the number of the cluster's

@@ -13,6 +13,7 @@ use holdfast_journal::Batch;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::Meter;
 use holdfast_queue::time::Instant;
+use holdfast_replica::Window;
 
 use crate::seam::{Event, Output, Severity};
 use crate::subject::Subject;
@@ -39,6 +40,8 @@ pub(crate) struct Cx {
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
+    /// How many logins may be under way, and how many idle groups may be woken for one purpose.
+    pub(crate) window: Window,
     /// The journal was told that it may use the files of dead segments again.
     pub(crate) reuses_segments: bool,
 }
@@ -47,6 +50,7 @@ impl Cx {
     pub(crate) fn new(config: MemberConfig, seed: u64, now: Instant, wall_ms: u64) -> Self {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
         Self {
+            window: Window::new(config.replication.window),
             config,
             now,
             wall_ms,

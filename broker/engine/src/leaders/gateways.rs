@@ -17,7 +17,7 @@ use crate::leaders::reads::Asked;
 const OUTSTANDING_LIMIT: usize = 256;
 const OUTSTANDING_BYTES: usize = MAX_BATCH_BYTES;
 /// How long an attach waits for the leader's lease. The gateway asks again soon after.
-const PROVEN_WITHIN: Duration = Duration::from_millis(250);
+const PROVEN_WITHIN: Duration = Duration::from_millis(450);
 
 /// An attach that waits until the leader has heard a majority, usually because it has just woken the group.
 pub(super) struct UnprovenAttach {

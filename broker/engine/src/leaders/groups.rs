@@ -62,6 +62,8 @@ pub(crate) struct Leaderships {
     unadopted: BTreeSet<GroupId>,
     /// Groups whose boots must be compared with the metadata, once the metadata are fresh enough.
     unswept: BTreeMap<GroupId, Unswept>,
+    /// No group in `unswept` has waited since before this time.
+    unswept_since: Instant,
     /// Groups that this member has begun to lead in this round.
     news: Vec<GroupId>,
     /// The payload that was read last. The next delivery is usually in the same one.
@@ -109,6 +111,11 @@ impl Leaderships {
         self.led.get(&group).is_some_and(|leading| leading.adopted)
     }
 
+    /// Whether the group has commands that it has not applied yet.
+    pub(super) fn is_proposing(&self, group: GroupId) -> bool {
+        self.led.get(&group).is_some_and(|leading| leading.entry.is_some() || leading.under_way.is_some())
+    }
+
     pub(super) fn take_news(&mut self) -> Vec<GroupId> {
         std::mem::take(&mut self.news)
     }
@@ -139,6 +146,7 @@ impl Leaders {
             return self.transient_batch(&batch);
         }
         if self.leaderships.led.get(&group).is_some_and(|leading| leading.adopted) && !self.takes_no_more(group) {
+            self.tell_ended_boots_to(group, cluster, cx);
             self.collect(group, batch, cluster, cx);
         }
     }
@@ -340,11 +348,11 @@ impl Leaders {
     /// Ends the boots that the group knows and that have ended according to the metadata. A boot is registered before
     /// it sends any command, so a missing boot has ended. This is only true if the metadata are at least as fresh as
     /// the list of `known` boots.
-    fn end_unknown_runs(&mut self, group: GroupId, known: &BTreeSet<BootId>, cluster: &mut Cluster, cx: &mut Cx) {
+    fn end_unknown_runs(&mut self, group: GroupId, known: &BTreeSet<BootId>, cluster: &Cluster, cx: &Cx) {
         let Some(machine) = self.queue_machine(group, cluster) else { return };
         let unknown = machine.boots().into_iter().filter(|boot| cluster.replicas.boot_has_ended(*boot));
         let (ended, newer): (Vec<BootId>, Vec<BootId>) = unknown.partition(|boot| known.contains(boot));
-        self.propose_own(group, ended.into_iter().map(|boot| QueueCommand::BootEnded { boot }).collect(), cluster, cx);
+        ended.into_iter().for_each(|boot| self.end_boot_in_turn(group, boot));
         if !newer.is_empty() {
             self.sweep_boots_of(group, cluster, cx);
         }
@@ -355,9 +363,10 @@ impl Leaders {
         let groups: Vec<GroupId> = cluster.leaders.led_here().collect();
         for group in groups {
             if self.queue_machine(group, cluster).is_some_and(|machine| machine.boots().contains(&boot)) {
-                self.propose_own(group, vec![QueueCommand::BootEnded { boot }], cluster, cx);
+                self.end_boot_in_turn(group, boot);
             }
         }
+        self.tell_ended_boots(cluster, cx);
         self.transient_boot_ended(boot);
     }
 
@@ -428,6 +437,7 @@ impl Leaders {
 
     fn push_encoded(&mut self, group: GroupId, from: MemberId, batch: &Bytes, cluster: &mut Cluster, cx: &mut Cx) {
         invariant!(cluster.leaders.leads(group), "only a group's leader collects commands");
+        self.tell_ended_boots_to(group, cluster, cx);
         if self.takes_no_more(group) {
             return;
         }
@@ -547,12 +557,17 @@ impl Leaders {
     /// Ends the boots that groups know and the metadata do not, where the metadata are fresh enough to tell.
     pub(crate) fn sweep_boots(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, applied) = (cx.now, cluster.freshness.applied());
+        if !cluster.freshness.lease().fresh_since(self.leaderships.unswept_since, now, applied) {
+            return;
+        }
         let unswept = std::mem::take(&mut self.leaderships.unswept);
         let (ready, waiting): (BTreeMap<_, _>, BTreeMap<_, _>) =
             unswept.into_iter().partition(|(_, of)| cluster.freshness.lease().fresh_since(of.since, now, applied));
+        self.leaderships.unswept_since = waiting.values().map(|of| of.since).min().unwrap_or(now);
         self.leaderships.unswept = waiting;
         for (group, known) in ready {
             self.end_unknown_runs(group, &known.boots, cluster, cx);
         }
+        self.tell_ended_boots(cluster, cx);
     }
 }

@@ -6,6 +6,7 @@
 //! | `groups`, `collected` | the groups led here; turns batches of commands into entries |
 //! | `waits`, `scatter` | entries that wait for more commands |
 //! | `queues` | keeps a group's queues and version in line with the metadata |
+//! | `ended_boots` | tells the groups, in turns, that a boot has ended |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
 //! | `copies` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
@@ -30,6 +31,7 @@ pub(crate) mod copies;
 pub(crate) mod dead_letters;
 mod deadlines;
 mod effects;
+mod ended_boots;
 mod gateways;
 mod groups;
 pub(crate) mod heads;
@@ -70,6 +72,7 @@ pub(crate) struct Leaders {
     leaderships: Leaderships,
     waits: Waits,
     unproven: Vec<gateways::UnprovenAttach>,
+    ended_boots: ended_boots::EndedBoots,
     copies: Copies,
     pub(crate) dead_letters: DeadLetters,
     deadlines: Deadlines,

@@ -23,6 +23,7 @@ impl Member {
             for one in made {
                 match one {
                     Made::Envelope { to, bytes, shape } => {
+                        self.cx.metrics.envelopes += 1;
                         self.cluster.network.send_envelope(to, bytes, shape, &mut self.cx)
                     }
                     Made::Malformed { from, error } => self.cx.bad_envelope(from, &error),

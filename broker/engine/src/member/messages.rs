@@ -92,7 +92,7 @@ impl Member {
             PeerMessage::Clock { question, wall_ms, agreed_ms } => {
                 self.cluster.time.clock_told(from, question, wall_ms, agreed_ms, &self.cluster.local, &self.cx)
             }
-            PeerMessage::Envelope(bytes) => self.cluster.envelope(from, bytes, &mut self.cx),
+            PeerMessage::Envelope(bytes) => self.cluster.envelope_arrived(from, bytes, &mut self.cx),
             PeerMessage::Commands { group, batch } => self.take_commands(group, from, &batch),
             PeerMessage::Attach { group, boot } => {
                 self.leaders.attach(group, boot, from, &mut self.cluster, &mut self.cx)

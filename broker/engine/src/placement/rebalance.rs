@@ -376,8 +376,8 @@ impl Placer {
             (may_move && self.can_take(id, to, cluster, cx)).then_some((id, to))
         };
         let meta = cluster.metadata()?;
-        let all: Vec<(GroupId, MemberId)> = meta.groups().filter_map(misplaced).collect();
-        let after = all.iter().find(|(group, _)| *group > self.rebalance.looked_at).or(all.first()).copied();
+        let is_passed = |(group, _): &(GroupId, &GroupInfo)| *group <= self.rebalance.looked_at;
+        let after = meta.groups().skip_while(is_passed).chain(meta.groups().take_while(is_passed)).find_map(misplaced);
         if let Some((group, _)) = after {
             self.rebalance.looked_at = group;
         }

@@ -45,6 +45,10 @@ impl Connection {
             || self.channels.values().map(Box::as_ref).any(Channel::has_pending_writes)
     }
 
+    pub fn has_unanswered_call(&self) -> bool {
+        self.channels.values().any(|channel| channel.waiting.is_some())
+    }
+
     /// Bytes that will be decoded once the session wants input again.
     pub fn undecoded_bytes(&self) -> usize {
         match &self.driver {

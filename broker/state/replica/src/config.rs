@@ -65,6 +65,10 @@ pub struct HostConfig {
     pub max_machine_bytes: u64,
     /// The maximum number of groups that campaign in one tick after a member was suspected.
     pub campaigns_per_tick: usize,
+    /// The largest [`crate::Window`]: how many elections, logins and the like are under way when thousands are due.
+    pub window: usize,
+    /// With more awake groups, their heartbeats are rationed if ticks are late.
+    pub crowd: usize,
     /// While the leader is suspected, a replica whose campaign found no majority waits this long before it campaigns
     /// again.
     pub campaign_retry: Duration,
@@ -111,6 +115,8 @@ impl Default for HostConfig {
             snapshot_give_up: Duration::from_secs(60),
             max_machine_bytes: 4 << 30,
             campaigns_per_tick: 64,
+            window: 64,
+            crowd: 64,
             campaign_retry: Duration::from_millis(150),
             slow_disk: Duration::from_secs(1),
             slow_links: Duration::from_secs(1),

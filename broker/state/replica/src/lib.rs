@@ -19,6 +19,7 @@
 //! | `host` | All replicas of a member, and the calls that drive them. |
 //! | `group` | One running replica: the path of an entry from its proposal to the machine. |
 //! | `log` | A group's log, its checkpoints and its compaction. |
+//! | `load` | Bounds the work under way, so that overload ends. |
 //! | `elections` | Who leads a group, and when that changes. |
 //! | `membership` | The voters and learners of a group. |
 //! | `snapshot` | Raft snapshots, which copy a group to a follower. They bypass raft-rs' messages. |
@@ -47,6 +48,7 @@ mod elections;
 mod envelope;
 mod group;
 mod host;
+mod load;
 mod log;
 mod membership;
 mod recovery;
@@ -64,6 +66,8 @@ pub use config::HostConfig;
 pub use envelope::{ENVELOPE_VERSION, Envelope, EnvelopeError};
 pub use host::Host;
 pub use host::guard::is_guarded;
+pub use load::turns::Turns;
+pub use load::window::Window;
 pub use log::encoding::{Encoded, Encoding};
 pub use membership::changes::CAUGHT_UP_LAG;
 pub use membership::in_force::Membership;

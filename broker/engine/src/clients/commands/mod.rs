@@ -4,10 +4,14 @@
 //! |---|---|
 //! | `sequences`, `leftovers` | the sequence to each group; what ended sessions leave in it |
 //! | `pacing` | the budget under which the copies of a message leave |
+//! | `background` | sequences for which no client waits take turns |
+//! | `congestion` | slows publishers to the pace of their queues |
 //! | `copies` | refuses publishes that would have too few copies |
 //! | `firehose` | copies of messages, for message tracing |
 //! | `dismissal` | closes all clients of a cluster that is handed over or superseded |
 
+mod background;
+mod congestion;
 pub(crate) mod copies;
 pub(super) mod dismissal;
 pub(super) mod firehose;
@@ -43,6 +47,8 @@ pub(crate) struct Commands {
     /// report arrived.
     pub(super) in_sync: BTreeMap<GroupId, (u64, u32, Instant)>,
     pub(super) pacing: Pacing,
+    pub(super) background: background::Background,
+    congestion: congestion::Congestion,
     /// The bytes of copies for message tracing that are under way.
     pub(super) traces_bytes: usize,
 }
@@ -178,15 +184,20 @@ impl Commands {
     /// Attaches again to groups whose answers are overdue.
     pub(crate) fn tick_sequences(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         let (now, lease, applied) = (cx.now, cluster.freshness.lease(), cluster.freshness.applied());
+        // The more sequences wait, the longer each does, so that a tick repeats about one window of them.
+        let windows = u32::try_from(self.sequences.busy_count() / cx.window.size()).unwrap_or(u32::MAX);
+        let judged_at = now.before(cx.config.replication.tick * windows);
         let (metrics, dirty) = (&mut cx.metrics, &mut self.dirty_sequences);
         self.sequences.visit_busy(|group, sequence| {
-            if sequence.check_overdue(now) || (lease.fresh_for(group, now, applied) && sequence.ask_for_missed()) {
+            if sequence.check_overdue(judged_at) || (lease.fresh_for(group, now, applied) && sequence.ask_for_missed())
+            {
                 metrics.resent += 1;
             }
             if sequence.attachment() == Attachment::Detached || sequence.offer_again(now) {
                 dirty.insert(group);
             }
         });
+        self.hurry_elections(cluster, cx);
         self.tick_pacing();
         cluster.questions.tick(now);
     }
@@ -243,7 +254,13 @@ impl Commands {
     ) -> bool {
         let mut any = !self.dirty_sequences.is_empty();
         while let Some(group) = self.dirty_sequences.pop_first() {
+            if !self.put_in_background(group, cx) {
+                self.send_sequence(group, false, has_consumers, cluster, cx);
+            }
+        }
+        while let Some(group) = self.next_background_turn(cluster, cx) {
             self.send_sequence(group, false, has_consumers, cluster, cx);
+            any = true;
         }
         while let Some(group) = self.pacing.next_turn(&cx.config.budgets) {
             self.send_sequence(group, true, has_consumers, cluster, cx);

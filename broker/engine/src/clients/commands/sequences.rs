@@ -47,6 +47,15 @@ impl Sequences {
         *self = Self::default();
     }
 
+    pub(crate) fn busy_count(&self) -> usize {
+        self.busy.len()
+    }
+
+    /// Treats a sequence as idle until it is used again.
+    pub(crate) fn set_aside(&mut self, group: GroupId) {
+        self.busy.remove(&group);
+    }
+
     /// Visits all sequences, even idle ones. A sequence for which `visit` returns true is no longer idle.
     pub(crate) fn wake(&mut self, mut visit: impl FnMut(GroupId, &mut QueueSequence) -> bool) {
         for (group, sequence) in &mut self.all {

@@ -27,7 +27,7 @@ impl Consuming<'_> {
     /// Removes an ended consumer from the indexes.
     pub(crate) fn forget_consumer(&mut self, id: ConsumerId, consumer: &Consumer, cx: &mut Cx) {
         if let Some(ids) = self.consumers.by_queue.get_mut(&consumer.queue) {
-            ids.retain(|other| *other != id);
+            ids.remove(&id);
             if ids.is_empty() {
                 self.consumers.by_queue.remove(&consumer.queue);
             }

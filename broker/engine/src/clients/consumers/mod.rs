@@ -174,7 +174,7 @@ pub(crate) fn initial_credit(prefetch: u16, no_ack: bool, room: Option<u64>) -> 
 #[derive(Default)]
 pub(crate) struct Consumers {
     pub(super) holders: Holders,
-    by_queue: BTreeMap<QueueId, Vec<ConsumerId>>,
+    by_queue: BTreeMap<QueueId, BTreeSet<ConsumerId>>,
     in_group: BTreeMap<GroupId, BTreeSet<ConsumerId>>,
     /// Consumers that have missed deliveries.
     behind: BTreeSet<ConsumerId>,
@@ -206,7 +206,7 @@ impl Consumers {
         let Some(open) = client.channels.get_mut(&channel) else { return };
         open.consumers.insert(number, consumer);
         self.set_timeout(&id, connections, cluster);
-        self.by_queue.entry(queue).or_default().push(id);
+        self.by_queue.entry(queue).or_default().insert(id);
         self.in_group.entry(group).or_default().insert(id);
         cx.metrics.consumers += 1;
         connections.takes_from(conn, channel, queue, group, cluster);

@@ -9,13 +9,17 @@ use crate::cx::Cx;
 impl Clients {
     pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.commands.begin_round(cluster);
+        self.commands.end_background_turns(cx);
         self.streams.begin_round();
         self.committer().go_on_with_commits(cluster, cx);
     }
 
-    /// Tells whether copies, a commit or readers wait only for the next round.
+    /// Tells whether copies, a commit, readers or new connections wait only for the next round.
     pub(crate) fn wants_round(&self, cluster: &Cluster, cx: &Cx) -> bool {
-        self.commands.wants_round(cx) || self.publishers.has_commit_step(cluster, cx) || self.streams.wants_round()
+        self.commands.wants_round(cx)
+            || self.publishers.has_commit_step(cluster, cx)
+            || self.streams.wants_round()
+            || self.logins.admission.wants_round(cx)
     }
 
     pub(crate) fn tick_deletions(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
@@ -35,6 +39,7 @@ impl Clients {
         !self.connections.connected.values().any(Client::is_served)
             && !self.connections.sessionless.values().any(|it| it.is_open())
             && self.publishers.commits.is_empty()
+            && self.commands.background.is_empty()
             && self.commands.sequences.busy().all(|(_, sequence)| sequence.is_confirmed())
     }
 }

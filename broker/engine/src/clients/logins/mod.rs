@@ -3,10 +3,12 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `admission` | new connections that wait for earlier logins |
 //! | `tokens` | renewal and expiry of a connection's token |
 //! | `refused_log_ins` | the log lines about refused log-ins |
 //! | `use_limits` | how many connections and channels a user or a virtual host may have |
 
+mod admission;
 pub(crate) mod refused_log_ins;
 mod tokens;
 mod use_limits;
@@ -46,6 +48,7 @@ pub(super) struct Pending {
 
 #[derive(Default)]
 pub(crate) struct Logins {
+    pub(crate) admission: admission::Admission,
     pub(super) pending: BTreeMap<PasswordToken, Pending>,
     pub(super) last_token: u64,
     pub(super) next_expiry_check: Instant,

@@ -69,6 +69,7 @@ impl Cluster {
     pub(crate) fn link_down(&mut self, link: LinkId, cx: &Cx) {
         self.second.forget(link);
         if let Some(member) = self.network.peers.link_down(link, cx.now) {
+            self.network.backlog.forget(member);
             // Messages may have been lost with the link.
             self.network.tell_self(ToSelf::Retell(member));
         }
@@ -152,6 +153,7 @@ impl Cluster {
                 }
                 ask_for_clock(member, self.replicas.metadata(), &self.local, &mut self.network, cx);
                 if fresh_boot {
+                    self.network.backlog.forget(member);
                     cx.event_about(member, Severity::Info, "the member is connected");
                 }
             }
@@ -231,6 +233,7 @@ impl Cluster {
             return self.effect_barrier.keep(from, PeerMessage::Envelope(bytes));
         }
         let now = cx.now;
+        cx.metrics.envelopes += 1;
         if let Some(Err(error)) = self.replicas.hosts_mut().map(|host| host.arrived(from, bytes, now)) {
             cx.bad_envelope(from, &error);
         }

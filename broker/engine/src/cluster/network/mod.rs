@@ -2,11 +2,13 @@
 //!
 //! | file | holds |
 //! |---|---|
+//! | `backlog` | envelopes that wait for a later round |
 //! | `peers` | `Peers`: peer connections, suspicion, relays |
 //! | `dialling`, `links` | which addresses are dialled; hellos, heartbeats and refusals |
 //! | `hello`, `peer_message`, `to_self` | the peer protocol; the messages of this member to itself |
 //! | `second_process`, `doubt` | `SecondProcesses`: ignores a copy of a member; how it is told from a restart |
 
+mod backlog;
 mod dialling;
 mod doubt;
 pub(crate) mod hello;
@@ -30,6 +32,7 @@ use crate::cx::Cx;
 
 /// All that is needed to send a message to any member.
 pub(crate) struct Network {
+    pub(crate) backlog: backlog::Backlog,
     /// The sender of all messages: this member's id, or 0 while it belongs to no cluster.
     me: MemberId,
     pub(crate) peers: Peers,
@@ -38,7 +41,7 @@ pub(crate) struct Network {
 
 impl Network {
     pub(super) fn new(me: MemberId) -> Self {
-        Self { me, peers: Peers::default(), to_self: VecDeque::new() }
+        Self { backlog: backlog::Backlog::default(), me, peers: Peers::default(), to_self: VecDeque::new() }
     }
 
     pub(crate) fn me(&self) -> MemberId {

@@ -52,6 +52,8 @@ impl Hosts {
         let share = HostConfig {
             cache_bytes: cache_bytes / count,
             parked_groups: config.parked_groups.div_ceil(count),
+            window: config.window.div_ceil(count),
+            crowd: config.crowd.div_ceil(count),
             campaigns_per_tick: config.campaigns_per_tick.div_ceil(count),
             copy_bytes_per_second: copy_share(copy_bytes_per_second, count),
             claims: Claims::default(),

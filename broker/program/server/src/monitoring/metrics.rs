@@ -402,6 +402,7 @@ impl Snapshot {
                 "1 while some member has an alarm, so that publishers wait here too",
                 u64::from(e.cluster_alarm),
             ),
+            ("holdfast_connections_waiting", "New connections that wait for earlier logins", e.waiting_connections),
             ("holdfast_connections_blocked", "Connections that an alarm has blocked", e.blocked_connections),
             (
                 "holdfast_unconfirmed_bytes",

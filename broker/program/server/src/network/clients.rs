@@ -25,6 +25,7 @@ use crate::config::LoginFrom;
 use crate::config::listeners::ExtraListener;
 use crate::config::proxies::Proxies;
 use crate::monitoring::metrics::NodeMetrics;
+use crate::network::handshakes::Handshakes;
 use crate::network::incoming::{BusyReaders, READ_MAX_BYTES, Reader};
 use crate::network::listen::accept;
 use crate::network::outgoing::{self, Sender, Writer};
@@ -36,7 +37,9 @@ use crate::security::certificate_user::user_of;
 use crate::security::renewal::CurrentTls;
 use crate::threads::inbox::{Arrival, CoreGone, Inbox};
 
-const TLS_HANDSHAKE: Duration = Duration::from_secs(10);
+/// At most this many beginnings and ends of connections wait for room in the clients' lane. The bytes of connected
+/// clients overtake the others, which may be thousands.
+const COMING_AND_GOING: usize = 32;
 /// After the last bytes of a closed connection are written, its socket stays open for up to this long, so that the
 /// client can read them.
 const LINGER: Duration = Duration::from_secs(2);
@@ -74,6 +77,8 @@ pub struct Clients {
     room: Arc<Semaphore>,
     lobby: Lobby,
     readers: BusyReaders,
+    handshakes: Arc<Handshakes>,
+    coming_and_going: Arc<Semaphore>,
     patience: Duration,
     /// The part of a client's certificate that names its user.
     login_from: LoginFrom,
@@ -93,6 +98,8 @@ impl Clients {
             room,
             lobby: Lobby::default(),
             readers: BusyReaders::default(),
+            handshakes: Handshakes::new().into(),
+            coming_and_going: Semaphore::new(COMING_AND_GOING).into(),
             patience: PATIENCE,
             login_from: LoginFrom::default(),
             extra: None,
@@ -190,10 +197,10 @@ impl Clients {
 
     async fn encrypted(&self, acceptor: TlsAcceptor, stream: TcpStream, from: SocketAddr, stranger: Stranger) {
         let gone = until_unanswered(stream.as_raw_fd(), UNANSWERED);
-        let handshake = timeout(TLS_HANDSHAKE, acceptor.accept(stream));
+        let handshake = self.handshakes.run(stream, |stream| acceptor.accept(stream));
         let Some(handshake) = stranger.replaced.run_until_cancelled(handshake).await else { return };
         match handshake {
-            Ok(Ok(stream)) => {
+            Ok(stream) => {
                 let chain = stream.get_ref().1.peer_certificates();
                 let user = chain.and_then(|chain| user_of(chain, self.login_from));
                 let socket = describe(stream.get_ref().0, Some(stream.get_ref().1));
@@ -201,8 +208,10 @@ impl Clients {
                 let (reader, writer) = tokio::io::split(stream);
                 self.connection((reader, writer), (from, Some(socket)), port, gone, Some(stranger)).await;
             }
-            Ok(Err(error)) => tracing::info!(client = %from, %error, "the TLS handshake failed"),
-            Err(_) => tracing::info!(client = %from, "the TLS handshake took too long"),
+            Err(error) if error.kind() == io::ErrorKind::TimedOut => {
+                tracing::info!(client = %from, "the TLS handshake took too long")
+            }
+            Err(error) => tracing::info!(client = %from, %error, "the TLS handshake failed"),
         }
     }
 
@@ -248,7 +257,7 @@ impl Clients {
         let replaced = stranger.as_ref().map(|stranger| stranger.replaced.clone()).unwrap_or_default();
         let handle = ClientHandle { out, paused, stranger, reset: replaced.clone() };
         let arrival = Arrival::Client { conn, peer: from.to_string(), port, socket: socket.map(Box::new), handle };
-        if self.inbox.clients.send(arrival, 0).await.is_err() {
+        if self.come_or_go(arrival).await.is_err() {
             return;
         }
         let level = queue.level();
@@ -270,7 +279,7 @@ impl Clients {
             () = replaced.cancelled() => Err(io::Error::other("others need its room")),
         };
         let orderly = matches!(ended, Ok(ClosedBy::Core));
-        let _ = self.inbox.clients.send(Arrival::Input(Input::ClientClosed { conn }), 0).await;
+        let _ = self.come_or_go(Arrival::Input(Input::ClientClosed { conn })).await;
         drop(queue);
         if orderly && matches!(timeout(self.patience, writer.shutdown()).await, Ok(Ok(()))) {
             // Reads and ignores what the client still sends. Otherwise closing the socket would reset it, and the
@@ -280,6 +289,11 @@ impl Clients {
         if let Err(error) = ended {
             tracing::debug!(client = %from, %error, "the connection broke");
         }
+    }
+
+    async fn come_or_go(&self, arrival: Arrival) -> Result<(), CoreGone> {
+        let _turn = self.coming_and_going.acquire().await;
+        self.inbox.clients.send(arrival, 0).await
     }
 
     /// Once the socket is `broken`, its remaining bytes are read in spite of a pause.

@@ -5,6 +5,7 @@ mod beat;
 pub mod clients;
 pub mod descriptors;
 mod framing;
+mod handshakes;
 pub mod http_server;
 mod incoming;
 mod keepalive;

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use holdfast_access::LoginAttempt;
 use holdfast_engine::admin::{AdminError, AdminReply, Effort};
 use holdfast_engine::backup::HoldOrder;
+use holdfast_engine::member::Intake;
 use holdfast_engine::{
     AWAITED_FOR, AdminRequestId, ConnId, Input, LinkId, Member, Output, PasswordToken, RemoteNews, TaggedPosition,
 };
@@ -192,7 +193,8 @@ impl Core {
             .long
             .as_mut()
             .is_none_or(|it| it.since.get_or_insert_with(std::time::Instant::now).elapsed() >= LONG_TURN);
-        (Open { peers: peers_open, clients: clients_open, long }, patience)
+        let clients = if clients_open { self.member.intake() } else { Intake::NONE };
+        (Open { peers: peers_open, clients, long }, patience)
     }
 
     /// Returns the size of the journal's backlog above which peers are not read. If there is little memory, this is

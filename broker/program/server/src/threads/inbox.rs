@@ -12,6 +12,7 @@ use std::thread::Thread;
 use std::time::{Duration, Instant};
 
 use holdfast_engine::admin::{AdminError, AdminReply, AdminRequest, Ask, Effort, SocketDetails};
+use holdfast_engine::member::{Intake, ROUND_BYTES};
 use holdfast_engine::{ConnId, Input, LinkId, LinkOrigin};
 use holdfast_journal::Written;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -24,7 +25,7 @@ const LANE_ARRIVALS: usize = 256;
 /// Maximum number of arrivals that a round takes from one lane.
 pub(crate) const ROUND: usize = 256;
 /// Maximum number of bytes in the clients' lane.
-const CLIENT_BYTES: usize = 16 << 20;
+const CLIENT_BYTES: usize = ROUND_BYTES;
 /// Maximum number of bytes in the peers' lane. A larger frame passes if it is alone.
 const PEER_BYTES: usize = 64 << 20;
 /// Bytes are counted in these units, to fit into a semaphore.
@@ -148,11 +149,23 @@ pub(crate) struct Lanes {
 #[derive(Clone, Copy)]
 pub(crate) struct Open {
     pub peers: bool,
-    pub clients: bool,
+    pub clients: Intake,
     pub long: bool,
 }
 
 impl Lanes {
+    fn take_of_clients(&mut self, mut intake: Intake, arrivals: &mut Vec<Queued>) {
+        let mut waiting = waiting(&mut self.clients).take(ROUND);
+        while intake.has_room()
+            && let Some(queued) = waiting.next()
+        {
+            if let Arrival::Input(input) = &queued.arrival {
+                intake.count(input);
+            }
+            arrivals.push(queued);
+        }
+    }
+
     /// Adds the arrivals of one round. Blocks while there are none, at most for `patience`. Only one thread may call this.
     pub fn take(&mut self, open: Open, patience: Duration, arrivals: &mut Vec<Queued>) {
         self.core.get_or_init(std::thread::current);
@@ -162,9 +175,7 @@ impl Lanes {
             if open.peers {
                 arrivals.extend(waiting(&mut self.peers).take(ROUND));
             }
-            if open.clients {
-                arrivals.extend(waiting(&mut self.clients).take(ROUND));
-            }
+            self.take_of_clients(open.clients, arrivals);
             arrivals.extend(waiting(&mut self.checks).find(Queued::is_awaited));
             if open.long {
                 arrivals.extend(waiting(&mut self.long).find(Queued::is_awaited));
@@ -263,7 +274,11 @@ mod tests {
         let core = tokio::task::spawn_blocking(move || {
             let (mut arrivals, began, patience) = (Vec::new(), Instant::now(), Duration::from_secs(60));
             while arrivals.len() as u64 <= last {
-                lanes.take(Open { peers: true, clients: true, long: true }, patience, &mut arrivals);
+                lanes.take(
+                    Open { peers: true, clients: Intake::of_bytes(ROUND_BYTES), long: true },
+                    patience,
+                    &mut arrivals,
+                );
                 assert!(began.elapsed() < patience, "nothing has woken the core");
             }
             arrivals
@@ -276,6 +291,26 @@ mod tests {
         for (number, queued) in (0..).zip(core.await.unwrap()) {
             assert!(matches!(queued.arrival, Arrival::Input(Input::ClientClosed { conn }) if conn == ConnId(number)));
         }
+    }
+
+    #[tokio::test]
+    async fn a_round_takes_all_of_peers_but_only_its_intake_of_clients() {
+        let (inbox, mut lanes) = Inbox::new();
+        for _ in 0..5 {
+            let input = Input::ClientBytes { conn: ConnId(1), bytes: vec![0; 100].into() };
+            inbox.clients.send(Arrival::Input(input), 100).await.unwrap();
+            inbox.peers.send(closed(), 0).await.unwrap();
+        }
+        let round = |bytes| {
+            let mut arrivals = Vec::new();
+            lanes.take(
+                Open { peers: true, clients: Intake::of_bytes(bytes), long: true },
+                Duration::ZERO,
+                &mut arrivals,
+            );
+            arrivals.len()
+        };
+        assert_eq!([0, 1, 200, 1_000].map(round), [5, 1, 2, 2]);
     }
 
     /// Regression: eight lists of 10,000 queues were built in one round, and the other members heard no heartbeat.
@@ -295,7 +330,11 @@ mod tests {
         let mut round = async |long: bool| {
             inbox.peers.send(closed(), 0).await.unwrap();
             let mut arrivals = Vec::new();
-            lanes.take(Open { peers: true, clients: true, long }, Duration::ZERO, &mut arrivals);
+            lanes.take(
+                Open { peers: true, clients: Intake::of_bytes(ROUND_BYTES), long },
+                Duration::ZERO,
+                &mut arrivals,
+            );
             let count = |effort| {
                 let is_it =
                     |it: &&Queued| matches!(&it.arrival, Arrival::Admin { body, .. } if body.action.effort() == effort);

@@ -58,6 +58,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Sends a heartbeat of raft-rs so that it overtakes entries. A follower that lacks entries also gets a second
     /// heartbeat, which keeps its place behind the entries.
     pub fn send_heartbeat(&mut self, to: ReplicaId, message: Message, cx: &mut Context<M::Effect>) {
+        self.pinged_at = cx.now;
+        if self.is_in_crowd(cx) && !cx.is_live(to.member) {
+            return; // If it is only slow, they would pile up there.
+        }
         let lacks = self.raw.raft.prs().get(to.raft_id()).is_some_and(|progress| progress.matched < self.last());
         let in_order = lacks.then(|| Bytes::copy_from_slice(&cx.now.0.to_be_bytes()));
         for context in std::iter::once(Bytes::from_static(OVERTAKES)).chain(in_order) {

@@ -79,6 +79,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let is_short = || self.log().short_above(commit, short).next() == Some(commit + 1);
         self.waiting.entry = match self.waiting.entry {
             _ if persisted <= commit || !is_short() => None,
+            // The entry waits for CPU, and an election would take more of it.
+            _ if self.is_in_crowd(cx) && cx.crowd.is_late(cx.now) => None,
             Some((index, ticks)) if index > commit => Some((index, ticks + 1)),
             _ => Some((persisted, 0)),
         };

@@ -54,20 +54,25 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn leader_lost(&mut self, cx: &mut Context<M::Effect>) {
         let was_quiesced = self.quiesced;
         self.wake(cx);
+        let Some(rank) = self.rank(cx) else { return };
+        let wait = cx.config.election_timeout() * u32::try_from(rank).unwrap_or(u32::MAX);
+        cx.campaigns.insert((cx.now + wait, was_quiesced, self.id));
+    }
+
+    /// How many survivors campaign before this replica. `None` if it does not campaign.
+    pub fn rank<E>(&self, cx: &Context<E>) -> Option<u64> {
         if !self.may_campaign() {
-            return;
+            return None;
         }
         // A leader that gave up its leadership does not count as a survivor. It may be alive, but does not campaign.
         let gone = self.gone.filter(|(_, term)| *term == self.term()).map(|(leader, _)| leader);
         let survives = |voter: &ReplicaId| cx.is_live(voter.member) && gone != Some(voter.raft_id());
         let survivors: Vec<_> = self.voters().into_iter().filter(survives).collect();
-        let Some(position) = survivors.iter().position(|voter| *voter == self.me) else { return };
+        let position = survivors.iter().position(|voter| *voter == self.me)?;
         // The order starts at another survivor for each group, so that not all leaderships go to one member.
         let count = survivors.len() as u64;
         let first = self.key.group % count;
-        let rank = (position as u64 + count - first) % count;
-        let wait = cx.config.election_timeout() * u32::try_from(rank).unwrap_or(u32::MAX);
-        cx.campaigns.insert((cx.now + wait, was_quiesced, self.id));
+        Some((position as u64 + count - first) % count)
     }
 
     fn may_campaign(&self) -> bool {
@@ -94,7 +99,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Campaigns when this replica's turn has come. Returns true if another attempt must be scheduled, in case this
     /// round finds no majority.
     pub fn campaign(&mut self, cx: &mut Context<M::Effect>) -> bool {
-        let leader_lives = self.leader().is_some() && !self.is_leader_lost(cx);
+        let leader_lives = self.has_live_leader(cx);
         if leader_lives || !self.may_campaign() || cx.draining_until.is_some() {
             return false;
         }
@@ -105,14 +110,15 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             let _ = self.raw.campaign();
         }
         self.campaigns += 1;
-        self.campaigns < RANKED_CAMPAIGNS
+        // In a crowd, the votes are more likely late than lost.
+        self.campaigns < if self.is_in_crowd(cx) { 2 } else { RANKED_CAMPAIGNS }
     }
 
     /// Campaigns immediately if this replica has entries that a candidate's log lacks. `theirs` is the term and index
     /// of the candidate's last entry. This replica refuses its vote to such a candidate, so waiting for a timeout would
     /// only delay the election. A member that has just handed the group over does not campaign.
     pub fn outrank(&mut self, theirs: (u64, u64), cx: &mut Context<M::Effect>) {
-        let leader_lives = self.leader().is_some() && !self.is_leader_lost(cx);
+        let leader_lives = self.has_live_leader(cx);
         let gives_way = self.waiting.gives_way(cx.now, cx.config.election_timeout());
         if leader_lives || gives_way || !self.may_campaign() {
             return;
@@ -124,8 +130,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     }
 
     /// Called when a suspected or restarted member is heard again. After a restart, the member leads no group.
-    pub fn peer_returned(&mut self, member: MemberId, restarted: bool, cx: &mut Context<M::Effect>) {
-        let Some(replica) = self.replica_on(member) else { return };
+    /// Returns true if the group must wake.
+    pub fn peer_returned(&mut self, member: MemberId, restarted: bool, cx: &mut Context<M::Effect>) -> bool {
+        let Some(replica) = self.replica_on(member) else { return false };
         if self.is_leader() {
             let progress = self.raw.raft.prs().get(replica.raft_id());
             let lacks = progress.is_some_and(|peer| peer.matched < self.last());
@@ -136,11 +143,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 // It may also have come back with another disk.
                 self.send_history(replica, cx);
             }
-            if restarted || lacks || self.quiesced_without {
-                self.wake(cx);
-            }
+            restarted || lacks || self.quiesced_without
         } else if restarted && self.leader().map(|leader| leader.member) == Some(member) {
-            self.leader_gone(cx);
+            self.gone = Some((self.raw.raft.leader_id, self.term()));
+            true
+        } else {
+            false
         }
     }
 }

@@ -14,7 +14,7 @@ use crate::host::context::Context;
 impl<M: Machine, R: EntryReader> Group<M, R> {
     pub fn tick(&mut self, cx: &mut Context<M::Effect>) {
         if !self.installing {
-            self.tick_raft();
+            if self.is_in_crowd(cx) { self.tick_in_crowd(cx) } else { self.tick_raft() }
         }
         self.idle_ticks += 1;
         self.tick_sending(cx);
@@ -27,7 +27,16 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.watch_commits(cx);
         self.watch_progress(cx);
         self.ask_for_change(cx);
-        if self.idle_ticks >= cx.config.quiesce_ticks && self.may_quiesce(cx) {
+        self.quiesce_if_idle(cx);
+    }
+
+    pub fn quiesce_if_idle(&mut self, cx: &mut Context<M::Effect>) {
+        // In a crowd, a group may get few ticks, so the time counts. Under strain, waking it again is cheaper than
+        // further heartbeats.
+        let ticks = if self.is_strained(cx) { 1 } else { u32::try_from(cx.config.quiesce_ticks).unwrap_or(u32::MAX) };
+        let is_idle = self.idle_ticks >= cx.config.quiesce_ticks
+            || (self.is_in_crowd(cx) && cx.now.since(self.worked_at) >= cx.config.tick * ticks);
+        if is_idle && !self.quiesced && self.may_quiesce(cx) {
             self.quiesce(cx);
         }
     }
@@ -54,7 +63,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             && self.has_lease(cx.now, cx)
             && self.peers().into_iter().filter(|peer| cx.is_live(peer.member)).all(|peer| {
                 let timeout = cx.config.election_timeout();
-                let heard = self.heard.get(&peer.raft_id()).is_some_and(|at| cx.now.since(*at) < timeout);
+                // A follower that is behind with the heartbeats of a crowd catches up only once they end.
+                let may_be_late = self.is_in_crowd(cx) && !self.unheard.contains(&peer.raft_id());
+                let heard =
+                    self.heard.get(&peer.raft_id()).is_some_and(|at| may_be_late || cx.now.since(*at) < timeout);
                 let has = |progress: &Progress| progress.matched == last && progress.committed_index == last;
                 heard && raft.prs().get(peer.raft_id()).is_some_and(has)
             })

@@ -92,12 +92,17 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     /// How long this leader has waited for its followers to get an entry.
     pub waiting: Waiting,
     pub announced: Leadership,
+    pub announced_at: Instant,
     /// Outputs that wait until this leader can prove its lease.
     pub withheld: VecDeque<HostOutput<M::Effect>>,
 
     pub quiesced: bool,
     /// Ticks since the last event other than a heartbeat.
     pub idle_ticks: u64,
+    /// The time of that event.
+    pub worked_at: Instant,
+    /// When this leader last sent heartbeats.
+    pub pinged_at: Instant,
     /// The Raft id of a leader that is known to have given up its leadership, and the term that it led.
     pub gone: Option<(u64, u64)>,
     /// How many scheduled campaigns ([`Context::campaigns`]) this replica has begun since the group last had a leader.
@@ -242,9 +247,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             late_votes: LateVotes::default(),
             waiting: Waiting::default(),
             announced: Leadership { term, ..Leadership::default() },
+            announced_at: cx.now,
             withheld: VecDeque::new(),
             quiesced: false,
             idle_ticks: 0,
+            worked_at: cx.now,
+            pinged_at: Instant(0),
             gone: None,
             campaigns: 0,
             quiesced_without: false,
@@ -439,7 +447,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Resumes the ticks of a quiesced group. A leader immediately sends heartbeats to its followers, and restarts its
     /// election clock.
     pub fn wake<E>(&mut self, cx: &mut Context<E>) {
-        self.idle_ticks = 0;
+        (self.idle_ticks, self.worked_at) = (0, cx.now);
         if !self.quiesced {
             return;
         }
@@ -450,6 +458,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.raw.raft.election_elapsed = 0;
         if self.is_leader() {
             self.raw.ping();
+        } else if self.is_leader_lost(cx) {
+            // A candidate may wake this replica before its own turn, and must get its vote.
+            self.set_election_timeout(cx);
         }
     }
 

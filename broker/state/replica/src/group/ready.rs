@@ -308,6 +308,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         let before = std::mem::replace(&mut self.announced, now);
+        self.announced_at = cx.now;
         invariant!(now.term >= before.term, "leaderships are announced in the order of their terms");
         if now.leader != 0 {
             (self.campaigns, self.late_votes) = (0, LateVotes::default());

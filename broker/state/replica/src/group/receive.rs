@@ -27,7 +27,12 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             return;
         }
         match body {
-            Body::Raft(message) => self.step(from, *message, sent_at, cx),
+            Body::Raft(message) => {
+                if message.get_msg_type() == MessageType::MsgHeartbeatResponse && echo > Instant(0) {
+                    cx.crowd.heartbeat_answered(cx.now.since(echo));
+                }
+                self.step(from, *message, sent_at, cx);
+            }
             Body::Quiesce { last, commit } => {
                 self.quiesce_as_follower(from, term, (last, commit), cx);
             }
@@ -59,6 +64,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             let echo = if is_planted(Mutant::LeaderLeaseFromAnswer) && echo > Instant(0) { cx.now } else { echo };
             self.note_heard(from, echo);
             self.release_withheld(cx);
+            // By its next tick, the lease may have ended again.
+            if self.is_in_crowd(cx) {
+                self.quiesce_if_idle(cx);
+            }
         }
     }
 
@@ -98,6 +107,13 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         match kind {
             // Only the leader may name its successor. A replica whose log is being replaced cannot campaign.
             MessageType::MsgTimeoutNow if self.leader() != Some(from) || self.installing => return,
+            // The leader has stepped down. In a crowd, this replica would trust it for long, and refuse all votes.
+            MessageType::MsgRequestPreVote
+                if self.is_in_crowd(cx) && self.leader() == Some(from) && term > self.term() =>
+            {
+                self.leader_gone(cx);
+                self.set_election_timeout(cx);
+            }
             MessageType::MsgRequestPreVote => self.outrank((message.log_term, message.index), cx),
             MessageType::MsgAppend => self.skip_committed(&mut message),
             _ => {}

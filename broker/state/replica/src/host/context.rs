@@ -12,6 +12,8 @@ use crate::config::HostConfig;
 use crate::envelope::{Body, Envelope, Generations};
 use crate::group::writes::Writes;
 use crate::host::raft_warnings::RaftWarnings;
+use crate::load::crowd::Crowd;
+use crate::load::turns::Turns;
 use crate::snapshot::pace::Pace;
 use crate::snapshot::room::Room;
 
@@ -35,6 +37,9 @@ pub(crate) struct Context<E> {
     pub dirty: BTreeSet<GroupId>,
     /// Groups that get ticks, because they are not quiesced.
     pub active: BTreeSet<GroupId>,
+    pub crowd: Crowd,
+    /// Groups that need an election, or must wake because a member has returned.
+    pub waking: Turns,
     /// Groups whose replicas have done anything since [`crate::Host::take_touched`]. `None` while nobody asks.
     pub touched: Option<BTreeSet<GroupId>>,
     /// How often a quiesced replica of a queue was woken.

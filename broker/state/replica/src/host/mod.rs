@@ -44,6 +44,9 @@ use crate::host::context::{Cache, Context};
 use crate::host::parking::Parking;
 use crate::host::raft_warnings::RaftWarnings;
 use crate::host::replica::Replica;
+use crate::load::crowd::Crowd;
+use crate::load::turns::Turns;
+use crate::load::window::Window;
 use crate::snapshot::pace::Pace;
 use crate::snapshot::room::Room;
 
@@ -60,6 +63,7 @@ pub struct Host<M: Machine, R: EntryReader> {
     pub(crate) resigned: BTreeMap<GroupId, Resigned>,
     /// Replicas of deleted groups that wait for the archive. They are not in `replicas`.
     pub(crate) retired: BTreeMap<GroupId, Retired<M, R>>,
+    pub(crate) window: Window,
     last_tick: Instant,
     /// Quiesced groups for which [`Host::may_emit`] returned false, with the time of that call. The next poll wakes
     /// them.
@@ -87,6 +91,8 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             boots: BTreeMap::new(),
             dirty: BTreeSet::new(),
             active: BTreeSet::new(),
+            crowd: Crowd::new(),
+            waking: Turns::default(),
             touched: None,
             woken: 0,
             rebuilt: BTreeSet::new(),
@@ -102,6 +108,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         };
         Self {
             replicas: BTreeMap::new(),
+            window: Window::new(cx.config.window),
             cx,
             reader,
             parking,
@@ -229,7 +236,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     pub fn may_emit(&self, group: GroupId, now: Instant) -> bool {
         let Some(replica) = self.running(group) else { return false };
         let may = replica.has_lease(now, &self.cx);
-        if !may && replica.quiesced && replica.is_leader() {
+        if !may && (replica.quiesced || replica.is_ping_overdue(now, &self.cx)) && replica.is_leader() {
             self.wake_wanted.borrow_mut().insert(group, now);
         }
         may
@@ -490,6 +497,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             }
         }
         self.trim_cache();
+        if self.cx.waking.has_waiting() {
+            self.give_turns();
+        }
     }
 
     fn finish(&mut self, after: After, batch: BatchId) {
@@ -539,6 +549,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Must be called when time has passed. Only groups that are awake get ticks.
     pub fn tick(&mut self, now: Instant) {
         self.cx.now = now;
+        self.give_turns();
         self.run_campaigns();
         self.retry_checkpoints();
         self.end_history();
@@ -548,12 +559,18 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         if missed == 0 {
             return;
         }
+        let late = now.since(self.last_tick + tick);
+        self.window.tick(late);
         // After a pause of the process, all missed ticks count as one. Otherwise groups would campaign before they have
         // read the messages that arrived in the meantime.
         self.last_tick = if missed == 1 { self.last_tick + tick } else { now };
         self.drop_idle_cache();
         self.cx.reads_left = self.cx.config.max_tick_reads;
-        for id in self.cx.active.iter().copied().collect::<Vec<_>>() {
+        let mut due = self.cx.crowd.tick(&self.cx.active, late, now, &self.cx.config);
+        due.extend(self.cx.waking.under_way().filter(|id| self.cx.active.contains(id)));
+        due.sort_unstable();
+        due.dedup();
+        for id in due {
             self.guarded(id, |group, cx| group.tick(cx));
         }
         self.send_held_back();
@@ -598,6 +615,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// Returns when [`Host::tick`] is due next, or `None` if nothing depends on time.
     pub fn next_deadline(&self) -> Option<Instant> {
         let ticking = !self.cx.active.is_empty()
+            || self.cx.waking.has_waiting()
             || !self.parking.is_empty()
             || !self.start_repairs.is_empty()
             || !self.resigned.is_empty()
@@ -616,13 +634,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             return;
         }
         info!(%member, "suspected");
-        for id in self.running_groups() {
-            self.guarded(id, |group, cx| {
-                if group.leader().map(|leader| leader.member) == Some(member) {
-                    group.leader_lost(cx);
-                }
-            });
-        }
+        self.wake_in_turns(self.groups().filter(|id| self.leader(*id) == Some(member)).collect());
         self.run_campaigns();
     }
 
@@ -634,9 +646,9 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             return;
         }
         info!(%member, restarted, "returned");
-        for id in self.running_groups() {
-            self.guarded(id, |group, cx| group.peer_returned(member, restarted, cx));
-        }
+        let mut groups = self.running_groups();
+        groups.retain(|id| self.guarded(*id, |group, cx| group.peer_returned(member, restarted, cx)) == Some(true));
+        self.wake_in_turns(groups);
     }
 
     pub(crate) fn running_groups(&self) -> Vec<GroupId> {
@@ -658,7 +670,10 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         }
         while let Some((id, now)) = self.wake_wanted.get_mut().pop_first() {
             self.set_time(now);
-            self.guarded(id, |group, cx| group.wake(cx));
+            self.guarded(
+                id,
+                |group, cx| if group.quiesced || !group.is_in_crowd(cx) { group.wake(cx) } else { group.raw.ping() },
+            );
         }
         while let Some(id) = self.cx.dirty.pop_first() {
             self.guarded(id, |group, cx| group.process(cx));

@@ -1,0 +1,92 @@
+//! A round handles only so many envelopes of queues. The others wait here, as they might in the network, and the
+//! heartbeats of members, leases and the metadata overtake them.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_replica::Envelope;
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+
+/// The envelopes of a round, in windows.
+const WINDOWS_PER_ROUND: usize = 4;
+/// Beyond this, envelopes are handled however long that takes, so that the driver reads less.
+const MOST_BYTES: usize = 8 << 20;
+
+#[derive(Default)]
+pub(crate) struct Backlog {
+    waiting: VecDeque<(MemberId, Bytes)>,
+    bytes: usize,
+    handled_in_round: usize,
+}
+
+fn memory_of(envelope: &Bytes) -> usize {
+    size_of::<(MemberId, Bytes)>() + envelope.len()
+}
+
+impl Backlog {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    pub(crate) fn end_round(&mut self) {
+        self.handled_in_round = 0;
+    }
+
+    /// Envelopes must not outlast their link: their sender may be fenced, or may return with another disk.
+    pub(super) fn forget(&mut self, member: MemberId) {
+        self.waiting.retain(|(from, _)| *from != member);
+        self.bytes = self.waiting.iter().map(|(_, envelope)| memory_of(envelope)).sum();
+    }
+
+    fn push(&mut self, from: MemberId, envelope: Bytes) {
+        self.bytes += memory_of(&envelope);
+        self.waiting.push_back((from, envelope));
+    }
+
+    fn pop(&mut self, window: usize) -> Option<(MemberId, Bytes)> {
+        let has_room = self.handled_in_round < WINDOWS_PER_ROUND * window;
+        let (from, envelope) = self.waiting.pop_front_if(|_| has_room || self.bytes > MOST_BYTES)?;
+        self.bytes -= memory_of(&envelope);
+        self.handled_in_round += 1;
+        Some((from, envelope))
+    }
+}
+
+impl Cluster {
+    pub(crate) fn envelope_arrived(&mut self, from: MemberId, bytes: Bytes, cx: &mut Cx) {
+        if Envelope::group_of(&bytes).is_ok_and(|group| group == GroupId::META) {
+            return self.envelope(from, bytes, cx);
+        }
+        self.network.backlog.push(from, bytes);
+        self.work_off_envelopes(cx);
+    }
+
+    pub(crate) fn work_off_envelopes(&mut self, cx: &mut Cx) {
+        // An envelope that the barrier keeps would return behind later ones.
+        let window = if self.effect_barrier.is_paused() { usize::MAX / WINDOWS_PER_ROUND } else { cx.window.size() };
+        while let Some((from, bytes)) = self.network.backlog.pop(window) {
+            self.envelope(from, bytes, cx);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn envelopes_wait_in_order_within_a_limit_of_memory() {
+        let mut backlog = Backlog::default();
+        let senders = |backlog: &mut Backlog| std::iter::from_fn(|| Some(backlog.pop(1)?.0.0)).collect::<Vec<_>>();
+        (1..=10).for_each(|from| backlog.push(MemberId(from), Bytes::new()));
+        assert_eq!(senders(&mut backlog), [1, 2, 3, 4]);
+        backlog.forget(MemberId(6));
+        backlog.end_round();
+        assert_eq!(senders(&mut backlog), [5, 7, 8, 9]);
+        backlog.push(MemberId(11), vec![0; MOST_BYTES].into());
+        assert_eq!(senders(&mut backlog), [10, 11]);
+    }
+}
