@@ -131,6 +131,7 @@ impl Campaign {
         let name = match run.profile {
             Profile::Dialects => "sim PROFILE=dialects",
             Profile::Amqp1 => "sim PROFILE=amqp1",
+            Profile::Overload => "sim PROFILE=overload",
             Profile::Clients => "sim-clients",
             Profile::Archive => "sim-archive",
             Profile::Shovels => "sim-shovels",

@@ -24,6 +24,7 @@
 //! | `shovels` | two clusters, which shovels and federation join: each message arrives exactly once |
 //! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `kafka` | Kafka clients: idempotent producers, consumer groups and compaction, also after restores |
+//! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `jms` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_recovery` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
@@ -59,6 +60,7 @@ mod mqtt_recovery;
 pub mod mutants;
 pub mod nemesis;
 pub mod network;
+mod overload;
 mod panics;
 pub mod plan;
 pub mod process;

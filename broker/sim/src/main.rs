@@ -33,6 +33,8 @@ enum Named {
     Dialects,
     /// The same with clients of AMQP 1.0.
     Amqp1,
+    /// Work takes time, and members get far too much of it.
+    Overload,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// Backups under load and faults. The clients' ledger judges the copies.
@@ -137,6 +139,7 @@ impl Arguments {
             (None, Some(Named::Rot)) => Profile::Rot,
             (None, Some(Named::Dialects)) => Profile::Dialects,
             (None, Some(Named::Amqp1)) => Profile::Amqp1,
+            (None, Some(Named::Overload)) => Profile::Overload,
             (None, Some(Named::Storm)) => Profile::Storm,
             (None, Some(Named::Clients)) => Profile::Clients,
             (None, Some(Named::Archive)) => Profile::Archive,
@@ -181,6 +184,7 @@ impl Arguments {
             | Named::Rot
             | Named::Dialects
             | Named::Amqp1
+            | Named::Overload
             | Named::Storm
             | Named::Clients
             | Named::Archive

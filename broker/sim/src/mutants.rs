@@ -6,6 +6,7 @@
 
 use holdfast_engine::{ArchiveSettings, MaxBacklog};
 use holdfast_journal::{Batch, Op, Recovered, RecoveredGroup};
+use holdfast_replica::HostConfig;
 
 use crate::disk::SimDisk;
 use crate::drawn::Drawn;
@@ -61,6 +62,10 @@ pub enum Mutation {
     SharedPartsPruned,
     /// The file of a dead segment is used again although the hold of a backup links to it.
     HeldSegmentReused,
+    /// Logins, elections and the ends of sessions all begin at once, however many they are.
+    NoTurnsTaken,
+    /// Each awake group gets every tick, however late the ticks are.
+    HeartbeatsNotRationed,
     /// A replica that has voted votes again in the same term (Raft §5.2).
     #[cfg(feature = "mutants")]
     VoteReused,
@@ -350,6 +355,8 @@ impl Mutation {
         Self::PageOverwritten,
         Self::SharedPartsPruned,
         Self::HeldSegmentReused,
+        Self::NoTurnsTaken,
+        Self::HeartbeatsNotRationed,
         #[cfg(feature = "mutants")]
         Self::VoteReused,
         #[cfg(feature = "mutants")]
@@ -654,6 +661,7 @@ impl Mutation {
             | Self::DroppedStillKnown
             | Self::DuplicateRefused
             | Self::ReturnNeedsConfirms => Profile::Clients,
+            Self::NoTurnsTaken | Self::HeartbeatsNotRationed => Profile::Overload,
             _ => Profile::Small,
         }
     }
@@ -782,6 +790,16 @@ pub fn at_archive(mutation: Option<Mutation>, settings: ArchiveSettings) -> Arch
     match mutation {
         Some(Mutation::BacklogWithoutLimit) => ArchiveSettings { max_backlog: MaxBacklog::Bytes(1 << 50), ..settings },
         _ => settings,
+    }
+}
+
+/// Plants a bug in how much work a member has under way.
+#[must_use]
+pub fn at_limits(mutation: Option<Mutation>, limits: HostConfig) -> HostConfig {
+    match mutation {
+        Some(Mutation::NoTurnsTaken) => HostConfig { window: 1 << 20, ..limits },
+        Some(Mutation::HeartbeatsNotRationed) => HostConfig { crowd: 1 << 20, ..limits },
+        _ => limits,
     }
 }
 

@@ -28,6 +28,8 @@ pub enum Profile {
     Dialects,
     /// The same with clients of AMQP 1.0.
     Amqp1,
+    /// Work takes time, and members get far too much of it.
+    Overload,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// The cluster writes an archive, which standbys follow.
@@ -146,6 +148,7 @@ impl Profile {
             Self::Rot => rot(&mut rng),
             Self::Dialects => dialects(&mut rng),
             Self::Amqp1 => amqp1(&mut rng),
+            Self::Overload => crate::overload::plan(&mut rng),
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng),
             Self::Archive => archive::plan(seed, &mut rng),
@@ -171,6 +174,7 @@ impl Profile {
             Self::Rot => "--profile rot".to_owned(),
             Self::Dialects => "--profile dialects".to_owned(),
             Self::Amqp1 => "--profile amqp1".to_owned(),
+            Self::Overload => "--profile overload".to_owned(),
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
             Self::Archive => "--profile archive".to_owned(),

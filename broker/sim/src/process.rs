@@ -21,6 +21,7 @@ use crate::Violation;
 use crate::disk::SimDisk;
 use crate::mutants::Mutation;
 use crate::rng::Rng;
+use crate::world::{Core, Speed};
 
 /// How much a scrub may read between two writes: a whole segment, since all segments are smaller.
 const SCRUB_STEP_BYTES: u64 = 1 << 20;
@@ -104,6 +105,8 @@ pub struct GroupView {
 
 pub struct Running {
     pub member: SimMember,
+    /// Used only with [`Process::speed`].
+    pub core: Core,
     pub journal: Journal<SimDisk>,
     /// The journal's present background work.
     pub chore: Option<Chore<SimDisk>>,
@@ -164,6 +167,8 @@ pub struct Process {
     pub backlog: VecDeque<Input>,
     /// The extra time of each disk write, and when this slowness ends.
     pub stall: (u64, u64),
+    /// Without one, work takes no time, and each input is a round.
+    pub speed: Option<Speed>,
 }
 
 impl Process {
@@ -190,6 +195,7 @@ impl Process {
             unfinished_round_us: None,
             backlog: VecDeque::new(),
             stall: (0, 0),
+            speed: None,
         }
     }
 
@@ -236,7 +242,7 @@ impl Process {
             advertise_peer: self.address.clone(),
             supports: self.supports,
             site: self.site,
-            replication: self.limits.clone(),
+            replication: crate::mutants::at_limits(mutation, self.limits.clone()),
             budgets: budgets_for(start.seed),
             workers: workers_for(start.seed),
             recover_after: Some(RECOVERS_AFTER),
@@ -252,6 +258,7 @@ impl Process {
         self.running = Some(Running {
             member,
             journal,
+            core: Core::default(),
             chore: None,
             queued: VecDeque::new(),
             handed: 0,

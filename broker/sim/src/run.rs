@@ -103,6 +103,7 @@ impl Run {
         in_world(self.seed, self.mutation, &mut rng, &plan, live, |world, rng| match self.profile {
             Profile::Kafka => crate::kafka::play(world, &plan, self.seed, rng),
             Profile::Streams => crate::streams::play(world, &plan, self.seed, rng),
+            Profile::Overload => crate::overload::play(world, &plan, self.seed, rng),
             Profile::Amqp1 => {
                 play(world, &plan)?;
                 crate::jms::receive_one_by_one(world)?;
@@ -137,13 +138,17 @@ pub(crate) fn in_world(
     crate::assertions::judge(play(&mut world, rng), mutation).map_err(|Violation(what)| fail(what, Some(&world)))
 }
 
-fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
-    found(world)?;
+pub(crate) fn add_clients(world: &mut World, plan: &Plan) {
     for (place, client) in plan.clients.iter().enumerate() {
         if let Some(client) = client {
             world.add_client_as(place as u32 + 1, &client.queue, client.role.clone());
         }
     }
+}
+
+fn play(world: &mut World, plan: &Plan) -> Result<Summary, Violation> {
+    found(world)?;
+    add_clients(world, plan);
     let start_us = world.now_us;
     let terms_before = world.highest_terms();
     for timed in &plan.strikes {
@@ -234,7 +239,11 @@ fn all_ready(world: &World) -> bool {
         .all(|member| world.processes[member].running.as_ref().is_some_and(|running| running.member.ready()))
 }
 
-fn terms_climbed(world: &World, before: &std::collections::BTreeMap<u64, u64>, most: u64) -> Result<(), Violation> {
+pub(crate) fn terms_climbed(
+    world: &World,
+    before: &std::collections::BTreeMap<u64, u64>,
+    most: u64,
+) -> Result<(), Violation> {
     for (group, term) in world.highest_terms() {
         let first = before.get(&group).copied().unwrap_or(1);
         if term > first + most {

@@ -4,6 +4,7 @@ mod abroad;
 mod archive;
 mod checks;
 mod clients;
+mod cpu;
 mod disks;
 mod holds;
 mod links;
@@ -37,6 +38,7 @@ use crate::process::{Process, small_limits};
 use crate::rng::Rng;
 
 pub use abroad::{FIRST_GUEST, Leaving};
+pub use cpu::{Core, Speed};
 pub use rot::{Repairs, RotIn};
 
 pub const MEMBERS: usize = 3;
@@ -64,6 +66,8 @@ const STREAM_READING_US: [u64; 11] = [300, 5_000, 100, 1_000, 300_000, 200, 2_00
 pub enum Event {
     /// The time has come at which a member asked to be called.
     Tick { member: usize, life: u64 },
+    /// A member whose work takes time ends its round, or begins one.
+    Round { member: usize, life: u64 },
     /// The write under way is done.
     DiskDone { member: usize, life: u64 },
     /// An idle journal does its background work.
@@ -443,6 +447,7 @@ impl World {
     fn carry_out(&mut self, event: Event) -> Result<(), Violation> {
         match event {
             Event::Tick { member, life } => self.tick(member, life),
+            Event::Round { member, life } => self.next_round(member, life),
             Event::DiskDone { member, life } => self.disk_done(member, life),
             Event::IdleJournal { member, life } => self.idle_journal(member, life),
             Event::Frame { link, from, bytes } => self.frame(link, from, bytes),
@@ -504,6 +509,10 @@ impl World {
     fn give(&mut self, member: usize, input: Input) -> Result<(), Violation> {
         let (now, wall) = (self.now_us, self.wall_ms(member));
         let process = &mut self.processes[member];
+        if process.speed.is_some() {
+            self.wake_core(member, Some(input));
+            return Ok(());
+        }
         if process.is_paused(now) {
             process.backlog.push_back(input);
             return Ok(());
@@ -532,6 +541,10 @@ impl World {
             return Ok(());
         }
         running.tick_at_us = 0;
+        if process.speed.is_some() {
+            self.wake_core(member, None);
+            return Ok(());
+        }
         self.touched[member] = true;
         running.member.tick(Instant(now), wall);
         running.member.flush(Instant(now));
@@ -572,6 +585,9 @@ impl World {
 
     fn output(&mut self, member: usize, output: Output) -> Result<(), Violation> {
         match output {
+            Output::ClientPause { conn, paused } if self.processes[member].speed.is_some() => {
+                self.processes[member].running.iter_mut().for_each(|running| running.core.set_paused(conn, paused));
+            }
             Output::ClientSend { conn, .. } | Output::ClientClose { conn } | Output::ClientPause { conn, .. }
                 if conn.0 >= FIRST_GUEST =>
             {

@@ -47,6 +47,11 @@ fn amqp1_clients_get_what_accepted_credit_and_drain_promise() {
 }
 
 #[test]
+fn an_overloaded_cluster_recovers_once_the_load_falls() {
+    passes(Profile::Overload, 1);
+}
+
+#[test]
 fn a_slow_member_does_not_stop_the_archive() {
     passes(Profile::Archive, 9);
 }

@@ -169,6 +169,7 @@ impl World {
         let process = &mut self.processes[member];
         let life = process.life;
         let extra = if now < process.stall.1 { process.stall.0 } else { 0 };
+        let extra = extra + process.speed.map_or(0, |speed| speed.write_us);
         let Some(running) = &mut process.running else { return };
         if running.queued.is_empty() || !running.writing.is_empty() {
             return;
