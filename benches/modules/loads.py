@@ -34,6 +34,8 @@ class Load:
     # Each message goes to all queues. Only PerfTest can do this, and TLS.
     fan_out: bool = False
     tls: bool = False
+    # Only the Go client can do without.
+    has_consumers: bool = True
 
 
 @dataclass(frozen=True)
@@ -104,7 +106,7 @@ def talking(command: list[str | Path], log: Path) -> Iterator[Talk]:
 def go(cluster: Cluster, load: Load, queues: Queues) -> Iterator[Running]:
     assert not load.fan_out and not load.tls
     options = f"-members {','.join(cluster.urls()[: load.members])} -queues {','.join(queues.names)} -publishers {load.publishers}"
-    options += f" -rate {load.rate} -size {load.size} -window {load.window} -prefetch {load.prefetch} -ack-every {load.ack_every}"
+    options += f" -rate {load.rate} -size {load.size} -window {load.window} -prefetch {load.prefetch} -ack-every {load.ack_every} -consume={load.has_consumers}"
     with talking([programs.go_client(), *options.split()], cluster.folder / "client.log") as talk:
         yield Running(talk.started.pid, cluster.pids, talk.hear_tick)
 

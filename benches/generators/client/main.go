@@ -25,6 +25,7 @@ var (
 	window     = flag.Int("window", 1000, "unconfirmed messages of each publisher")
 	prefetch   = flag.Int("prefetch", 2000, "unacknowledged messages of each consumer")
 	ackEvery   = flag.Int("ack-every", 500, "messages for one acknowledgement")
+	consumes   = flag.Bool("consume", true, "false: the queues get no consumers")
 )
 
 // Sends a message, and returns a function that waits for its confirm.
@@ -140,7 +141,9 @@ func main() {
 	}
 	sends := make([]send, *publishers)
 	openAll(len(sends), func(number int) { sends[number] = broker.publisher(number, names[number%len(names)]) })
-	openAll(len(names), func(number int) { broker.consume(number, names[number]) })
+	if *consumes {
+		openAll(len(names), func(number int) { broker.consume(number, names[number]) })
+	}
 	for number, send := range sends {
 		go publish(number, send)
 	}

@@ -12,6 +12,7 @@ var (
 	seconds = flag.Int("seconds", 5, "how long the throughput is measured, after one second of warm-up")
 	clients = flag.Int("clients", 0, "run a fleet of so many subscribers instead")
 	shared  = flag.Bool("shared", false, "the fleet has one topic and begins on all members; default: a topic each, on the first member")
+	durable = flag.Bool("persistent", false, "the fleet has persistent sessions, and the commands of storm.go")
 )
 
 func must(err error) {
@@ -25,7 +26,9 @@ func main() {
 	if flag.NArg() == 0 {
 		log.Fatal("give the members' addresses, as 127.0.0.1:PORT")
 	}
-	if *clients > 0 {
+	if *durable {
+		runStorm(flag.Args())
+	} else if *clients > 0 {
 		runFleet(flag.Args())
 	} else {
 		runThroughput(flag.Arg(0))
