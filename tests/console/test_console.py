@@ -221,7 +221,7 @@ class LogIn(ConsoleTest):
         self.log_in(page, "secret", "mary")
         expect(page.get_by_role("heading", level=1)).to_have_text("Queues")
         links = page.get_by_role("navigation").get_by_role("listitem")
-        expect(links).to_have_text(["Queues", "Streams", "Exchanges", "Connections", "Channels", "Policies"])
+        expect(links).to_have_text(["Queues", "Streams", "Exchanges", "Connections", "Channels", "Policies", "Quotas"])
         expect(self.row("orders")).to_be_visible()
         self.picture("tag-management")
         for name in ("Queues", "Streams", "Exchanges", "Policies"):
@@ -886,6 +886,18 @@ class Others(ConsoleTest):
         self.agree("Delete the virtual host")
         expect(self.page.get_by_role("button", name="Delete tenant")).to_have_count(0)
         self.assertEqual([user["name"] for user in cluster.api("users")], ["guest"])
+
+    def test_a_quota_is_set_and_its_use_is_shown(self) -> None:
+        self.go("Users and virtual hosts")
+        self.do("New virtual host", "Create", name="limited")
+        self.page.get_by_role("button", name="Limits of virtual host limited").click()
+        self.agree("Set", **{"max-stored-bytes": "0", "max-publish-messages-per-second": "250"})
+        self.go("Quotas")
+        expect(self.row("max-stored-bytes")).to_contain_text("100 %")
+        expect(self.row("max-publish-messages-per-second")).to_contain_text("250")
+        self.go("Users and virtual hosts")
+        self.page.get_by_role("button", name="Delete limited").click()
+        self.agree("Delete the virtual host")
 
     def test_a_new_object_replaces_none_of_the_same_name(self) -> None:
         name = "a.b|(c)"  # In a pattern, these characters would have a meaning.

@@ -22,6 +22,7 @@ use crate::admin::requests::AdminState;
 use crate::clients::Clients;
 use crate::clients::connections::caller::Caller;
 use crate::clients::connections::endpoint::Endpoint;
+use crate::clients::dispatch::turns::tick_quotas;
 use crate::cluster::Cluster;
 use crate::cluster::identity::{Identity, IdentityError, MemberUuid};
 use crate::cluster::membership::local::AfterIdentity;
@@ -182,7 +183,10 @@ impl Member {
             Input::ClientBytes { conn, bytes } if self.kafka.has(conn) => {
                 self.kafka.received(conn, bytes, &mut self.clients, &self.cx)
             }
-            Input::ClientBytes { conn, bytes } => self.clients.connections.client_bytes(conn, bytes, &self.cx),
+            Input::ClientBytes { conn, bytes } => {
+                self.clients.publishers.quotas.expect_input(conn, &mut self.clients.connections);
+                self.clients.connections.client_bytes(conn, bytes, &self.cx)
+            }
             Input::ClientWritten { conn, total } => {
                 self.kafka.written(conn, &self.clients, &self.cx);
                 self.clients.client_written(conn, total, &mut self.cluster, &mut self.cx)
@@ -252,6 +256,7 @@ impl Member {
             any |= self.take_to_self();
             any |= self.drain_host();
             self.after_replay();
+            self.clients.publishers.quotas.follow_metadata(&self.cluster, &self.cx);
             self.cluster.begin_to_compare_clocks(&mut self.cx);
             self.adopt_groups();
             any |= self.safekeeping.archive.flush(&mut self.cluster, &mut self.cx);
@@ -320,6 +325,8 @@ impl Member {
                 self.cluster.network.peers.forgive_silence(self.cx.now);
             }
             self.next_tick = self.cx.now + TICK;
+            // Without a lease, what waits for quotas joins the held requests before any of those is refused.
+            tick_quotas(&mut self.clients, self.leaders.transient_machine(), &mut self.cluster, &mut self.cx);
             if !self.cluster.lease_fresh(&self.cx) {
                 self.clients.commands.return_held(&mut self.clients.connections, &mut self.cluster);
                 self.clients.refuse_held(&mut self.cluster, &mut self.cx);

@@ -26,7 +26,7 @@ use crate::admin::{
 use crate::api::refused;
 use crate::clients::topology::queue_limits::{check_room_for_binding, check_room_for_exchange, check_room_for_queue};
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::{link_command, need_metadata};
+use crate::cluster::admin_requests::{check_quotas, link_command, need_metadata};
 use crate::cluster::alarms::AlarmState;
 use crate::cluster::gateway::Gateway;
 use crate::cluster::membership::local::LocalMember;
@@ -215,6 +215,7 @@ impl Member {
                 return Ok(None);
             }
             ManagementAction::OwnLinks => return now(ManagementReply::OwnLinks(self.own_links())),
+            ManagementAction::Quotas => return now(ManagementReply::Quotas(self.clients.publishers.quotas.uses())),
             ManagementAction::Paths(end) => {
                 self.gather(Question::Paths(end), Wanted::Paths { request });
                 return Ok(None);
@@ -397,9 +398,11 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
             Ok(MetaCommand::ClearTopicPermissions { vhost, user, exchange })
         }
         ManagementAction::SetVhostLimits { vhost, limits } => {
+            check_quotas(&limits, version)?;
             need_vhost(&vhost).map(|()| MetaCommand::SetVhostLimits { vhost, limits })
         }
         ManagementAction::SetUserLimits { user, limits } => {
+            check_quotas(&limits, version)?;
             need_user(&user).map(|()| MetaCommand::SetUserLimits { user, limits })
         }
         ManagementAction::SetVhostDetails { vhost, details } => {

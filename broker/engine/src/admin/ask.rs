@@ -162,6 +162,7 @@ pub mod manage {
         ArchiveStatus -> Option<admin::ArchiveStatus>: ManagementReply::Archive(status) => status.map(|status| *status);
         Links { vhosts: Vhosts } -> Vec<admin::LinkReport>: ManagementReply::Links(links) => links;
         Holdings -> Vec<(String, admin::Held)>: ManagementReply::Holdings(all) => all;
+        Quotas -> Vec<admin::QuotaUse>: ManagementReply::Quotas(uses) => uses;
         OwnLinks -> Vec<admin::OwnLink>: ManagementReply::OwnLinks(links) => links;
         LinkParameters { vhosts: Vhosts, only: Option<(Component, String)> } -> Vec<(ParameterName, LinkParameter)>:
             ManagementReply::LinkParameters(parameters) => parameters;

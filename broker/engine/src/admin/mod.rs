@@ -51,7 +51,7 @@ pub use crate::figures::{
     MemberFigures, MessagePaths, NamedQueues, OwnLink, PathDeliveries, PathEnd, Promotion, QueueFigures, QueueUsage,
     Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
-pub use crate::figures::{Held, Holding, LagSums, ReaderPlace, StreamRoom};
+pub use crate::figures::{Held, Holding, LagSums, QuotaUse, ReaderPlace, StreamRoom, Tenant};
 pub use ask::Ask;
 pub use dry_run::DryRun;
 pub use effort::Effort;

@@ -12,7 +12,7 @@ use holdfast_queue::meta::{
 use crate::api::{QueueReport, StreamChange, StreamPage, StreamStart};
 use crate::figures::{
     ArchiveStatus, ClientReport, ExchangeFigures, Held, Holding, LinkReport, MemberCounters, MemberFigures,
-    MessagePaths, OwnLink, PathEnd, QueueFigures, QueueUsage, RepairReport, Sample, WaitingMessage, ZoneRisk,
+    MessagePaths, OwnLink, PathEnd, QueueFigures, QueueUsage, QuotaUse, RepairReport, Sample, WaitingMessage, ZoneRisk,
 };
 
 /// A request of the management API to the member that serves it.
@@ -240,6 +240,8 @@ pub enum ManagementAction {
     },
     /// Returns the links that this member has to run.
     OwnLinks,
+    /// Returns all quotas, with what the whole cluster uses of them.
+    Quotas,
     /// Returns the parameters of shovels and federation, with their passwords: all, or `only` those of one component and
     /// name.
     LinkParameters {
@@ -368,6 +370,7 @@ pub enum ManagementReply {
     Metadata(Box<MetadataCopy>),
     Links(Vec<LinkReport>),
     OwnLinks(Vec<OwnLink>),
+    Quotas(Vec<QuotaUse>),
     LinkParameters(Vec<(ParameterName, LinkParameter)>),
 }
 

@@ -9,6 +9,7 @@
 //! | `commands` | [`Commands`]: the numbered commands to each group | `Connections` |
 //! | `topology` | declares, bindings and [`Deletions`] | `Connections`, `Commands` |
 //! | `publishers` | [`Publishers`]: routes, confirms, commits | `Connections`, `Commands` |
+//! | `quotas` | the publish rates and stored bytes of virtual hosts and users, a part of `Publishers` | `Connections`, `Commands` |
 //! | `consumers` | [`Consumers`]: deliveries, credit, settlements | `Connections`, `Commands` |
 //! | `streams` | [`Streams`]: the readers of streams | `Connections`, `Commands`, `Consumers` |
 //! | `adapters` | what only one protocol needs, such as [`MqttSessions`] | `Connections`, `Commands` |
@@ -24,6 +25,7 @@ pub(crate) mod dispatch;
 pub(crate) mod gate;
 pub(crate) mod logins;
 pub(crate) mod publishers;
+mod quotas;
 pub(crate) mod streams;
 pub(crate) mod topology;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_queue::meta::{Author, Binding, Component, LinkCommand, MetaCommand, MetaMachine, ParameterName};
+use holdfast_queue::meta::{Author, Binding, Component, Limits, LinkCommand, MetaCommand, MetaMachine, ParameterName};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_shovel::parameters::added_in_version_10;
@@ -127,4 +127,13 @@ pub(crate) fn need_metadata(metadata: Option<&MetaMachine>) -> Result<(), AdminE
     }
     let hint = "bootstrap the cluster first, or wait until this member has joined";
     Err(refused(AdminErrorKind::Unavailable, "this member has no metadata yet", hint))
+}
+
+/// A member of an earlier release could not read limits that have quotas.
+pub(crate) fn check_quotas(limits: &Limits, version: MachineVersion) -> Result<(), AdminError> {
+    if limits.quotas.is_empty() || version >= MachineVersion::QUOTAS {
+        return Ok(());
+    }
+    let error = "quotas can be set once all members run this release";
+    Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"))
 }

@@ -2,7 +2,7 @@
 //!
 //! | file | holds |
 //! |---|---|
-//! | `queues`, `clients`, `members`, `paths`, `links`, `streams` | the figures of each of these |
+//! | `queues`, `clients`, `members`, `paths`, `links`, `quotas`, `streams` | the figures of each of these |
 //! | `details` | the figures that members of machine version 8 do not know |
 //! | `holdings` | who holds what |
 //! | `rate` | a count, and how fast it grows |
@@ -14,6 +14,7 @@ mod links;
 mod members;
 mod paths;
 mod queues;
+mod quotas;
 mod rate;
 mod streams;
 
@@ -32,5 +33,6 @@ pub use links::{LinkReport, LinkSums, OwnLink};
 pub use members::{MemberFigures, RepairReport, ZoneRisk};
 pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};
+pub use quotas::{QuotaUse, Tenant};
 pub use rate::Rate;
 pub use streams::{LagSums, ReaderCounts, ReaderPlace, StreamRoom};

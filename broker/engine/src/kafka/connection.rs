@@ -28,6 +28,7 @@ use super::login::Login;
 use super::refused::Refused;
 use super::room::Charge;
 use super::serving::{Serving, Shared, User, is_fresh};
+use super::throttling;
 use super::topics::AboutTopics;
 use super::warnings::Warning;
 use super::writes::Writes;
@@ -321,6 +322,7 @@ impl Connection {
         let may_follow = |last: &Slot| {
             last.state.is_produce()
                 && !serving.clients.connections.flow.is_over()
+                && !serving.clients.publishers.quotas.has_ticket(serving.conn)
                 && self.slots.len() < MOST_REQUESTS
                 && self.slots.iter().filter(|slot| matches!(slot.state, State::Checking(_))).count() < MOST_CHECKS
                 && self.slots.iter().map(|slot| slot.bytes).sum::<usize>() < MOST_REQUEST_BYTES
@@ -381,7 +383,9 @@ impl Connection {
     fn start_producing(&mut self, serving: &mut Serving<'_>) -> Result<(), CloseReason> {
         for slot in self.slots.iter_mut().skip_while(|slot| matches!(slot.state, State::Producing(_))) {
             let State::Checked(request) = &mut slot.state else { break };
-            slot.state = State::Producing(Writes::produce(std::mem::take(request), &mut self.refused, serving));
+            let Some(throttle_ms) = throttling::admit(request, serving) else { break };
+            slot.state =
+                State::Producing(Writes::produce(std::mem::take(request), throttle_ms, &mut self.refused, serving));
         }
         self.refused.check_size()
     }

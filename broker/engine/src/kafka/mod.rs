@@ -8,6 +8,7 @@
 //! | `arrival` | when a request has reached this member |
 //! | `serving` | what a request may use |
 //! | `writes`, `sent` | Produce and DeleteRecords; the commands that are under way |
+//! | `throttling` | quotas |
 //! | `fetch`, `listing` | Fetch; ListOffsets |
 //! | `topics` | the requests that read or change the metadata |
 //! | `forwarded`, `questions` | the requests for the coordinator; what a gateway asks leaders |
@@ -40,6 +41,7 @@ mod room;
 mod sent;
 mod serving;
 mod tally;
+mod throttling;
 mod topics;
 mod usage;
 mod warnings;

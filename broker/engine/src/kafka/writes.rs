@@ -45,6 +45,7 @@ pub(super) struct Writes {
     announcements: BTreeMap<u64, Vec<u64>>,
     /// The client expects no response.
     pub is_silent: bool,
+    throttle_ms: i32,
 }
 
 fn why_unavailable(target: Target, serving: &Serving<'_>) -> Option<String> {
@@ -91,6 +92,9 @@ pub(super) fn produce(
     if let Some(alarm) = serving.cluster.alarms.reason_for(&serving.user.vhost) {
         return Err(Code::NOT_ENOUGH_REPLICAS.because(format!("the cluster has an alarm: {alarm}")));
     }
+    if let Some(why) = serving.clients.publishers.quotas.rejection(&serving.user.vhost, serving.cx) {
+        return Err(Code::NOT_ENOUGH_REPLICAS.because(why));
+    }
     let command = match sender {
         Some(sender) => QueueCommand::ProduceAs { queue: stream.queue, sender: sender.into(), message },
         None => QueueCommand::Produce { queue: stream.queue, message },
@@ -109,15 +113,20 @@ impl Writes {
         let sent = topics.iter().flat_map(|topic| &topic.partitions).flat_map(|part| &part.write);
         let replies = sent.map(|write| (write.number, None)).collect();
         let until = now + Duration::from_millis(timeout_ms.max(LEAST_TIMEOUT_MS) as u64);
-        Writes { topics, replies, until, announcements: BTreeMap::new(), is_silent: false }
+        Writes { topics, replies, until, announcements: BTreeMap::new(), is_silent: false, throttle_ms: 0 }
     }
 
-    pub(super) fn produce(request: CheckedProduce, refused: &mut Refused, serving: &mut Serving<'_>) -> Writes {
+    pub(super) fn produce(
+        request: CheckedProduce,
+        throttle_ms: i32,
+        refused: &mut Refused,
+        serving: &mut Serving<'_>,
+    ) -> Writes {
         let topics = map_partitions(request.topics, |topic, batch| Part {
             index: batch.index,
             write: refused.in_order(topic, batch, serving),
         });
-        Writes { is_silent: request.acks == 0, ..Writes::of(topics, request.timeout_ms, serving.cx.now) }
+        Writes { is_silent: request.acks == 0, throttle_ms, ..Writes::of(topics, request.timeout_ms, serving.cx.now) }
     }
 
     pub(super) fn trim(request: DeleteRecordsRequest, serving: &mut Serving<'_>) -> Writes {
@@ -184,7 +193,7 @@ impl Writes {
     }
 
     pub(super) fn poll_produce(&mut self, serving: &mut Serving<'_>) -> Option<Response> {
-        Some(Response::Produce(ProduceResponse { topics: self.poll(serving)?, throttle_ms: 0 }))
+        Some(Response::Produce(ProduceResponse { topics: self.poll(serving)?, throttle_ms: self.throttle_ms }))
     }
 
     /// Whether the request is done. As in Kafka, a producer with `acks=0` learns of an error by losing its connection.

@@ -78,6 +78,7 @@ impl Member {
             }
             Change::ClientIdTaken { .. } => {}
             Change::Access => {
+                self.clients.publishers.quotas.outdate();
                 self.clients.connections.close_clients_of_deleted_users(&self.cluster, &self.cx);
                 self.clients.connections.close_clients_of_deleted_vhosts(&self.cluster, &self.cx);
             }
@@ -140,6 +141,7 @@ impl Member {
             self.tend_replica(group);
         }
         self.clients.mqtt.close_displaced(&mut self.clients.connections, &self.cluster, &self.cx);
+        self.clients.publishers.quotas.outdate();
         self.cluster.fence_outdated(&mut self.cx);
         self.leaders.adopt_again(&mut self.cluster, &mut self.cx);
         self.leaders.adopt_transient_queues(&self.cluster);

@@ -199,6 +199,7 @@ impl Member {
                 self.kafka.message(from, *message, &mut self.clients, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::Stream(message) => self.about_stream(from, message),
+            PeerMessage::Quota(message) => self.clients.publishers.quotas.hear(from, message, &self.cx),
             PeerMessage::Ship(message) => {
                 self.safekeeping.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)
             }

@@ -8,6 +8,7 @@
 //! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
 //! | `report`, `links` | the questions and reports for the management API; those about shovels and federation |
 //! | `streams` | what the gateways of readers ask the leader and the replicas of a stream |
+//! | `quotas` | what each member wants and uses of the quotas |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
 //! | `archive` | what the coordinator of an archive tells all members, and their answers |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
@@ -20,6 +21,7 @@ pub(crate) mod groups;
 pub(crate) mod kafka;
 mod links;
 pub(crate) mod points;
+pub(crate) mod quotas;
 pub(crate) mod report;
 pub(crate) mod shipping;
 pub(crate) mod streams;

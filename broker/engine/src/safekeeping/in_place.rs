@@ -16,7 +16,7 @@ use holdfast_queue::{Machine, MachineVersion};
 use crate::amqp::messages::OVERHEAD_BYTES;
 use crate::api::{AdminError, AdminErrorKind, AdminReply, refused};
 use crate::cluster::Cluster;
-use crate::cluster::admin_requests::{link_command, need_metadata};
+use crate::cluster::admin_requests::{check_quotas, link_command, need_metadata};
 use crate::cluster::gateway::Gateway;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
@@ -145,7 +145,10 @@ impl InPlace<'_> {
                 MetaCommand::SetTopicPermission { permission }
             }
             RestoreStep::Limits { target, limits } => match incomplete(self.cluster, &target)? {
-                Some(_) => MetaCommand::SetVhostLimits { vhost: target.vhost, limits },
+                Some(meta) => {
+                    check_quotas(&limits, meta.version())?;
+                    MetaCommand::SetVhostLimits { vhost: target.vhost, limits }
+                }
                 None => return Ok(Some(AdminReply::Done)),
             },
             RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),

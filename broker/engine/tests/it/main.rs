@@ -53,6 +53,7 @@ mod patterns;
 mod points;
 mod policies;
 mod queue_limits;
+mod quotas;
 mod rebalance;
 mod relays;
 mod replies;

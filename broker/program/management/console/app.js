@@ -14,6 +14,7 @@ import * as memory from "./pages/memory.js";
 import * as policies from "./pages/policies.js";
 import * as queue from "./pages/queue.js";
 import * as queues from "./pages/queues.js";
+import * as quotas from "./pages/quotas.js";
 import * as stream from "./pages/stream.js";
 import * as streams from "./pages/streams.js";
 import { forget, hasTag, learn, session } from "./session.js";
@@ -50,6 +51,7 @@ const PAGES = [
   { name: "memory", title: "Memory", make: memory.page, tags: ["monitoring", "administrator"] },
   { name: "users", title: "Users and virtual hosts", make: access.page, tags: ["administrator"] },
   { name: "policies", title: "Policies", make: policies.page },
+  { name: "quotas", title: "Quotas", make: quotas.page },
   { name: "links", title: "Links", make: links.page, tags: ["policymaker", "monitoring", "administrator"] },
   { name: "definitions", title: "Definitions", make: definitions.page, tags: ["administrator"] },
   { name: "archive", title: "Archive", make: archive.page, tags: ["monitoring", "administrator"] },

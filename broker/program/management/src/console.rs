@@ -62,6 +62,7 @@ const FILES: &[(&str, &str, &[u8])] = files! {
     "pages/connections.js" SCRIPT,
     "pages/publishers.js" SCRIPT,
     "pages/access.js" SCRIPT,
+    "pages/quotas.js" SCRIPT,
     "pages/limits.js" SCRIPT,
     "pages/policies.js" SCRIPT,
     "pages/links.js" SCRIPT,

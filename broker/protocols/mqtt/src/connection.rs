@@ -336,6 +336,11 @@ impl Dialect for Mqtt {
         Needs { encoded_strings: true, positions: true, prompt_confirms: true, ..Needs::default() }
     }
 
+    /// `PINGRESP`.
+    fn pong(&self) -> Option<&'static [u8]> {
+        Some(b"\xd0\x00")
+    }
+
     fn topic_of_binding<'a>(&self, key: &'a [u8]) -> &'a [u8] {
         without_share(key)
     }

@@ -14,6 +14,9 @@ use crate::{AmqpError, ChannelId, Config, Delivery, LostReason, Refusal, Reply, 
 /// The frame of `connection.close-ok`. After a framing error, the broker searches the input for these bytes.
 const CLOSE_OK_FRAME: &[u8] = b"\x01\x00\x00\x00\x00\x00\x04\x00\x0a\x00\x33\xce";
 
+/// See [`Connection::decode_lazily`].
+const MOST_LAZY_REQUESTS: usize = 32;
+
 /// One client connection, without I/O. Times are microseconds on a monotonic clock.
 ///
 /// The caller passes in received bytes, timeouts and the engine's answers. After each of them it calls `poll_request`
@@ -36,6 +39,7 @@ pub struct Connection {
     /// Largest frame from the client, in bytes, frame overhead included; 0 = no limit.
     pub(crate) frame_max: u32,
     paused: bool,
+    decodes_lazily: bool,
     /// After a framing error, the input can no longer be split into frames.
     pub(crate) framing_lost: bool,
     blocked: bool,
@@ -95,6 +99,7 @@ impl Connection {
             channel_max: 0,
             frame_max,
             paused: false,
+            decodes_lazily: false,
             framing_lost: false,
             blocked: false,
             updating_secret: false,
@@ -122,8 +127,16 @@ impl Connection {
     pub fn poll_request(&mut self) -> Option<Request> {
         if self.driver.is_some() && !self.shared.out.has_requests() {
             self.drive();
+        } else if self.decodes_lazily && !self.shared.out.has_requests() {
+            self.process(self.heartbeat.last_received_us());
         }
         self.shared.out.next_request()
+    }
+
+    /// From now on, input is decoded only a few requests ahead of `poll_request`. A caller that keeps requests can then
+    /// pause in time: small ones take many times the memory of their bytes.
+    pub fn decode_lazily(&mut self) {
+        self.decodes_lazily = true;
     }
 
     /// Returns the next bytes for the client. No-ack deliveries in them now count as settled.
@@ -208,6 +221,7 @@ impl Connection {
         match self.phase {
             Phase::Authenticating { .. } | Phase::OpeningVhost { .. } => false,
             Phase::Open if self.driver.as_deref().is_some_and(Driver::is_congested) => false,
+            Phase::Open if self.decodes_lazily && self.shared.out.request_count() >= MOST_LAZY_REQUESTS => false,
             Phase::Open => !self.paused && self.shared.held_bytes < self.shared.config.assembly_max_bytes,
             _ => true,
         }

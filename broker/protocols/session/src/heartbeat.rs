@@ -7,11 +7,18 @@ pub(crate) struct Heartbeat {
     lost_after_us: u64,
     last_sent_us: u64,
     last_received_us: u64,
+    last_reassured_us: u64,
 }
 
 impl Heartbeat {
     pub fn new(now_us: u64) -> Heartbeat {
-        Heartbeat { send_after_us: 0, lost_after_us: 0, last_sent_us: now_us, last_received_us: now_us }
+        Heartbeat {
+            send_after_us: 0,
+            lost_after_us: 0,
+            last_sent_us: now_us,
+            last_received_us: now_us,
+            last_reassured_us: now_us,
+        }
     }
 
     pub fn tuned(&mut self, interval_s: u16, now_us: u64) {
@@ -54,6 +61,15 @@ impl Heartbeat {
 
     pub fn must_send(&self, now_us: u64) -> bool {
         self.send_due().is_some_and(|due_us| now_us >= due_us)
+    }
+
+    /// True about twice in each of the client's intervals.
+    pub fn must_reassure(&mut self, now_us: u64) -> bool {
+        let is_due = self.lost_after_us > 0 && now_us >= self.last_reassured_us.saturating_add(self.lost_after_us / 3);
+        if is_due {
+            self.last_reassured_us = now_us;
+        }
+        is_due
     }
 
     pub fn is_lost(&self, now_us: u64) -> bool {

@@ -140,6 +140,10 @@ impl Outbox {
         !self.requests.is_empty()
     }
 
+    pub fn request_count(&self) -> usize {
+        self.requests.len()
+    }
+
     pub fn next_request(&mut self) -> Option<Request> {
         self.requests.pop_front()
     }

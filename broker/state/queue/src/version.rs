@@ -40,6 +40,8 @@ impl MachineVersion {
     /// Members ask each other for the figures of the management API, and users may have password hashes of RabbitMQ.
     /// Adds topic permissions, limits, global parameters and message tracing.
     pub const MANAGEMENT: MachineVersion = MachineVersion(8);
+    /// Limits may have [`crate::meta::Quotas`], and members tell each other what is used of them.
+    pub const QUOTAS: MachineVersion = MachineVersion(11);
     /// The metadata tell a user or virtual host from a deleted one of the same name ([`crate::meta::AccessEra`]).
     pub const NAMESAKES: MachineVersion = MachineVersion(11);
     /// A pattern with look-around may repeat `\w`, `\d` and `\s` as often as other classes, as in `(?!amq)\w{1,255}`.

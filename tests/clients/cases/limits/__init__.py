@@ -2,6 +2,7 @@
 
 MODULES = [
     "mqtt",
+    "quotas",
     "sessions",
     "kafka",
 ]

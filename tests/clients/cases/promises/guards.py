@@ -5,13 +5,16 @@ any other reason cannot pass.
 """
 
 import dataclasses
+import re
 import unittest
 import uuid
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from cases.promises.protocols import ALL, Client, Kafka, Mqtt
 from cases.promises.tenant import Login, Tenant, audited_cluster
+from harness.brokers import until
 from harness.relay import Relay
 from harness.table import column
 
@@ -210,6 +213,56 @@ class FullQueue(EachWay):
         self.tenant.bind("full", "amq.topic", "full")
         self.refused(protocol(self.tenant.user(), "full", ("full",)), way)
         self.allowed(protocol(self.tenant.user()), way)
+
+
+class Quota(Guard):
+    """A quota of 0 lets nothing in. What waits for it is stored once it is raised."""
+
+    name: str
+    is_of_user = False
+    may_reject = False
+
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways("Quota"):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def stored(self) -> int:
+        return sum(self.tenant.ready(it) or 0 for it in ("q", "log", "amq.mqtt.retained"))
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        login, before = self.tenant.user(), self.stored()
+        kind, owner = ("user", login.user) if self.is_of_user else ("vhost", login.vhost)
+        self.cluster.api("PUT", f"{kind}-limits", owner, self.name, body={"value": 0})
+        warning = re.compile(f"{kind} '{owner}' .* its quota {self.name}")
+        with ThreadPoolExecutor() as pool:
+            attempt = pool.submit(self.allowed, protocol(login), way)
+            try:
+                until("the warning", lambda: any(warning.search(log.read_text()) for log in self.cluster.logs()))
+                self.assertEqual(self.stored(), before)
+            finally:
+                self.cluster.api("PUT", f"{kind}-limits", owner, self.name, body={"value": 1_000_000})
+        if self.may_reject and isinstance(attempt.exception(), protocol.refusals):
+            self.allowed(protocol(login), way)
+        else:
+            attempt.result()
+        self.assertGreater(self.stored(), before)
+
+
+@column(ALL)
+class StorageQuota(Quota):
+    name, may_reject = "max-stored-bytes", True
+
+
+@column(ALL)
+class VhostRate(Quota):
+    name = "max-publish-messages-per-second"
+
+
+@column(ALL)
+class UserRate(Quota):
+    name, is_of_user = "max-publish-bytes-per-second", True
 
 
 @column(ALL)

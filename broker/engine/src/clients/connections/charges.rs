@@ -125,7 +125,8 @@ impl Charges {
     fn update(&mut self, client: &mut Client) -> bool {
         // The largest message must reach its one client, also on a small member.
         let counted = |bytes: u64| bytes.min(self.limit() / 2) / UNIT_BYTES * UNIT_BYTES;
-        let (input, output) = (counted(client.session.input_bytes() as u64), counted(client.output_bytes()));
+        let (input, output) =
+            (counted((client.session.input_bytes() + client.line.bytes()) as u64), counted(client.output_bytes()));
         let charge = Charge { lasting: client.lasting_bytes(), input, output };
         self.set(&mut client.endpoint, charge);
         self.is_exceeded(&client.endpoint)
@@ -136,7 +137,8 @@ impl Charges {
         let known = client.endpoint.charge;
         let has_grown = client.lasting_bytes() > known.lasting
             || client.output_bytes() > known.output + SUDDEN_BYTES
-            || (!client.endpoint.is_admitted && (client.session.input_bytes() as u64) > known.input + UNIT_BYTES);
+            || (!client.endpoint.is_admitted
+                && ((client.session.input_bytes() + client.line.bytes()) as u64) > known.input + UNIT_BYTES);
         has_grown && self.update(client)
     }
 

@@ -74,6 +74,7 @@ impl Connections {
                 return self.touch(conn);
             }
             client.session.fail_publish(channel, publish.seq, refusal, now);
+            client.line.drop_requests_of(channel);
             client.held.retain(|request| !request.is_of(channel));
             self.touch(conn);
         }

@@ -30,6 +30,7 @@ impl Client {
             && self.backlog() == 0
             && !waits
             && self.held.is_empty()
+            && self.line.is_empty()
             && self.gets_waiting.is_empty()
             && !self.channels.iter().map(|(channel, open)| (*channel, &**open)).any(is_shared)
     }

@@ -125,6 +125,10 @@ fn is_full_for(vhost: &str, group: GroupId, cluster: &Cluster) -> bool {
 }
 
 impl Client {
+    pub(in crate::clients) fn has_too_many_copies(&self) -> bool {
+        self.unfinished >= MOST_COPIES
+    }
+
     /// The next request of the session, unless too many copies of earlier publishes are under way.
     pub(in crate::clients) fn next_request(&mut self) -> Option<Request> {
         if self.unfinished < MOST_COPIES { self.session.poll_request() } else { None }
@@ -204,7 +208,7 @@ impl Connections {
         if client.waits_for.is_some_and(|group| client.is_needed_by(group)) {
             client.waits_for = None;
         }
-        let full = client.waits_for.map(|_| "transient queues are full");
+        let full = client.waits_for.map(|_| "transient queues are full").or(client.line.why_blocked());
         client.session.set_blocked(if client.blocked { cluster.alarms.cluster.reason() } else { full });
         if client.session.queued_bytes() > 0 {
             self.touched.insert(conn);
@@ -213,7 +217,8 @@ impl Connections {
         let is_restrained = || client.session.dialect().is_some_and(|dialect| dialect.restrains_publishers());
         let waits = ((client.blocked || client.waits_for.is_some()) && !is_restrained())
             || !client.held.is_empty()
-            || client.unfinished >= MOST_COPIES
+            || client.has_full_line()
+            || client.has_too_many_copies()
             || (answers > 0 && self.charges.has_too_much_output(&client.endpoint))
             || (over && unconfirmed > 0)
             || (crowded && client.session.waiting_bytes() > 0);

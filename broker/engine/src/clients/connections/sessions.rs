@@ -20,6 +20,7 @@ use crate::clients::consumers::shared_prefetch::Sharing;
 use crate::clients::consumers::{BACKLOG_BYTES, Consumer};
 use crate::clients::publishers::direct_replies::ReplyConsumer;
 use crate::clients::publishers::transactions::Commit;
+use crate::clients::quotas::line::Line;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::ConnId;
@@ -124,6 +125,7 @@ pub(crate) struct Client {
     pub(crate) gets_waiting: VecDeque<(GroupId, ChannelId, Call)>,
     /// Requests that wait for a fresh lease, in order.
     pub(crate) held: VecDeque<Request>,
+    pub(in crate::clients) line: Line,
     pub(crate) delayed: Vec<Delayed>,
     /// Whether a consumer of the client has used up its credit.
     pub(crate) wants_credit: bool,
@@ -364,6 +366,7 @@ impl Connections {
             gets_under_way: BTreeMap::new(),
             gets_waiting: VecDeque::new(),
             held: VecDeque::new(),
+            line: Line::default(),
             delayed: Vec::new(),
             wants_credit: false,
             closing: false,

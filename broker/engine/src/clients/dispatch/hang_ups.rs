@@ -16,6 +16,8 @@ use crate::seam::{ConnId, Severity};
 
 /// Enough for an election. Meanwhile the session keeps its exclusive queues, which its client may want again.
 const FINISH_WITHIN: Duration = Duration::from_secs(10);
+/// A session that a rate quota slows gets this much longer, unless it holds queues or deliveries.
+const THROTTLED_FOR: Duration = Duration::from_secs(300);
 /// About what a session takes besides its input.
 const SESSION_BYTES: usize = 16 << 10;
 
@@ -49,7 +51,7 @@ impl Client {
                 Request::Publish(_) | Request::Settle(_) | Request::Call { call: Call::CommitTx { .. }, .. }
             )
         };
-        !self.ended && (self.session.has_pending_writes() || self.held.iter().any(is_write))
+        !self.ended && (self.session.has_pending_writes() || self.held.iter().any(is_write) || !self.line.is_empty())
     }
 }
 
@@ -69,8 +71,11 @@ impl Clients {
             }
             _ => size_of::<Request>(),
         });
-        let bytes =
-            SESSION_BYTES + client.session.undecoded_bytes() + client.session.waiting_bytes() + held.sum::<usize>();
+        let bytes = SESSION_BYTES
+            + client.session.undecoded_bytes()
+            + client.session.waiting_bytes()
+            + held.sum::<usize>()
+            + client.line.bytes();
         self.hang_ups.forget(conn);
         let (owner, bytes) = (client.endpoint.owner(), bytes as u64);
         if !self.hang_ups.ledger.admits(owner, 1, cx.config.budgets.assembling_bytes as u64 / 2) {
@@ -82,9 +87,13 @@ impl Clients {
     }
 
     pub(crate) fn tick_hang_ups(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        let overdue = self.hang_ups.sessions.iter().filter(|(_, hang_up)| cx.now >= hang_up.deadline);
+        let is_only_slow =
+            |client: &Client| client.line.is_throttled() && !client.takes_messages() && !client.has_exclusive_queues;
+        let extra = |conn| self.connections.connected.get(conn).is_some_and(is_only_slow).then_some(THROTTLED_FOR);
+        let overdue =
+            self.hang_ups.sessions.iter().filter(|(conn, it)| cx.now >= it.deadline + extra(*conn).unwrap_or_default());
         for conn in overdue.map(|(conn, _)| *conn).collect::<Vec<_>>() {
-            self.drop_writes(conn, "they have waited too long for quorum or for the end of an alarm", cluster, cx);
+            self.drop_writes(conn, "they have waited too long for quorum, a quota or the end of an alarm", cluster, cx);
         }
     }
 

@@ -3,6 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `serving`, `held` | the requests of sessions; those that wait for fresh metadata |
+//! | `turns` | the requests that wait for quotas |
 //! | `calls` | synchronous methods, and their replies |
 //! | `effects` | confirms, replies and deliveries from groups |
 //! | `rounds` | work that takes several rounds |
@@ -15,3 +16,4 @@ pub(super) mod hang_ups;
 mod held;
 mod rounds;
 mod serving;
+pub(crate) mod turns;

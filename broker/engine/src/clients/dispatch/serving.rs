@@ -8,6 +8,7 @@ use crate::clients::connections::charges;
 use crate::clients::connections::inner::hand_out;
 use crate::clients::connections::sessions::{Channel, Client, DelayedStep};
 use crate::clients::consumers::grants;
+use crate::clients::quotas::admission::Admission;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -96,6 +97,7 @@ impl Clients {
         self.consumers.raise_credits(conn, &mut self.connections, &mut self.commands, cluster, cx);
         self.go_on_with_gets(conn, cluster, cx);
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+        client.forget_ended_transactions();
         let channels = client.session.is_open().then(|| client.own_channels());
         self.connections.sums.count(&mut client.endpoint, channels);
         if client.session.has_hung_up() {
@@ -110,6 +112,15 @@ impl Clients {
     }
 
     pub(crate) fn serve(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
+        let Self { publishers, connections, .. } = self;
+        if !publishers.quotas.is_in_use() {
+            self.serve_admitted(conn, request, cluster, cx);
+        } else if let Some(request) = (Admission { conn, publishers, connections, cluster, cx }).arrive(request) {
+            self.serve_admitted(conn, request, cluster, cx);
+        }
+    }
+
+    pub(super) fn serve_admitted(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
         match request {
             Request::Authenticate(credentials) => {
                 if let Some(client) = self.connections.connected.get_mut(&conn) {

@@ -40,10 +40,13 @@ use crate::clients::publishers::closed_queues::Closures;
 use crate::clients::publishers::direct_replies::{Answered, AskedReply, OfferedReplies, check_reply_names};
 use crate::clients::publishers::moves::target_of_move;
 use crate::clients::publishers::transactions::Committing;
+use crate::clients::quotas::Quotas;
+use crate::clients::quotas::line::bytes_of;
 use crate::clients::{Commands, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::groups::group_of;
+use crate::protocol::quotas::Amount;
 use crate::seam::ConnId;
 use crate::waiting::{Tracked, Waiter};
 
@@ -65,6 +68,7 @@ pub(crate) struct Publishers {
     pub(super) asked_replies: Vec<AskedReply>,
     pub(super) offered_replies: OfferedReplies,
     pub(crate) exchanges: Exchanges,
+    pub(crate) quotas: Quotas,
 }
 
 /// A message that was accepted and counted, and still has to be sent to each of its queues.
@@ -259,6 +263,10 @@ impl Publishers {
         let Answered { is_answer, offers } =
             self.answer_directly(conn, (&publish, &properties), size, connections, cluster, cx);
         let client = connections.connected.get_mut(&conn)?;
+        if self.quotas.is_in_use() {
+            let amount = Amount { messages: 1, bytes: bytes_of(&publish) as u64 };
+            self.quotas.charge(client.endpoint.owner(), amount, targets.len());
+        }
         let exchange = (client.endpoint.vhost.as_str(), publish.exchange.as_text().unwrap_or_default());
         self.exchanges.count(exchange, targets, cluster, cx.wall_ms);
         let open = client.channels.get_mut(&channel)?;
@@ -472,7 +480,13 @@ fn end_without_queue(conn: ConnId, publish: &Publish, is_answer: bool, connectio
 /// Refuses a publish before it is stored anywhere. The client gets a nack, or an error of the channel if it uses no
 /// confirms. Returns false if neither can be sent, because the channel has failed or the connection is closing. The
 /// message is then stored all the same, and the answer to the close waits for it.
-fn refuse(conn: ConnId, publish: &Publish, text: String, connections: &mut Connections, cx: &mut Cx) -> bool {
+pub(super) fn refuse(
+    conn: ConnId,
+    publish: &Publish,
+    text: String,
+    connections: &mut Connections,
+    cx: &mut Cx,
+) -> bool {
     let channel = publish.channel;
     let Some(client) = connections.connected.get_mut(&conn) else { return true };
     if client.session.has_failed(channel) || client.session.has_hung_up() {

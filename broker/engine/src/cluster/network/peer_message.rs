@@ -22,6 +22,7 @@ use crate::protocol::copy_report::{CopyReport, put_lacking, put_reports, reports
 use crate::protocol::dead_letters::RoomWanted;
 use crate::protocol::kafka::KafkaMessage;
 use crate::protocol::points::PointMessage;
+use crate::protocol::quotas::QuotaMessage;
 use crate::protocol::report::{Question, ReportPart};
 use crate::protocol::shipping::ShipMessage;
 use crate::protocol::streams::ReaderMessage;
@@ -268,6 +269,7 @@ pub(crate) enum PeerMessage {
         is_last: bool,
         part: Box<ReportPart>,
     },
+    Quota(QuotaMessage),
     Ship(ShipMessage),
     Stream(ReaderMessage),
     Kafka(Box<KafkaMessage>),
@@ -473,6 +475,7 @@ impl Codec for PeerMessage {
             Self::MetadataDamaged { generation } => tagged(out, 33, |out| generation.encode(out)),
             Self::RejoinMetadata { generation } => tagged(out, 34, |out| generation.encode(out)),
             Self::Barrier(message) => tagged(out, 35, |out| message.encode(out)),
+            Self::Quota(message) => tagged(out, 185, |out| message.encode(out)),
             Self::Point(message) => message.encode(out),
             Self::Stream(message) => message.encode(out),
             Self::Kafka(message) => {
@@ -613,6 +616,7 @@ impl Codec for PeerMessage {
                 commit: Codec::decode(input)?,
                 fenced: Codec::decode(input)?,
             },
+            185 => Self::Quota(Codec::decode(input)?),
             105 => Self::Ship(Codec::decode(input)?),
             110 => Self::ArchiveBulletin(Codec::decode(input)?),
             111 => Self::ArchiveReceipt(Codec::decode(input)?),

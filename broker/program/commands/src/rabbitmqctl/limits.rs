@@ -60,8 +60,12 @@ pub async fn set_for_user(api: &Api, user: &str, limits: &str) -> Result<(), Tro
 
 /// Removes one limit of a user, or all of them if `limit` is `all`.
 pub async fn clear_for_user(api: &Api, user: &str, limit: &str) -> Result<(), Trouble> {
-    let names = if limit == "all" { &["max-connections", "max-channels"][..] } else { &[limit][..] };
-    for name in names {
+    let mut names = vec![limit.to_owned()];
+    if limit == "all" {
+        let found = api.get(&format!("user-limits/{}", segment(user))).await?;
+        names = found[0]["value"].as_object().into_iter().flat_map(|set| set.keys().cloned()).collect();
+    }
+    for name in &names {
         api.call(Method::DELETE, &format!("user-limits/{}/{}", segment(user), segment(name)), None).await?;
     }
     Ok(())

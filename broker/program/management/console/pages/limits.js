@@ -10,15 +10,20 @@ import { count } from "../format.js";
  * @typedef {{ where: string, limits: Record<string, string> }} Limited
  */
 
+const RATES = {
+  "max-publish-messages-per-second": "messages a second",
+  "max-publish-bytes-per-second": "bytes a second",
+};
+
 /** @type {Limited} */
 export const OF_USERS = {
   where: "user-limits",
-  limits: { "max-connections": "connections", "max-channels": "channels" },
+  limits: { "max-connections": "connections", "max-channels": "channels", ...RATES },
 };
 /** @type {Limited} */
 export const OF_VHOSTS = {
   where: "vhost-limits",
-  limits: { "max-connections": "connections", "max-queues": "queues" },
+  limits: { "max-connections": "connections", "max-queues": "queues", ...RATES, "max-stored-bytes": "stored bytes" },
 };
 
 /**

@@ -6,8 +6,9 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::routing::{delete, get, put};
-use holdfast_engine::admin::{ManagementAction, VhostReport, Which};
-use holdfast_queue::meta::{Limits, QueueType, TopicPermission, VhostDetails};
+use holdfast_engine::admin::ask::manage;
+use holdfast_engine::admin::{ManagementAction, Tenant, VhostReport, Which};
+use holdfast_queue::meta::{Limits, QueueType, Quotas, TopicPermission, VhostDetails};
 use serde::Deserialize;
 use serde_json::{Map, Value as Json, json};
 
@@ -34,6 +35,7 @@ pub(crate) fn router() -> Router<Arc<Management>> {
         .route("/user-limits", get(user_limits))
         .route("/user-limits/{user}", get(limits_of_user))
         .route("/user-limits/{user}/{name}", put(put_user_limit).delete(delete_user_limit))
+        .route("/holdfast/quotas", get(quotas))
 }
 
 pub(crate) fn topic_json(permission: &TopicPermission) -> Json {
@@ -135,7 +137,14 @@ async fn clear_topics(management: &Management, vhost: String, user: String, exch
 
 /// Limits under RabbitMQ's names. Limits that are not set are left out.
 pub(crate) fn limits_json(limits: &Limits) -> Json {
-    let all = [(CONNECTIONS, limits.connections), (QUEUES, limits.queues), (CHANNELS, limits.channels)];
+    let all = [
+        (CONNECTIONS, limits.connections),
+        (QUEUES, limits.queues),
+        (CHANNELS, limits.channels),
+        (Quotas::STORED_BYTES, limits.quotas.stored_bytes),
+        (Quotas::BYTE_RATE, limits.quotas.bytes_per_second),
+        (Quotas::MESSAGE_RATE, limits.quotas.messages_per_second),
+    ];
     Json::Object(all.into_iter().filter_map(|(name, limit)| Some((name.to_owned(), json!(limit?)))).collect())
 }
 
@@ -148,14 +157,17 @@ fn set_limit(limits: &mut Limits, known: &[&str], name: &str, value: &Json) -> R
         }
         CONNECTIONS => &mut limits.connections,
         QUEUES => &mut limits.queues,
+        Quotas::STORED_BYTES => &mut limits.quotas.stored_bytes,
+        Quotas::BYTE_RATE => &mut limits.quotas.bytes_per_second,
+        Quotas::MESSAGE_RATE => &mut limits.quotas.messages_per_second,
         _ => &mut limits.channels,
     };
     *limit = u64::try_from(number).ok();
     Ok(())
 }
 
-const OF_VHOSTS: [&str; 2] = [CONNECTIONS, QUEUES];
-const OF_USERS: [&str; 2] = [CONNECTIONS, CHANNELS];
+const OF_VHOSTS: [&str; 5] = [CONNECTIONS, QUEUES, Quotas::STORED_BYTES, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE];
+const OF_USERS: [&str; 4] = [CONNECTIONS, CHANNELS, Quotas::BYTE_RATE, Quotas::MESSAGE_RATE];
 
 /// Reads all limits of a virtual host from definitions.
 pub(crate) fn vhost_limits_from(fields: &Map<String, Json>) -> Result<Limits, Refusal> {
@@ -253,6 +265,19 @@ async fn delete_user_limit(
     Path((user, name)): Path<(String, String)>,
 ) -> Answer {
     management.change_user_limit(user, &name, &json!(-1)).await
+}
+
+/// Use against quota. Only monitors see that of other users.
+async fn quotas(State(management): Shared, caller: Caller, asked: Asked) -> Answer {
+    let mut uses = management.ask(manage::Quotas {}).await?;
+    uses.retain(|it| match &it.tenant {
+        Tenant::Vhost { name } => caller.sees(name).is_ok(),
+        Tenant::User { name } => caller.is_monitor() || *name == caller.identity.name,
+    });
+    let rows = uses
+        .iter()
+        .map(|it| json!({ it.tenant.kind(): it.tenant.name(), "name": it.quota, "limit": it.limit, "used": it.used }));
+    list(rows.collect(), &asked)
 }
 
 const DETAILS: [&str; 3] = ["description", "tags", "default_queue_type"];

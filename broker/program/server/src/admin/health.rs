@@ -12,6 +12,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             holdfast_admin::CANARY_FEATURE,
             "certificateLogin",
             "queueLimit",
+            "quotas",
             "audit",
             "authentication",
             "archive",

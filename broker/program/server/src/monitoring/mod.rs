@@ -11,6 +11,7 @@ pub mod memory;
 pub(crate) mod metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
+mod quota_metrics;
 mod stream_metrics;
 
 pub use memory::limit_bytes as memory_limit_bytes;

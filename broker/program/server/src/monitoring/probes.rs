@@ -11,6 +11,7 @@ use axum::routing::get;
 
 use crate::clock::Clock;
 use crate::monitoring::metrics::{self, Endpoint, NodeMetrics};
+use crate::monitoring::quota_metrics;
 use crate::storage::disk_figures::DiskFigures;
 use crate::threads::inbox::Inbox;
 
@@ -52,11 +53,11 @@ async fn readyz(State(probes): State<Arc<Probes>>) -> Response {
 }
 
 async fn show_metrics(State(probes): State<Arc<Probes>>) -> Response {
-    probes.inbox.count().await;
+    let ((), quotas) = tokio::join!(probes.inbox.count(), quota_metrics::series(&probes.inbox));
     match metrics::render(&probes.metrics, probes.disk.get().await.free_bytes, Endpoint::Aggregated) {
         Ok(text) => {
             let kind = "application/openmetrics-text; version=1.0.0; charset=utf-8";
-            ([(header::CONTENT_TYPE, kind)], text).into_response()
+            ([(header::CONTENT_TYPE, kind)], quotas + &text).into_response()
         }
         Err(_) => StatusCode::INTERNAL_SERVER_ERROR.into_response(),
     }

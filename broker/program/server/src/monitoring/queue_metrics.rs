@@ -101,9 +101,11 @@ async fn per_object(State(asked): State<Arc<Asked>>) -> Response {
     let _turn = asked.room.acquire().await;
     let Some(queues) = asked.queues().await else { return unavailable() };
     let links = asked.links().await;
+    let quotas = super::quota_metrics::series(&asked.inbox).await;
     let text = long_work(|| {
         let mut text = render(&asked.metrics, disk_free, Endpoint::PerObject)?;
         text.truncate(text.trim_end().trim_end_matches(END).len());
+        text += &quotas;
         link_metrics::write_each(&mut text, &links)?;
         stream_metrics::write_each(&mut text, &queues)?;
         write_series(&mut text, "rabbitmq_", KINDS.iter(), &queues).map(|()| text)

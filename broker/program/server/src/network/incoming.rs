@@ -7,13 +7,18 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
 /// The size of a read starts at the minimum and grows for busy connections.
 const READ_MIN_BYTES: usize = 4 << 10;
 pub const READ_MAX_BYTES: usize = 512 << 10;
 /// A socket that is silent for this long gives up a buffer that is larger than the minimum.
 const QUIET: Duration = Duration::from_secs(1);
+/// After a pause this long, as for a quota, the socket's buffer is full and the next pause is near. Reads start small
+/// again, and the first ones leave the core time to order that pause. Otherwise megabytes would wait in memory.
+const LONG_PAUSE: Duration = Duration::from_millis(250);
+const CAUTIOUS_READS: u8 = 8;
+const CAUTION: Duration = Duration::from_millis(1);
 
 /// The buffers of busy clients share this size, so many of them each read less at a time.
 const SHARED_BYTES: usize = 16 << 20;
@@ -30,6 +35,7 @@ pub struct Reader {
     buffer: BytesMut,
     is_large: bool,
     last_count: usize,
+    cautious_reads: u8,
     /// True while the engine does not want the socket to be read.
     paused: watch::Receiver<bool>,
 }
@@ -43,6 +49,7 @@ impl Reader {
             buffer: BytesMut::new(),
             is_large: false,
             last_count: 0,
+            cautious_reads: 0,
             paused,
         }
     }
@@ -64,16 +71,24 @@ impl Reader {
     }
 
     pub fn is_resumed(&self) -> bool {
-        !*self.paused.borrow()
+        self.cautious_reads == 0 && !*self.paused.borrow()
     }
 
     pub async fn until_resumed(&mut self) {
+        if self.cautious_reads > 0 {
+            self.cautious_reads -= 1;
+            sleep(CAUTION).await;
+        }
+        let began = Instant::now();
         if self.busy.is_some() && timeout(QUIET, self.paused.wait_for(|paused| !paused)).await.is_err() {
             (self.buffer, self.size, self.busy) = (BytesMut::new(), READ_MIN_BYTES, None);
         }
         if self.paused.wait_for(|paused| !paused).await.is_err() {
             // The core has dropped the handle, so nothing more is read. The writer ends the connection.
             std::future::pending::<()>().await;
+        }
+        if began.elapsed() >= LONG_PAUSE {
+            (self.buffer, self.size, self.cautious_reads) = (BytesMut::new(), READ_MIN_BYTES, CAUTIOUS_READS);
         }
     }
 

@@ -143,6 +143,18 @@ impl Connection {
         }
     }
 
+    /// Call it often during a long pause of reading. It responds to the pings that wait in the socket.
+    pub fn reassure_client(&mut self, now_us: u64) {
+        if let Some(pong) = self.dialect().and_then(Dialect::pong)
+            && self.is_open()
+            && self.heartbeat.must_reassure(now_us)
+            && let Some(driver) = self.driver.take()
+        {
+            Session { connection: self, entrance: &driver.entrance, is_text: false, now_us }.write(pong);
+            self.driver = Some(driver);
+        }
+    }
+
     pub(crate) fn feed_dialect(&mut self, bytes: &[u8]) {
         let Some(Driver { dialect, entrance, websocket, input, .. }) = self.driver.as_deref_mut() else { return };
         let Some(websocket) = websocket else { return input.extend_from_slice(bytes) };

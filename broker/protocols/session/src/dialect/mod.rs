@@ -78,6 +78,11 @@ pub trait Dialect: std::fmt::Debug + Send {
         false
     }
 
+    /// The response to a ping, if clients give up without one.
+    fn pong(&self) -> Option<&'static [u8]> {
+        None
+    }
+
     /// Whether the client was promised nothing about this message, which waits in the session's own queue.
     fn may_drop(&self, _message: Message) -> bool {
         false

@@ -30,6 +30,7 @@ mod state;
 mod topology;
 
 pub use access::namesakes::AccessEra;
+pub use access::quotas::Quotas;
 pub use access::tenants::{Limits, TopicPermission, VhostDetails};
 pub use access::users::Permission;
 pub use cluster::canary::CANARY_VHOST;

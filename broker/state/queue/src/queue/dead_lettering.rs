@@ -54,6 +54,12 @@ impl QueueMachine {
         self.dead_letters.tally(queue).all().messages
     }
 
+    /// The size of a queue's messages, including dead letters that no other queue has yet.
+    pub fn stored_bytes(&self, queue: QueueId) -> Option<u64> {
+        let stats = self.stats(queue)?;
+        Some(stats.ready_bytes + stats.unacked_bytes + self.dead_letters.tally(queue).all().bytes)
+    }
+
     pub fn queues_with_dead_letters(&self) -> impl Iterator<Item = QueueId> {
         self.dead_letters.queues()
     }

@@ -24,11 +24,11 @@ class Amqp(Client):
         self.channel = self.connection.channel()
         self.channel.confirm_delivery()
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish(self) -> None:
         self.channel.basic_publish("amq.topic", self.key, b"m")
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish_in_a_transaction(self) -> None:
         channel = self.connection.channel()
         channel.tx_select()

@@ -30,12 +30,12 @@ class Amqp1(Client):
         if int((response := receiver.receive()).subject) >= 400:
             raise RefusedError(response.body)
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish(self) -> None:
         self.sender = self.sender or self.connection.create_sender(f"/exchanges/amq.topic/{self.key}")
         self.sender.send(Message("m"))
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish_without_a_target(self) -> None:
         self.anonymous.send(Message("m", address=f"/exchanges/amq.topic/{self.key}"))
 

@@ -27,7 +27,7 @@ class Http(Client):
     def send(self, key: str, **headers: Any) -> None:
         self.ask("POST", "exchanges/V/amq.topic/publish", routing_key=key, payload="m", payload_encoding="string", properties={"headers": headers})
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish(self) -> None:
         self.send(self.key)
 
@@ -35,7 +35,7 @@ class Http(Client):
     def cc(self) -> None:
         self.send("own.a", CC=[self.key])
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def move_in(self) -> None:
         self.ask("POST", "holdfast/queues/V/other/move", to_exchange="amq.topic", routing_key=self.key)
 

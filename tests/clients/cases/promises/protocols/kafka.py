@@ -90,7 +90,7 @@ class Kafka(Client):
         check(record.error().code() != KafkaError._PARTITION_EOF and record.error())
         return records
 
-    @way("Write")
+    @way("Write", "Quota")
     def publish(self) -> None:
         self.produce("log", value="m")
 

@@ -44,15 +44,15 @@ class Mqtt(Client):
     def received(self, count: int) -> list[tuple[str, str]]:
         return [(it.topic, it.payload.decode()) for it in (self.messages.get(timeout=TIMEOUT) for _ in range(count))]
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish(self) -> None:
         self.send(self.topic, "m")
 
-    @way("Write", "TopicWrite")
+    @way("Write", "TopicWrite", "Quota")
     def publish_exactly_once(self) -> None:
         self.send(self.topic, "m", 2)
 
-    @way("Write", "TopicWrite")
+    @way("Write", "TopicWrite", "Quota")
     def retain(self) -> None:
         self.send(self.topic, "m", retain=True)
 

@@ -34,11 +34,11 @@ class Stomp(Client):
         getattr(self.connection, command)(*arguments, receipt="r", **{name.replace("_", "-"): it for name, it in headers.items()})
         self.response()
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish(self) -> None:
         self.do("send", f"/topic/{self.key}", "m")
 
-    @way("Write", "TopicWrite", "FullQueue")
+    @way("Write", "TopicWrite", "FullQueue", "Quota")
     def publish_in_a_transaction(self) -> None:
         self.do("begin", "t")
         self.do("send", f"/exchange/amq.topic/{self.key}", "m", transaction="t")

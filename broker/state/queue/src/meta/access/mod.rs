@@ -4,8 +4,10 @@
 //! |---|---|
 //! | `users` | users and their permissions |
 //! | `tenants` | topic permissions, limits and descriptions |
+//! | `quotas` | the limits of stored bytes and of publish rates |
 //! | `namesakes` | tells a user or virtual host from a deleted one of the same name |
 
 pub(super) mod namesakes;
+pub(super) mod quotas;
 pub(super) mod tenants;
 pub(super) mod users;

@@ -2,6 +2,7 @@
 //! [`crate::MachineVersion::MANAGEMENT`] on.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::meta::access::quotas::Quotas;
 use crate::meta::access::users::Permission;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
@@ -23,6 +24,7 @@ pub struct Limits {
     pub queues: Option<u64>,
     /// Maximum number of channels of a user, over all members.
     pub channels: Option<u64>,
+    pub quotas: Quotas,
 }
 
 /// Details of a virtual host that its administrators can set.
@@ -108,8 +110,35 @@ pub(in crate::meta) struct Tenants {
 }
 
 codec_struct! {
-    Limits { connections, queues, channels }
     TopicPermission { vhost, user, exchange, write, read }
+}
+
+/// The first byte of encoded limits has these flags. Without quotas, it is that of an `Option`, as in earlier versions.
+const HAS_CONNECTIONS: u8 = 1;
+const HAS_QUOTAS: u8 = 2;
+
+impl Codec for Limits {
+    fn encode(&self, out: &mut Writer) {
+        let quotas = Some(self.quotas).filter(|quotas| !quotas.is_empty());
+        out.u8(self.connections.map_or(0, |_| HAS_CONNECTIONS) | quotas.map_or(0, |_| HAS_QUOTAS));
+        self.connections.iter().for_each(|connections| connections.encode(out));
+        self.queues.encode(out);
+        self.channels.encode(out);
+        quotas.iter().for_each(|quotas| quotas.encode(out));
+    }
+
+    fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
+        let flags = input.u8()?;
+        if flags & !(HAS_CONNECTIONS | HAS_QUOTAS) != 0 {
+            return Err(DecodeError::Invalid("limits have an unknown flag"));
+        }
+        Ok(Limits {
+            connections: (flags & HAS_CONNECTIONS != 0).then(|| Codec::decode(input)).transpose()?,
+            queues: Codec::decode(input)?,
+            channels: Codec::decode(input)?,
+            quotas: if flags & HAS_QUOTAS != 0 { Codec::decode(input)? } else { Quotas::default() },
+        })
+    }
 }
 
 /// The default type is stored as its name, which is empty if none is set.
@@ -241,6 +270,15 @@ impl MetaMachine {
 
     pub fn users_with_limits(&self) -> impl Iterator<Item = &str> {
         self.tenants.user_limits.keys().map(String::as_str)
+    }
+
+    /// The quotas of the virtual hosts that have any limit.
+    pub fn vhost_quotas(&self) -> impl Iterator<Item = (&str, Quotas)> {
+        self.tenants.vhost_limits.iter().map(|(name, limits)| (name.as_str(), limits.quotas))
+    }
+
+    pub fn user_quotas(&self) -> impl Iterator<Item = (&str, Quotas)> {
+        self.tenants.user_limits.iter().map(|(name, limits)| (name.as_str(), limits.quotas))
     }
 
     /// The details of a virtual host; empty if none were set.

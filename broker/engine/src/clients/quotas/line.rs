@@ -1,0 +1,154 @@
+//! The requests of a session that wait for a quota: publishes, and what must not overtake them. The socket is read until
+//! the line is full, so that heartbeats, acknowledgements and the other channels go on.
+
+use std::collections::VecDeque;
+
+use holdfast_session::mqtt::MqttCall;
+use holdfast_session::{Call, ChannelId, Outcome, Publish, Request};
+
+use crate::clients::connections::sessions::Client;
+
+const MOST_BYTES: usize = 64 << 10;
+/// A client's acknowledgements may be behind its publishes, so more of these are read.
+const MOST_BYTES_OF_CONSUMER: usize = 1 << 20;
+
+#[derive(Debug, Default)]
+pub(crate) struct Line {
+    requests: VecDeque<Request>,
+    bytes: usize,
+    was_used: bool,
+    /// Whether the connection is in [`super::Quotas::waiting`].
+    pub(in crate::clients) is_enqueued: bool,
+    /// Whether the first request waits until its virtual host is no longer full.
+    pub(super) is_blocked: bool,
+    /// What is left of the transactions that were open when the virtual host became full.
+    pub(super) spared_bytes: usize,
+}
+
+/// The size that quotas count.
+pub(in crate::clients) fn bytes_of(publish: &Publish) -> usize {
+    let names = publish.exchange.as_bytes().len() + publish.routing_key.as_bytes().len();
+    names + publish.properties.as_bytes().len() + publish.body.len()
+}
+
+/// About what the messages of a request take in memory. It is 0 if there are none.
+pub(super) fn message_bytes(request: &Request) -> usize {
+    let of_publish = |publish| size_of::<Publish>() + bytes_of(publish);
+    match request {
+        Request::Publish(publish) => of_publish(publish),
+        Request::Call { call: Call::CommitTx { publishes, .. }, .. } => publishes.iter().map(of_publish).sum(),
+        Request::Call { call: Call::Mqtt(call), .. } => match &**call {
+            MqttCall::Retain(batch) => batch.iter().map(|retain| retain.message.size_bytes()).sum(),
+            _ => 0,
+        },
+        _ => 0,
+    }
+}
+
+fn weight(request: &Request) -> usize {
+    message_bytes(request).max(size_of::<Request>())
+}
+
+impl Line {
+    pub(in crate::clients) fn is_empty(&self) -> bool {
+        self.requests.is_empty()
+    }
+
+    pub(in crate::clients) fn is_throttled(&self) -> bool {
+        self.was_used && !self.is_blocked
+    }
+
+    pub(in crate::clients) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// For `connection.blocked`.
+    pub(in crate::clients) fn why_blocked(&self) -> Option<&'static str> {
+        self.is_blocked.then_some("the vhost has reached its storage quota")
+    }
+
+    pub(super) fn first(&self) -> Option<&Request> {
+        self.requests.front()
+    }
+
+    pub(super) fn push(&mut self, request: Request) {
+        self.was_used = true;
+        self.bytes += weight(&request);
+        self.requests.push_back(request);
+    }
+
+    pub(super) fn pop(&mut self) -> Option<Request> {
+        self.is_blocked = false;
+        self.requests.pop_front().inspect(|request| self.bytes -= weight(request))
+    }
+
+    pub(super) fn take_settlement(&mut self) -> Option<Request> {
+        let at = self.requests.iter().position(|request| matches!(request, Request::Settle(_)))?;
+        self.requests.remove(at).inspect(|request| self.bytes -= weight(request))
+    }
+
+    pub(in crate::clients) fn take_all(&mut self) -> VecDeque<Request> {
+        (self.bytes, self.is_blocked) = (0, false);
+        std::mem::take(&mut self.requests)
+    }
+
+    pub(in crate::clients) fn drop_requests_of(&mut self, channel: ChannelId) {
+        self.take_all().into_iter().filter(|request| !request.is_of(channel)).for_each(|request| self.push(request));
+    }
+
+    /// Whether a new request must stay behind those that wait.
+    pub(super) fn holds_back(&self, request: &Request) -> bool {
+        let mut waiting = self.requests.iter();
+        match request {
+            _ if self.is_empty() => false,
+            _ if message_bytes(request) > 0 => true,
+            Request::CloseConnection => true,
+            // Without confirms, only this order keeps a client from losing a message that it has published again.
+            Request::Settle(settle) => {
+                !matches!(settle.outcome, Outcome::Return | Outcome::Sent)
+                    && waiting
+                        .any(|it| matches!(it, Request::Publish(it) if it.channel == settle.channel && !it.confirm))
+            }
+            Request::Call { channel, .. }
+            | Request::CloseChannel { channel }
+            | Request::StopConsuming { channel, .. }
+            | Request::ChannelLost { channel } => waiting.any(|it| it.is_of(*channel)),
+            _ => false,
+        }
+    }
+}
+
+impl Client {
+    pub(in crate::clients) fn takes_messages(&self) -> bool {
+        self.channels.values().any(|open| !open.consumers.is_empty() || !open.queues.is_empty())
+    }
+
+    pub(in crate::clients) fn has_full_line(&self) -> bool {
+        self.line.bytes >= MOST_BYTES && (self.line.bytes >= MOST_BYTES_OF_CONSUMER || !self.takes_messages())
+    }
+
+    /// Whether blocked publishes may keep the client from making room, or from closing.
+    pub(super) fn is_hindered_by_line(&self) -> bool {
+        let has_unread_input =
+            self.has_full_line() || self.session.dialect().is_some_and(|_| self.session.undecoded_bytes() > 0);
+        (has_unread_input && self.takes_messages())
+            || self.line.requests.iter().rev().any(|it| !matches!(it, Request::Publish(_) | Request::Settle(_)))
+    }
+
+    /// At least the size of the open transactions, wherever their protocol keeps them.
+    fn uncommitted_bytes(&self) -> usize {
+        let commits = self.line.requests.iter().chain(&self.held).filter(|it| matches!(it, Request::Call { .. }));
+        self.session.assembling_bytes() + self.session.waiting_bytes() + commits.map(message_bytes).sum::<usize>()
+    }
+
+    pub(super) fn spare_open_transactions(&mut self) {
+        self.line.spared_bytes = self.uncommitted_bytes();
+    }
+
+    /// Called when the session's requests are handled. What was committed or rolled back is no longer spared.
+    pub(in crate::clients) fn forget_ended_transactions(&mut self) {
+        if self.line.spared_bytes > 0 {
+            self.line.spared_bytes = self.line.spared_bytes.min(self.uncommitted_bytes());
+        }
+    }
+}

@@ -1,0 +1,183 @@
+//! The quotas of virtual hosts and users, for all protocols. A publish asks for a [`Verdict`], and is charged once it is
+//! accepted. Connections that must wait take turns (`dispatch/turns.rs`).
+//!
+//! | file | holds |
+//! |---|---|
+//! | `rates`, `bucket` | the two rates; how members share one |
+//! | `storage` | stored bytes |
+//! | `admission`, `line` | what happens to a session's request; the requests that wait |
+//! | `tickets` | the same for connections without a session |
+
+pub(super) mod admission;
+mod bucket;
+pub(super) mod line;
+mod rates;
+mod storage;
+mod tickets;
+
+use std::collections::{BTreeMap, VecDeque};
+
+use holdfast_queue::holdings::Owner;
+use holdfast_queue::ids::MemberId;
+use holdfast_queue::queue::QueueMachine;
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::clients::{Commands, Connections};
+use crate::cluster::Cluster;
+use crate::cluster::network::peer_message::PeerMessage;
+use crate::cx::Cx;
+use crate::figures::QuotaUse;
+use crate::protocol::quotas::{Amount, QuotaMessage};
+use crate::seam::{ConnId, Severity};
+use rates::Rates;
+use storage::Storage;
+use tickets::Ticket;
+
+const WARN_EVERY: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Verdict {
+    /// So much may be published now. The last message may exceed it.
+    Allowed(Amount),
+    Wait,
+    /// The virtual host has reached its storage quota.
+    Full,
+}
+
+/// How a waiting connection has used its turn.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Turn {
+    /// It wants another one.
+    Taken,
+    /// It can do nothing before the next tick.
+    Missed,
+    /// Nothing of it waits any more.
+    Last,
+}
+
+#[derive(Default)]
+pub(crate) struct Quotas {
+    rates: Rates,
+    storage: Storage,
+    /// The connections that wait, in the order of their turns.
+    pub(super) waiting: VecDeque<ConnId>,
+    tickets: BTreeMap<ConnId, Ticket>,
+    /// Whether the metadata may have other quotas.
+    is_outdated: bool,
+}
+
+impl Quotas {
+    /// While this is false, quotas cost nothing else.
+    #[inline]
+    pub(crate) fn is_in_use(&self) -> bool {
+        !self.rates.is_empty() || !self.storage.is_empty() || !self.waiting.is_empty() || !self.tickets.is_empty()
+    }
+
+    pub(crate) fn outdate(&mut self) {
+        self.is_outdated = true;
+    }
+
+    /// Called before clients are served, so that one look at the metadata covers all changes of a round.
+    pub(crate) fn follow_metadata(&mut self, cluster: &Cluster, cx: &Cx) {
+        if std::mem::take(&mut self.is_outdated)
+            && let Some(meta) = cluster.metadata()
+        {
+            self.rates.follow(meta, cx.now);
+            self.storage.follow(meta);
+        }
+    }
+
+    fn applies_to(&self, owner: Owner<'_>) -> bool {
+        self.verdict(owner) != Verdict::Allowed(Amount { messages: u64::MAX, bytes: u64::MAX })
+    }
+
+    /// Called before a session gets bytes. Under a quota, most of a burst will wait, and is smaller while undecoded.
+    #[inline]
+    pub(crate) fn expect_input(&self, conn: ConnId, connections: &mut Connections) {
+        if self.is_in_use()
+            && let Some(client) = connections.connected.get_mut(&conn)
+            && self.applies_to(client.endpoint.owner())
+        {
+            client.session.decode_lazily();
+        }
+    }
+
+    fn verdict(&self, owner: Owner<'_>) -> Verdict {
+        self.storage.allowance(owner.vhost).map_or(Verdict::Full, |room| self.verdict_with(room, owner))
+    }
+
+    fn verdict_with(&self, room: u64, owner: Owner<'_>) -> Verdict {
+        let Amount { messages, bytes } = self.rates.allowance(owner);
+        let bytes = bytes.min(room);
+        if messages == 0 || bytes == 0 { Verdict::Wait } else { Verdict::Allowed(Amount { messages, bytes }) }
+    }
+
+    /// Rates count a message once, and storage once for each of its queues.
+    pub(super) fn charge(&mut self, owner: Owner<'_>, amount: Amount, queues: usize) {
+        self.rates.charge(owner, amount);
+        self.storage.charge(owner.vhost, amount.bytes * queues as u64);
+    }
+
+    /// Why a publish is rejected, if the virtual host is full.
+    pub(crate) fn rejection(&mut self, vhost: &str, cx: &mut Cx) -> Option<String> {
+        self.storage.warn(vhost, cx);
+        self.storage.why_full(vhost)
+    }
+
+    fn enqueue(&mut self, conn: ConnId, owner: Owner<'_>, cx: &mut Cx) {
+        self.waiting.push_back(conn);
+        self.rates.warn(owner, cx);
+    }
+
+    pub(crate) fn hear(&mut self, from: MemberId, message: QuotaMessage, cx: &Cx) {
+        match message {
+            QuotaMessage::Wanted { per_second } => self.rates.wanted.hear(from, per_second, cx.now),
+            QuotaMessage::Published { lately } => self.rates.published.hear(from, lately, cx.now),
+            QuotaMessage::Stored { bytes } => self.storage.sizes.extend(bytes),
+        }
+    }
+
+    pub(super) fn tick(
+        &mut self,
+        transient: &QueueMachine,
+        connections: &mut Connections,
+        commands: &Commands,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        self.rates.tick(cluster, cx);
+        self.drop_abandoned_tickets(cx.now);
+        for vhost in self.storage.tick(transient, commands, cluster, cx) {
+            let clients = connections.connected.awake_mut().filter(|(_, client)| client.endpoint.vhost == vhost);
+            clients.for_each(|(_, client)| client.spare_open_transactions());
+        }
+    }
+
+    pub(crate) fn uses(&self) -> Vec<QuotaUse> {
+        let mut uses: Vec<QuotaUse> = self.storage.uses().chain(self.rates.uses()).collect();
+        uses.sort_by(|one, other| one.tenant.cmp(&other.tenant));
+        uses
+    }
+}
+
+fn tell_others(message: &QuotaMessage, cluster: &mut Cluster, cx: &mut Cx) {
+    let others = cluster.network.peers.iter().filter(|(_, peer)| !peer.suspected);
+    for member in others.map(|(member, _)| member).collect::<Vec<_>>() {
+        cluster.network.send(member, PeerMessage::Quota(message.clone()), cx);
+    }
+}
+
+/// A line of the log that is not repeated too often.
+#[derive(Default)]
+struct Warning {
+    next: Instant,
+}
+
+impl Warning {
+    fn log(&mut self, text: impl FnOnce() -> String, cx: &mut Cx) {
+        if cx.now >= self.next {
+            self.next = cx.now + WARN_EVERY;
+            cx.event(Severity::Warning, text());
+        }
+    }
+}

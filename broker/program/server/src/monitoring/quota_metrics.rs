@@ -1,0 +1,36 @@
+//! Use against quota. Every member reports the figures of the whole cluster, so queries take their `max`.
+
+use std::time::Duration;
+
+use holdfast_engine::admin::QuotaUse;
+use holdfast_engine::admin::ask::manage;
+
+use crate::monitoring::queue_metrics::escaped;
+use crate::threads::inbox::Inbox;
+
+/// The other metrics must be served even if the core thread hangs.
+const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Empty if no quota is set.
+pub(super) async fn series(inbox: &Inbox) -> String {
+    match tokio::time::timeout(PATIENCE, inbox.ask(None, manage::Quotas {})).await {
+        Ok(Ok(Ok(uses))) if !uses.is_empty() => {
+            gauge("holdfast_quota_limit", "A quota of a virtual host or a user", &uses, |it| it.limit)
+                + &gauge("holdfast_quota_used", "What the whole cluster uses of a quota", &uses, |it| it.used)
+        }
+        _ => String::new(),
+    }
+}
+
+fn gauge(name: &str, help: &str, uses: &[QuotaUse], value: fn(&QuotaUse) -> u64) -> String {
+    let lines = uses.iter().map(|it| {
+        format!(
+            "{name}{{{}=\"{}\",quota=\"{}\"}} {}\n",
+            it.tenant.kind(),
+            escaped(it.tenant.name()),
+            it.quota,
+            value(it)
+        )
+    });
+    std::iter::once(format!("# HELP {name} {help}.\n# TYPE {name} gauge\n")).chain(lines).collect()
+}

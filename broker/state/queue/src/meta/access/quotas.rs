@@ -1,0 +1,28 @@
+//! What a virtual host may store, and how fast it or a user may publish. The metadata only keep these numbers. The
+//! gateways enforce them.
+
+use crate::codec::codec_struct;
+
+/// They hold for all members together, and exist from [`crate::MachineVersion::QUOTAS`] on. `None` = no limit.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Quotas {
+    /// Only virtual hosts have it. Replicas do not count.
+    pub stored_bytes: Option<u64>,
+    pub bytes_per_second: Option<u64>,
+    pub messages_per_second: Option<u64>,
+}
+
+codec_struct! {
+    Quotas { stored_bytes, bytes_per_second, messages_per_second }
+}
+
+impl Quotas {
+    /// The names of the limits in the management API, metrics and logs.
+    pub const STORED_BYTES: &str = "max-stored-bytes";
+    pub const BYTE_RATE: &str = "max-publish-bytes-per-second";
+    pub const MESSAGE_RATE: &str = "max-publish-messages-per-second";
+
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+}
