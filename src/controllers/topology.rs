@@ -8,6 +8,7 @@
 //! | `cluster` | whether the cluster can be asked, and the requests to it |
 //! | `claims` | which object may have a thing |
 //! | `selected` | the teams that a label selector chooses |
+//! | `team_limits` | the limits that the cluster's spec gives teams |
 //! | `declaring`, `deleting` | a stage of a pass |
 //! | `removals`, `closing` | the deletion of what routes or holds messages |
 //! | `argo_cd` | the longer grace period for what Argo CD prunes |
@@ -56,6 +57,7 @@ mod secrets;
 mod selected;
 mod shovel_queues;
 mod standby_users;
+mod team_limits;
 mod tombstones;
 mod watch;
 
@@ -190,6 +192,11 @@ impl Pass<'_> {
             if let Err(error) = declaring::stage(self, cluster, &mut listings, &objects).await {
                 objects.retain(|object| !object.is_deleting());
                 self.stage_has_failed(cluster, objects, error).await?;
+            }
+            if stage == Stage::Vhosts
+                && let Err(error) = team_limits::settle(self, cluster, &mut listings).await
+            {
+                self.stage_has_failed(cluster, Vec::new(), error).await?;
             }
             if stage == Stage::Vhosts
                 && let Err(error) = callers::settle(self, cluster, &mut listings).await

@@ -15,6 +15,7 @@ mod deleting;
 mod kafka_topics;
 mod links;
 mod many;
+mod quotas;
 mod routes;
 mod selected;
 mod service_accounts;

@@ -109,6 +109,13 @@ impl MessageQueueClusterSpec {
         self.topology.as_ref()?.namespaces.iter().find(|team| team.name == namespace).map(|team| team.vhosts.as_slice())
     }
 
+    pub fn has_team_limits(&self) -> bool {
+        self.topology.as_ref().is_some_and(|topology| {
+            topology.namespaces.iter().any(|team| team.limits.is_some())
+                || topology.selected_namespaces.as_ref().is_some_and(|selected| selected.limits.is_some())
+        })
+    }
+
     /// `enablePDB`, or its default.
     pub fn wants_disruption_budget(&self) -> bool {
         self.enable_pdb.unwrap_or(true)

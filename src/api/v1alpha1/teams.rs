@@ -4,6 +4,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::topology::VhostLimits;
+
 /// Who else may declare topology in the cluster, and when it is deleted.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -36,6 +38,9 @@ pub struct TeamSpec {
     /// The names of the virtual hosts that the team may create, use and delete. They are not patterns.
     #[schemars(length(min = 1, max = 100), inner(length(min = 1, max = 255)))]
     pub vhosts: Vec<String>,
+    /// The limits and quotas of each of these virtual hosts. A `Vhost` in the cluster's namespace can override them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<VhostLimits>,
 }
 
 /// Namespaces that each get one virtual host of their own.
@@ -48,4 +53,7 @@ pub struct SelectedNamespaces {
     /// one.
     #[schemars(length(min = 1, max = 190))]
     pub vhost_prefix: String,
+    /// The limits and quotas of each such virtual host. A `Vhost` in the cluster's namespace can override them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<VhostLimits>,
 }

@@ -19,6 +19,7 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.certificate_login.is_some(), "listeners.certificateLogin", "certificateLogin"),
         (template.authentication.is_some(), "authentication", holdfast_admin::authentication::FEATURE),
         (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
+        (cluster.has_team_limits, "limits in topology", "quotas"),
         (template.settings.audit.is_some(), "audit", "audit"),
         (template.canary.is_some(), "rollout.canary", holdfast_admin::CANARY_FEATURE),
         (template.settings.proxies.is_some(), "listeners.proxyProtocol", "proxyProtocol"),

@@ -98,6 +98,7 @@ pub struct ValidatedCluster {
     pub proves_backup: bool,
     /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
     pub resumes_links: bool,
+    pub has_team_limits: bool,
     pub places: Places,
     pub archives: Archives,
 }
@@ -312,6 +313,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             rollout: Rollout::of(mqc, observed, settings),
             frozen,
             proves_backup,
+            has_team_limits: mqc.spec.has_team_limits(),
             resumes_links: !proves_backup && mqc.spec.shovels.as_ref().is_some_and(|it| it.resume_after_restore),
         })
     });

@@ -15,16 +15,16 @@ use super::{
     cluster::{Cluster, Listings},
     credentials,
     declared::{Declared, Stage},
-    kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, path},
+    kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits::WITH_QUOTAS, path},
     link_states::LinkStates,
     locked,
     record::Hold,
-    shovel_queues,
+    shovel_queues, team_limits,
 };
 use crate::{
     api::v1alpha1::{
         ConditionType, Reason,
-        topology::{NameReference, TopologyStatus},
+        topology::{NameReference, TopologyStatus, VhostLimits},
     },
     broker_admin::AdminError,
     controllers::{
@@ -40,6 +40,7 @@ struct Wanted<'a> {
     user: String,
     mark: Option<String>,
     marks_vhost: bool,
+    team_limits: Option<VhostLimits>,
     password: Option<Password>,
     uris: Option<Arc<Secret>>,
 }
@@ -137,12 +138,19 @@ impl<'w> Work<'w> {
         self.say_ready(&wanted).await.map(|()| true)
     }
 
+    fn team_limits(&self, object: &Declared) -> Option<&VhostLimits> {
+        let vhost = (object.kind.stage == Stage::Vhosts).then(|| object.thing.key("").vhost)??;
+        team_limits::of(self.cluster, &vhost, self.listed)
+    }
+
     fn check_needs(&self, object: &Declared, user: &str) -> Result<(), Hold> {
         let (thing, cluster) = (&object.thing, self.cluster);
         if let Some(too_old) = thing.feature().and_then(|_| cluster.too_old_for(&thing.key(user).to_string())) {
             return Err(Hold::Stalled(too_old));
         }
-        if let Some(field) = thing.field_beyond(cluster.machine_version) {
+        let of_team = self.team_limits(object).filter(|_| cluster.machine_version < WITH_QUOTAS);
+        if let Some(field) = thing.field_beyond(cluster.machine_version).or(of_team.map(|_| "limits in spec.topology"))
+        {
             let advice = "set the cluster's spec.version, or its spec.image, to a newer one";
             return Err(Hold::stalled(Reason::BrokerTooOld, format!("the brokers are too old for {field}: {advice}")));
         }
@@ -231,7 +239,8 @@ impl<'w> Work<'w> {
         let Self { pass, cluster, .. } = *self;
         let mark = cluster.team_of(object).map(claims::mark);
         let marks_vhost = cluster.selected.has(&object.namespace);
-        let mut wanted = Wanted { object, user, mark, marks_vhost, password: None, uris: None };
+        let team_limits = self.team_limits(object).cloned();
+        let mut wanted = Wanted { object, user, mark, marks_vhost, team_limits, password: None, uris: None };
         match object.thing.source() {
             Source::Login { secret, .. } => {
                 wanted.password = Some(
@@ -302,6 +311,7 @@ impl Wanted<'_> {
             user,
             mark: mark.as_deref(),
             marks_vhost: self.marks_vhost,
+            team_limits: self.team_limits.as_ref(),
             password: password.as_ref(),
             uris: uris.as_deref(),
         }

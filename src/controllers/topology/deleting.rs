@@ -138,7 +138,11 @@ pub(super) async fn why_vhost_stays(
     let Some(team) = cluster.team_of(object) else { return Ok(None) };
     let (key, mut listings) = (object.thing.key(""), Listings::default());
     listings.read(pass.ctx, cluster, BTreeSet::from(LIMITING)).await?;
-    let mut rows = LIMITING.into_iter().flat_map(|listing| listings.listed.rows(listing));
+    // Limits from the cluster's spec return with the virtual host.
+    let has_team_limits =
+        key.vhost.as_ref().is_some_and(|it| super::team_limits::of(cluster, it, &listings.listed).is_some());
+    let lost = LIMITING.into_iter().filter(|listing| *listing != Listing::VhostLimits || !has_team_limits);
+    let mut rows = lost.flat_map(|listing| listings.listed.rows(listing));
     if rows.any(|row| row["vhost"].as_str() == key.vhost.as_deref() && row["value"] != json!({})) {
         let why = "it has limits or an operator policy, which only an administrator may remove";
         return Ok(Some(format!("{key} stays: {why}")));

@@ -14,12 +14,13 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, TopologyStatus};
+use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, TopologyStatus, VhostLimits};
 
 mod bindings;
 mod comparison;
 mod exchanges;
 mod invalid_spec;
+pub(super) mod limits;
 mod links;
 mod listing;
 mod passwords;
@@ -195,6 +196,8 @@ pub struct Inputs<'a> {
     pub mark: Option<&'a str>,
     /// A team that is selected by label has that tag on its virtual host too.
     pub marks_vhost: bool,
+    /// For a virtual host: what the cluster's spec gives its team.
+    pub team_limits: Option<&'a VhostLimits>,
     pub password: Option<&'a Password>,
     pub uris: Option<&'a Secret>,
 }

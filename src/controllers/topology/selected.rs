@@ -51,7 +51,7 @@ impl Selected {
         let given: BTreeSet<&String> = topology.namespaces.iter().flat_map(|team| &team.vhosts).collect();
         let team = |name: String| {
             let vhost = Some(format!("{}{name}", spec.vhost_prefix)).filter(|vhost| !given.contains(vhost));
-            TeamSpec { name, vhosts: Vec::from_iter(vhost) }
+            TeamSpec { name, vhosts: Vec::from_iter(vhost), limits: spec.limits.clone() }
         };
         let teams: BTreeSet<String> = found.iter().map(|it| it.name_any()).filter(|it| !listed.contains(it)).collect();
         let added = Vec::from_iter(teams.iter().cloned().map(team));

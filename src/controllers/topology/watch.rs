@@ -207,7 +207,13 @@ async fn pass(ctx: Arc<Context>, reconciler: Arc<Reconciler>, objects: Vec<Arc<D
     let ClusterName { namespace, name } = &reconciler.cluster;
     let span = tracing::error_span!("pass", kind = %LABEL, namespace, name);
     let ended = match reconciler.pass(&ctx, &objects).instrument(span.clone()).await {
-        Ok(_) if objects.is_empty() && reconciler.tombstones.is_empty() => Ended::WithoutObjects,
+        Ok(_)
+            if objects.is_empty()
+                && reconciler.tombstones.is_empty()
+                && !super::team_limits::may_exist(&ctx, &reconciler.cluster).await =>
+        {
+            Ended::WithoutObjects
+        }
         Ok(time) => Ended::NextWithin(time),
         Err(error) => {
             span.in_scope(|| tracing::warn!("{error}"));

@@ -78,7 +78,7 @@ impl Things {
                     json!(request.body);
                 return Ok(Value::Null);
             }
-            ["users" | "vhosts" | "closed-queues", ..] => None,
+            ["users" | "vhosts" | "closed-queues" | "global-parameters", ..] => None,
             ["parameters", _, vhost, ..] | [_, vhost, ..] => Some(vhost),
             _ => return Err(MISSING),
         };

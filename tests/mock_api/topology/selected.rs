@@ -80,3 +80,13 @@ async fn a_team_ends_with_its_label_but_not_when_namespaces_cannot_be_read() {
     site.follow().await;
     assert!(!site.has("users/holdfast-topology-red") && site.has("queues/review-red/q"));
 }
+
+#[tokio::test]
+async fn a_selected_namespace_gets_the_limits_of_the_spec() {
+    let site = review_environment(json!([])).await;
+    site.set_machine_version(11);
+    let selected = json!({ "selector": {}, "vhostPrefix": "review-", "limits": { "storedBytes": "1Ki" } });
+    site.set_spec("topology", json!({ "selectedNamespaces": selected }));
+    site.follow().await;
+    assert_eq!(site.thing("vhost-limits/review-red")["value"], json!({ "max-stored-bytes": 1024 }));
+}

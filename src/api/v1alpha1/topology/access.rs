@@ -5,6 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{NameReference, QueueType, rules, yes};
 
+const QUANTITY: &str = "^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$";
+
 kind! {
     "Vhost", "vhosts", "mqvhost", ("Vhost", ".spec.name"),
     "A virtual host of a MessageQueueCluster.",
@@ -22,7 +24,8 @@ kind! {
         /// The type of new queues that name none.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub default_queue_type: Option<QueueType>,
-        /// A limit that is missing or negative is removed. Not for teams, whose objects leave the limits as they are.
+        /// A limit that is negative is removed. So is a missing one, unless the cluster's `spec.topology` sets it. Not for
+        /// teams.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub limits: Option<VhostLimits>,
         /// Delete it only while none of its queues and streams holds a message. With false, the messages are deleted too.
@@ -31,7 +34,8 @@ kind! {
     }
 }
 
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
 pub struct VhostLimits {
     /// Maximum connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -41,6 +45,26 @@ pub struct VhostLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = i32::MAX))]
     pub queues: Option<i32>,
+    /// Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are
+    /// rejected or blocked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20), regex(pattern = QUANTITY))]
+    pub stored_bytes: Option<String>,
+    #[serde(flatten)]
+    pub rates: PublishRates,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct PublishRates {
+    /// Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 20), regex(pattern = QUANTITY))]
+    pub publish_bytes_per_second: Option<String>,
+    /// Publishers are throttled to this many messages a second, on all members together.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(max = i32::MAX))]
+    pub publish_messages_per_second: Option<i32>,
 }
 
 kind! {
@@ -75,7 +99,7 @@ pub enum UserTag {
     Administrator,
 }
 
-#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 pub struct UserLimits {
     /// Maximum connections.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -85,6 +109,8 @@ pub struct UserLimits {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(max = i32::MAX))]
     pub channels: Option<i32>,
+    #[serde(flatten)]
+    pub rates: PublishRates,
 }
 
 /// Who gets a permission, and where.

@@ -74,8 +74,3 @@ pub(super) fn has_same_items(listed: &Value, wanted: &Value) -> bool {
     };
     sorted(listed) == sorted(wanted)
 }
-
-/// The limits that are set, as the management API lists them. A negative number means no limit.
-pub(super) fn limits(named: [(&str, Option<i32>); 2]) -> Value {
-    named.into_iter().filter_map(|(name, limit)| Some((name, limit.filter(|limit| *limit >= 0)?))).collect()
-}

@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{
     Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Source, Thing,
-    comparison::{differing, has_same_items, limits},
+    comparison::{differing, has_same_items},
+    limits,
     request::path,
 };
 use crate::api::v1alpha1::topology::{Ownership, UserSpec, UserTag};
@@ -29,7 +30,10 @@ impl Thing for UserSpec {
     }
 
     fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
-        (self.service_account_name.is_some() && machine_version < WITH_TOKENS).then_some("serviceAccountName")
+        let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS);
+        (self.service_account_name.is_some() && machine_version < WITH_TOKENS)
+            .then_some("serviceAccountName")
+            .or_else(|| limits::field_of(&too_new?.rates))
     }
 
     fn listings(&self) -> &'static [Listing] {
@@ -40,8 +44,7 @@ impl Thing for UserSpec {
         let password = inputs.password.ok_or(InvalidSpec::NoPassword)?;
         let row = listed.row(&self.key(inputs.user)).unwrap_or_default();
         let tags = self.tags.iter().map(|tag| json!(tag)).chain(inputs.mark.map(|tag| json!(tag)));
-        let wanted = self.limits.unwrap_or_default();
-        let wanted = limits([("max-connections", wanted.connections), ("max-channels", wanted.channels)]);
+        let wanted = limits::of_user(self.limits.as_ref());
         let changed = differing(&row["limits"], &wanted);
 
         let hash = row["password_hash"].as_str().unwrap_or_default();

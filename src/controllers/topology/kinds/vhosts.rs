@@ -5,7 +5,8 @@ use serde_json::{Value, json};
 
 use super::{
     Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing,
-    comparison::{differing, has_same_items, limits},
+    comparison::has_same_items,
+    limits,
     queues::{counts_path, unless_messages},
     request::path,
 };
@@ -26,6 +27,11 @@ impl Thing for VhostSpec {
 
     fn feature(&self) -> Option<Feature> {
         (self.default_queue_type == Some(QueueType::Stream)).then_some(Feature::Streams)
+    }
+
+    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+        let too_new = self.limits.as_ref().filter(|_| machine_version < limits::WITH_QUOTAS)?;
+        too_new.stored_bytes.as_ref().map(|_| "limits.storedBytes").or_else(|| limits::field_of(&too_new.rates))
     }
 
     fn keeps_messages(&self) -> bool {
@@ -52,14 +58,11 @@ impl Thing for VhostSpec {
         if inputs.mark.is_none() {
             body["tracing"] = json!(self.tracing);
             names.extend(((row["tracing"] == true) != self.tracing).then_some("tracing"));
-            let wanted = self.limits.unwrap_or_default();
-            let wanted = limits([("max-connections", wanted.connections), ("max-queues", wanted.queues)]);
-            let present = listed.row(&Key::new(Listing::VhostLimits, &self.name, &[])).unwrap_or_default();
-            if !differing(&present["value"], &wanted).is_empty() {
-                names.push("limits");
-                let path = path(&["parameters", "vhost-limits", &self.name, "limits"]);
-                set_limits = Some(Request::put(path, json!({ "value": wanted })));
-            }
+        }
+        if inputs.mark.is_none() || inputs.team_limits.is_some() {
+            let wanted = limits::of_vhost(self.limits.as_ref(), inputs.team_limits);
+            set_limits = limits::request_for_vhost(&self.name, &wanted, listed);
+            names.extend(set_limits.as_ref().map(|_| "limits"));
         }
         let requests = [Request::put(path(&["vhosts", &self.name]), body)].into_iter().chain(set_limits).collect();
         Ok(if row.is_null() { Comparison::Missing(requests) } else { Comparison::of_differences(names, requests) })

@@ -1,0 +1,65 @@
+//! The limits of virtual hosts and users, as the management API lists them.
+
+use serde_json::{Value, json};
+
+use super::{Key, Listed, Listing, Request, comparison::differing, request::path};
+use crate::{
+    api::v1alpha1::topology::{PublishRates, UserLimits, VhostLimits},
+    controllers::quantity::quantity_bytes,
+};
+
+/// The machine version of the first release with quotas.
+pub const WITH_QUOTAS: u32 = 11;
+
+/// A limit's name in the management API, and its value in a spec.
+type Named = (&'static str, Option<i64>);
+
+fn bytes(quantity: Option<&str>) -> Option<i64> {
+    quantity_bytes(quantity?).map(|bytes| bytes as i64)
+}
+
+fn named_rates(rates: &PublishRates) -> [Named; 2] {
+    [
+        ("max-publish-bytes-per-second", bytes(rates.publish_bytes_per_second.as_deref())),
+        ("max-publish-messages-per-second", rates.publish_messages_per_second.map(i64::from)),
+    ]
+}
+
+/// A later value replaces an earlier one. A negative number means no limit.
+fn as_listed(named: impl Iterator<Item = Named>) -> Value {
+    let set: std::collections::BTreeMap<_, _> = named.filter_map(|(name, limit)| Some((name, limit?))).collect();
+    set.into_iter().filter(|(_, limit)| *limit >= 0).collect()
+}
+
+/// Each of a `Vhost`'s own limits wins over that of its team.
+pub fn of_vhost(own: Option<&VhostLimits>, of_team: Option<&VhostLimits>) -> Value {
+    as_listed(of_team.into_iter().chain(own).flat_map(|limits| {
+        let named = [
+            ("max-connections", limits.connections.map(i64::from)),
+            ("max-queues", limits.queues.map(i64::from)),
+            ("max-stored-bytes", bytes(limits.stored_bytes.as_deref())),
+        ];
+        named.into_iter().chain(named_rates(&limits.rates))
+    }))
+}
+
+pub(super) fn of_user(limits: Option<&UserLimits>) -> Value {
+    as_listed(limits.into_iter().flat_map(|limits| {
+        let named =
+            [("max-connections", limits.connections.map(i64::from)), ("max-channels", limits.channels.map(i64::from))];
+        named.into_iter().chain(named_rates(&limits.rates))
+    }))
+}
+
+/// None if the virtual host has exactly these limits.
+pub fn request_for_vhost(vhost: &str, wanted: &Value, listed: &Listed) -> Option<Request> {
+    let present = listed.row(&Key::new(Listing::VhostLimits, vhost, &[])).unwrap_or_default();
+    let request = || Request::put(path(&["parameters", "vhost-limits", vhost, "limits"]), json!({ "value": wanted }));
+    (!differing(&present["value"], wanted).is_empty()).then(request)
+}
+
+/// The name of a field that is set.
+pub(super) fn field_of(rates: &PublishRates) -> Option<&'static str> {
+    let bytes = rates.publish_bytes_per_second.as_ref().map(|_| "limits.publishBytesPerSecond");
+    bytes.or(rates.publish_messages_per_second.map(|_| "limits.publishMessagesPerSecond"))
+}
