@@ -386,6 +386,25 @@ groups:
       description: >-
         Their messages wait at their sources. The console's page Links and `rabbitmqctl list_links` have the cause of each, and what to do.
 
+- name: holdfast-quotas
+  rules:
+  - alert: HoldfastStorageQuotaAlmostFull
+    expr: max by (namespace, messagequeuecluster, vhost) (holdfast_quota_used{quota="max-stored-bytes"} / holdfast_quota_limit) > 0.8
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "Virtual host {{ $labels.vhost }} of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} uses {{ $value | humanizePercentage }} of its storage quota"
+      description: >-
+        At 100 %, its publishes are rejected or blocked. Check its consumers and the retention of its streams, or raise max-stored-bytes.
+  - alert: HoldfastRateQuotaAlmostReached
+    expr: max by (namespace, messagequeuecluster, vhost, user, quota) (avg_over_time(holdfast_quota_used{quota!="max-stored-bytes"}[5m]) / holdfast_quota_limit) > 0.8
+    for: 10m
+    labels: {severity: warning}
+    annotations:
+      summary: "A virtual host or user of cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} uses {{ $value | humanizePercentage }} of its quota {{ $labels.quota }}"
+      description: >-
+        At 100 %, its publishers are throttled. The console's page Connections shows who publishes. Publish less, or raise the quota.
+
 - name: holdfast-operator
   rules:
   - alert: HoldfastTopologyStalled
