@@ -116,6 +116,21 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  publishBytesPerSecond:
+                    description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    description: >-
+                      Publishers are throttled to this many messages a second, on all members
+                      together.
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
                 type: object
               serviceAccountName:
                 description: |-

@@ -109,13 +109,28 @@ spec:
                 - retain
                 type: string
               limits:
-                description: >-
-                  A limit that is missing or negative is removed. Not for teams, whose objects
-                  leave the limits as they are.
+                description: |-
+                  A limit that is negative is removed. So is a missing one, unless the cluster's `spec.topology` sets it. Not for
+                  teams.
                 nullable: true
                 properties:
                   connections:
                     description: Maximum connections.
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    description: >-
+                      Publishers are throttled to this many messages a second, on all members
+                      together.
                     format: int32
                     maximum: 2147483647.0
                     nullable: true
@@ -126,6 +141,15 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                  storedBytes:
+                    description: |-
+                      Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are
+                      rejected or blocked.
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
                 type: object
               name:
                 description: Its name in the cluster. It cannot change.
@@ -406,6 +430,21 @@ spec:
                     type: integer
                   connections:
                     description: Maximum connections.
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    description: >-
+                      Publishers are throttled to this many messages a second, on all members
+                      together.
                     format: int32
                     maximum: 2147483647.0
                     nullable: true

@@ -2207,6 +2207,49 @@ spec:
                     items:
                       description: A namespace that may manage topology in some virtual hosts.
                       properties:
+                        limits:
+                          description: >-
+                            The limits and quotas of each of these virtual hosts. A `Vhost` in the
+                            cluster's namespace can override them.
+                          nullable: true
+                          properties:
+                            connections:
+                              description: Maximum connections.
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            publishBytesPerSecond:
+                              description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
+                              maxLength: 20
+                              minLength: 1
+                              nullable: true
+                              pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                              type: string
+                            publishMessagesPerSecond:
+                              description: >-
+                                Publishers are throttled to this many messages a second, on all members
+                                together.
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            queues:
+                              description: Maximum queues.
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            storedBytes:
+                              description: |-
+                                Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are
+                                rejected or blocked.
+                              maxLength: 20
+                              minLength: 1
+                              nullable: true
+                              pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                              type: string
+                          type: object
                         name:
                           description: The name of the namespace.
                           maxLength: 63
@@ -2244,6 +2287,49 @@ spec:
                       `rbac.namespaces`.
                     nullable: true
                     properties:
+                      limits:
+                        description: >-
+                          The limits and quotas of each such virtual host. A `Vhost` in the cluster's
+                          namespace can override them.
+                        nullable: true
+                        properties:
+                          connections:
+                            description: Maximum connections.
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          publishBytesPerSecond:
+                            description: "Publishers are throttled to this many bytes a second, on all members together: a quantity such as `5Mi`."
+                            maxLength: 20
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                            type: string
+                          publishMessagesPerSecond:
+                            description: >-
+                              Publishers are throttled to this many messages a second, on all members
+                              together.
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          queues:
+                            description: Maximum queues.
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          storedBytes:
+                            description: |-
+                              Maximum size of all its messages, without replicas: a quantity such as `10Gi`. At this size, new publishes are
+                              rejected or blocked.
+                            maxLength: 20
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                            type: string
+                        type: object
                       selector:
                         description: A label selector for namespaces. An empty one selects all.
                         properties:

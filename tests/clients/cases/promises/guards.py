@@ -228,6 +228,9 @@ class Quota(Guard):
                 self.prepare()
                 self.check(protocol, way)
 
+    def await_effect(self) -> None:
+        pass
+
     def stored(self) -> int:
         return sum(self.tenant.ready(it) or 0 for it in ("q", "log", "amq.mqtt.retained"))
 
@@ -235,6 +238,7 @@ class Quota(Guard):
         login, before = self.tenant.user(), self.stored()
         kind, owner = ("user", login.user) if self.is_of_user else ("vhost", login.vhost)
         self.cluster.api("PUT", f"{kind}-limits", owner, self.name, body={"value": 0})
+        self.await_effect()
         warning = re.compile(f"{kind} '{owner}' .* its quota {self.name}")
         with ThreadPoolExecutor() as pool:
             attempt = pool.submit(self.allowed, protocol(login), way)
@@ -253,6 +257,11 @@ class Quota(Guard):
 @column(ALL)
 class StorageQuota(Quota):
     name, may_reject = "max-stored-bytes", True
+
+    def await_effect(self) -> None:
+        """A transaction that begins before the first count is under way, and goes on."""
+        gateway = dataclasses.replace(self.cluster, member=-1)
+        until("the count", lambda: any(it["used"] for it in gateway.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost))
 
 
 @column(ALL)
