@@ -419,3 +419,15 @@ fn the_last_release_never_sees_a_quota() {
         assert_eq!(limits.to_bytes(), (connections, (limits.queues, limits.channels)).to_bytes());
     }
 }
+
+/// A throttled session stops decoding between any two frames, while further reads arrive.
+#[test]
+fn new_bytes_do_not_overtake_those_that_wait_undecoded() {
+    let mut decoder = holdfast_amqp_codec::FrameDecoder::new();
+    let frame = |channel| Method::ChannelOpen {}.to_frame(channel);
+    decoder.feed(frame(1));
+    for channel in 1..4 {
+        decoder.feed(frame(channel + 1));
+        assert_eq!(decoder.next_frame(0).expect("well formed").map(|frame| frame.channel), Some(channel));
+    }
+}

@@ -67,7 +67,11 @@ impl FrameDecoder {
         if bytes.is_empty() {
             return;
         }
-        if self.current.is_empty() { self.current = bytes } else { self.later.push_back(bytes) }
+        if self.current.is_empty() && self.later.is_empty() {
+            self.current = bytes
+        } else {
+            self.later.push_back(bytes)
+        }
     }
 
     /// Number of octets that were received but not yet returned.
