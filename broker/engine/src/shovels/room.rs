@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use holdfast_queue::holdings::{Ledger, Owner};
 use holdfast_queue::meta::{Binding, MetaMachine};
 use holdfast_shovel::plan::{LinkKind, LinkName};
 use holdfast_shovel::status::Trouble;
@@ -19,11 +20,15 @@ pub(super) fn most_federated(budget: u64) -> usize {
     usize::try_from(budget / LINK_BYTES * 4).unwrap_or(usize::MAX)
 }
 
+fn owner_of(name: &LinkName) -> Owner<'_> {
+    Owner { vhost: &name.vhost, user: "" }
+}
+
 /// Decides, in one comparison of all links, which of them fit.
 pub(super) struct Room<'a> {
     meta: &'a MetaMachine,
     budget: u64,
-    used: u64,
+    used: Ledger,
     /// An equal share of the budget for each link that runs.
     share: u64,
     /// The cost of the bindings, by virtual host and exchange.
@@ -37,8 +42,11 @@ impl<'a> Room<'a> {
         meta: &'a MetaMachine,
     ) -> Self {
         let share = budget / running.len().max(1) as u64;
-        let mut room = Room { meta, budget, used: 0, share, bindings: BTreeMap::new() };
-        room.used = running.map(|name| room.cost(name)).sum();
+        let mut room = Room { meta, budget, used: Ledger::default(), share, bindings: BTreeMap::new() };
+        for name in running {
+            let cost = room.cost(name);
+            room.used.charge(owner_of(name), cost);
+        }
         room
     }
 
@@ -51,17 +59,34 @@ impl<'a> Room<'a> {
         LINK_BYTES + *self.bindings.entry((vhost.as_str(), local.as_str())).or_insert_with(all)
     }
 
-    /// Links that run come first. If new bindings exceed the budget, links with more than an equal share stop.
+    /// Links that run come first. If new bindings exceed the budget, links with more than an equal share stop,
+    /// unless their virtual host has few.
     pub(super) fn admit(&mut self, name: &'a LinkName, runs: bool) -> Result<(), Trouble> {
         let cost = self.cost(name);
-        self.used += if runs { 0 } else { cost };
-        if self.used <= self.budget || (runs && cost <= self.share) {
+        self.used.release(owner_of(name), if runs { cost } else { 0 });
+        if self.used.admits(owner_of(name), cost, self.budget) || (runs && cost <= self.share) {
+            self.used.charge(owner_of(name), cost);
             return Ok(());
         }
-        self.used -= cost;
         Err(Trouble {
             cause: format!("the link does not fit into its member's {} MiB of memory for links", self.budget >> 20),
             advice: "give the members more memory, or use fewer links or federated bindings".into(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_vhost_that_has_filled_the_budget_leaves_room_for_the_links_of_another() {
+        let [many, other] =
+            ["many", "other"].map(|vhost| LinkName { vhost: vhost.into(), name: "s".into(), kind: LinkKind::Shovel });
+        let meta = MetaMachine::new();
+        let mut room = Room::new(8 * LINK_BYTES, [&many; 8].into_iter(), &meta);
+        assert!(room.admit(&many, false).is_err());
+        assert!(room.admit(&other, false).is_ok());
+        assert!(room.admit(&many, true).is_ok() && room.admit(&other, true).is_ok());
     }
 }

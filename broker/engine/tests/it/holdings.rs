@@ -106,6 +106,8 @@ fn connections_are_limited_only_while_memory_is_short() {
     }
     uses_mib(cluster, 10);
     assert!(enters(cluster, "/"));
+    cluster.input(0, Input::Memory(Memory { used_bytes: 50 << 20, high_watermark_bytes: 1, limit_bytes: 1 << 30 }));
+    assert!(enters(cluster, "/"), "a low watermark only stops publishers");
     uses_mib(cluster, 17);
     assert!(!enters(cluster, "/") && enters(cluster, "shop"));
     (1..9).for_each(|at| (2_000..2_048).for_each(|channel| many[at].send(cluster, channel, Method::ChannelOpen {})));

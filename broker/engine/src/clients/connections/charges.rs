@@ -27,6 +27,7 @@ const LEAST_LIMIT_BYTES: u64 = 16 << 20;
 const SLOWS_ABOVE: u64 = 8;
 const REFUSES_ABOVE: u64 = 16;
 const CLOSES_ABOVE: u64 = 17;
+const CLOSES_MORE_ABOVE: u64 = 18;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Charge {
@@ -77,7 +78,10 @@ pub(crate) struct Charges {
 
 impl Charges {
     pub(crate) fn memory_seen(&mut self, memory: Memory) {
-        (self.memory, self.measured_at) = (memory, self.all.total());
+        // People lower the watermark to stop publishers. That must not close connections.
+        let by_default = if memory.high_watermark_bytes > 0 { memory.limit_bytes / 10 * 6 } else { 0 };
+        self.memory = Memory { high_watermark_bytes: memory.high_watermark_bytes.max(by_default), ..memory };
+        self.measured_at = self.all.total();
     }
 
     fn limit(&self) -> u64 {
@@ -105,7 +109,11 @@ impl Charges {
     fn is_exceeded(&self, by: &Endpoint) -> bool {
         let (limit, total) = (self.limit(), self.all.total());
         // Those that have not logged in give way first, since a flood of them is quicker than the measurements.
-        let allowed = if by.is_admitted { limit + limit / 8 } else { limit / 4 };
+        let allowed = match by.is_admitted {
+            false => limit / 4,
+            true if self.uses_more_than(CLOSES_MORE_ABOVE) => limit - limit / 4,
+            true => limit + limit / 8,
+        };
         total > limit / 4
             && self.uses_more_than(CLOSES_ABOVE)
             && (self.all.shares(by.owner()).of_user > allowed || total > limit + limit / 2)
