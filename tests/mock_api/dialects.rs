@@ -32,16 +32,23 @@ async fn a_proxy_that_is_no_network_is_reported() {
 }
 
 #[tokio::test]
-async fn the_limit_of_clean_sessions_lets_an_older_broker_start_and_is_reported_there() {
-    let world = World::new(json!({ "listeners": { "mqtt": { "enabled": true, "maxCleanSessionBytes": 2_000_000 } } }));
-    world.run(6).await;
-    let told: Value =
-        serde_json::from_str(variable(&world, "HOLDFAST_LISTENERS").as_str().expect("set")).expect("JSON");
-    assert_eq!(told["additions"], json!({ "mqtt": { "maxCleanSessionBytes": 2_000_000 } }));
-    assert!(told["mqtt"].get("maxCleanSessionBytes").is_none());
-    change_brokers(&world, |health| health.features = vec!["mqtt".into()]);
-    world.run(2).await;
-    assert!(world.message(ConditionType::Stalled).contains("listeners.mqtt.maxCleanSessionBytes has no effect"));
-    change_brokers(&world, |health| health.features.push("maxCleanSessionBytes".into()));
-    world.settle().await;
+async fn the_limits_of_sessions_let_an_older_broker_start_and_are_reported_there() {
+    for (field, value) in [
+        ("maxCleanSessionBytes", json!(2_000_000)),
+        ("maxOfflineMessages", json!(10)),
+        ("maxOfflineBytes", json!(10)),
+        ("keepOfflineQos0", json!(false)),
+    ] {
+        let world = World::new(json!({ "listeners": { "mqtt": { "enabled": true, field: value } } }));
+        world.run(6).await;
+        let told: Value =
+            serde_json::from_str(variable(&world, "HOLDFAST_LISTENERS").as_str().expect("set")).expect("JSON");
+        assert_eq!(told["additions"], json!({ "mqtt": { field: value } }));
+        assert!(told["mqtt"].get(field).is_none());
+        change_brokers(&world, |health| health.features = vec!["mqtt".into()]);
+        world.run(2).await;
+        assert!(world.message(ConditionType::Stalled).contains(&format!("listeners.mqtt.{field} has no effect")));
+        change_brokers(&world, |health| health.features.push(field.into()));
+        world.settle().await;
+    }
 }

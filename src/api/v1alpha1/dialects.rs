@@ -49,6 +49,17 @@ pub struct MqttListenerSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1048576, max = 2147483647))]
     pub max_clean_session_bytes: Option<i32>,
+    /// How many messages a persistent session keeps while its client is offline. The oldest are dropped. Default: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 2147483647))]
+    pub max_offline_messages: Option<i32>,
+    /// How many bytes a persistent session keeps while its client is offline. The oldest are dropped. Default: all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(range(min = 1, max = 2147483647))]
+    pub max_offline_bytes: Option<i32>,
+    /// Whether a persistent session collects QoS 0 messages while its client is offline. Default: true.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keep_offline_qos0: Option<bool>,
 }
 
 /// The load balancers that name their clients in a PROXY header.
