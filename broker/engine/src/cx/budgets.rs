@@ -9,6 +9,8 @@ const BACKLOG_SHARE: u64 = 4;
 const LEAST_UNCONFIRMED_BYTES: usize = 4 << 20;
 /// The least memory of an idle durable queue on each member that holds it.
 pub(crate) const QUEUE_BYTES: u64 = 8_000;
+/// What a replica counts in the budget for topology. One that has had a consumer takes more than an idle one.
+const REPLICA_BYTES: u32 = 11_000;
 /// What a stored offset with a long name takes on each member that holds its stream.
 pub(crate) const STORED_OFFSET_BYTES: usize = 1 << 10;
 
@@ -53,7 +55,7 @@ pub struct Budgets {
     pub consumer_group_bytes: u64,
     /// The connections and bindings of the links that run on this member. Links that do not fit are down.
     pub link_state_bytes: u64,
-    /// Queues, exchanges, bindings and MQTT sessions. With its reserves, it stays below the memory watermark.
+    /// Queues, exchanges, bindings and MQTT sessions. Beyond it, their owners get no new ones.
     pub topology_bytes: u64,
     /// The topics of MQTT's retained messages in this member's replicas.
     pub retained_bytes: u64,
@@ -130,7 +132,7 @@ impl Budgets {
     /// Whoever sets the number of queues has decided that their replicas fit.
     pub(crate) fn topology(&self) -> TopologyBudget {
         let is_set = matches!(self.queues, QueueLimit::Queues(most) if most < u64::MAX);
-        TopologyBudget { bytes: self.topology_bytes, replica_bytes: if is_set { 0 } else { QUEUE_BYTES as u32 } }
+        TopologyBudget { bytes: self.topology_bytes, replica_bytes: if is_set { 0 } else { REPLICA_BYTES } }
     }
 
     /// Limits the durable queues in the whole cluster, if `most` is given.

@@ -134,7 +134,7 @@ fn queues_declared_between_memory_checks_are_estimated() {
 
 #[test]
 fn the_memory_for_topology_limits_queues_unless_their_number_is_set() {
-    for (queues, expected) in [(QueueLimit::Replicas(1000), 9), (QueueLimit::Queues(20), 20)] {
+    for (queues, expected) in [(QueueLimit::Replicas(1000), 7), (QueueLimit::Queues(20), 20)] {
         let mut cluster = Cluster::ready_with(1, Budgets { queues, topology_bytes: 100_000, ..Budgets::default() });
         let mut client = cluster.client(0);
         let taken =
