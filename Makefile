@@ -175,6 +175,11 @@ test-clients: install-clients ## the cases of test-kafka, test-dialects, test-am
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
 	$(RUN_CLIENTS) --rabbitmq 4.2 $(or $(CASE),$(MAIN_CLIENTS))
 
+.PHONY: test-limits
+test-limits: install-clients ## clients far beyond each limit, on a member with 256 MiB (as root): all, or CASE=kafka; BROKER=program
+	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
+	$(RUN_CLIENTS) --in limits $(CASE)
+
 .PHONY: test-promises
 test-promises: install-clients ## the tables of guards and survival: all, or CASE="guards.Write survival.Move.test_MqttSession"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)

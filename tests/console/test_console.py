@@ -422,7 +422,7 @@ class Pages(ConsoleTest):
         expect(self.page.get_by_label("What needs you")).to_be_hidden()
 
     def test_each_page_is_fit_for_screen_readers_in_both_colours(self) -> None:
-        names = ["Cluster", "Queues", "Exchanges", "Connections", "Channels", "Users and virtual hosts", "Policies", "Definitions"]
+        names = ["Cluster", "Queues", "Exchanges", "Connections", "Channels", "Memory", "Users and virtual hosts", "Policies", "Definitions"]
         for scheme in ("light", "dark"):
             page = self.open(scheme=scheme)
             self.log_in(page)
@@ -820,6 +820,19 @@ class Others(ConsoleTest):
         expect(self.page.get_by_text('has "nobody" in its name, user, virtual host or application.')).to_be_visible()
         till.close()
         reporter.close()
+
+    def test_memory_shows_who_holds_what_and_frees_it(self) -> None:
+        shop = cluster.connect("shop")
+        self.go("Memory")
+        self.page.get_by_label("Search holdings").fill("connections")
+        held = self.row("guest").first
+        expect(held).to_contain_text(re.compile(r"/guestconnectionsdev-\d"))
+        self.picture("memory")
+        held.get_by_role("button", name="Free").click()
+        expect(self.page.get_by_role("dialog")).to_contain_text("For guest in /, this closes all connections.")
+        self.agree("Free")
+        with self.assertRaisesRegex(Exception, "to free memory"):
+            shop.sleep(60)
 
     def test_channels_lead_to_their_connections(self) -> None:
         shop, worker = cluster.connect("shop"), cluster.connect("worker", member=1)

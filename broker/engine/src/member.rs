@@ -208,6 +208,7 @@ impl Member {
             Input::Upkeep(upkeep) => self.cluster.journal_upkeep(upkeep, &mut self.cx),
             Input::Memory(memory) => {
                 self.clients.connections.charges.memory_seen(memory);
+                self.cx.config.budgets.memory_seen(memory, self.cluster.metadata());
                 self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx);
             }
             Input::WriteFailed { error } => {
@@ -393,6 +394,12 @@ impl Member {
             self.clients.publishers.tick_replies(&mut self.clients.connections, &self.cluster, &mut self.cx);
             self.clients.tick_deletions(&mut self.cluster, &mut self.cx);
             self.safekeeping.queue_recovery.tick(&self.placement, &mut self.cluster, &mut self.cx);
+            self.clients.mqtt.memory.tick(
+                self.leaders.transient_machine(),
+                &mut self.clients.commands,
+                &mut self.cluster,
+                &mut self.cx,
+            );
             self.tick_causes();
             self.cluster.alarms.combine(&mut self.cluster.network, &mut self.cx);
             self.leaders.tick_transient(&mut self.cluster, &self.cx);

@@ -136,14 +136,8 @@ impl Member {
         all
     }
 
-    /// Counts what replicas hold. While this member has an alarm, finds who has caused it, and tells the others.
+    /// While this member has an alarm, finds who has caused it, and tells the others.
     pub(crate) fn tick_causes(&mut self) {
-        self.clients.mqtt.memory.tick(
-            self.leaders.transient_machine(),
-            &mut self.clients.commands,
-            &mut self.cluster,
-            &mut self.cx,
-        );
         let is_known = self.cluster.metadata().is_some_and(|meta| meta.version() >= MachineVersion::HOLDINGS);
         if !is_known || !self.cluster.alarms.wants_causes(self.cx.now) {
             return;

@@ -3,6 +3,8 @@
 use holdfast_queue::meta::{MetaMachine, TopologyBudget};
 use holdfast_queue::queue::MOST_NAMES;
 
+use crate::seam::Memory;
+
 /// One client may use this part (1/4) of the delivery budget that the others leave free.
 const BACKLOG_SHARE: u64 = 4;
 /// The smallest budget for unconfirmed messages. With less, publishers would be slow on any disk.
@@ -57,6 +59,8 @@ pub struct Budgets {
     pub link_state_bytes: u64,
     /// Queues, exchanges, bindings and MQTT sessions. Beyond it, their owners get no new ones.
     pub topology_bytes: u64,
+    /// While memory is short: what they took when that began. It lowers their limit, by half at most.
+    pub topology_when_short: Option<u64>,
     /// The topics of MQTT's retained messages in this member's replicas.
     pub retained_bytes: u64,
     /// The open QoS 2 exchanges in this member's replicas. The marks of queues may take as much again.
@@ -82,6 +86,7 @@ impl Default for Budgets {
             consumer_group_bytes: 256 << 20,
             link_state_bytes: u64::MAX,
             topology_bytes: u64::MAX,
+            topology_when_short: None,
             retained_bytes: u64::MAX,
             qos_2_bytes: u64::MAX,
             queues: QueueLimit::default(),
@@ -109,7 +114,8 @@ impl Budgets {
             producer_bytes: most.producer_bytes.min(eighth as u64),
             consumer_group_bytes: most.consumer_group_bytes.min(eighth.max(20 << 20) as u64),
             link_state_bytes: eighth as u64 * 3,
-            topology_bytes: (memory_bytes / 2).max(32 << 20),
+            topology_bytes: memory_bytes.max(64 << 20),
+            topology_when_short: None,
             retained_bytes: (memory_bytes / 4).max(32 << 20),
             qos_2_bytes: (memory_bytes / 16).max(8 << 20),
             queues: QueueLimit::within(memory_bytes),
@@ -129,10 +135,20 @@ impl Budgets {
         clients_bytes.into_iter().fold(0, |taken, bytes| taken + bytes.min(self.client_share(taken)))
     }
 
+    /// The sizes of objects are estimates, so the measured memory decides where their limit is.
+    pub(crate) fn memory_seen(&mut self, memory: Memory, meta: Option<&MetaMachine>) {
+        let watermark = memory.high_watermark_bytes;
+        let is_short = watermark > 0 && memory.used_bytes > watermark - watermark / 16;
+        let taken = || Some(meta?.topology_shares(Default::default(), self.topology()).total);
+        self.topology_when_short = if is_short { self.topology_when_short.or_else(taken) } else { None };
+    }
+
     /// Whoever sets the number of queues has decided that their replicas fit.
     pub(crate) fn topology(&self) -> TopologyBudget {
         let is_set = matches!(self.queues, QueueLimit::Queues(most) if most < u64::MAX);
-        TopologyBudget { bytes: self.topology_bytes, replica_bytes: if is_set { 0 } else { REPLICA_BYTES } }
+        let most = self.topology_bytes;
+        let bytes = self.topology_when_short.map_or(most, |taken| taken.clamp(most / 2, most));
+        TopologyBudget { bytes, replica_bytes: if is_set { 0 } else { REPLICA_BYTES } }
     }
 
     /// Limits the durable queues in the whole cluster, if `most` is given.

@@ -59,6 +59,21 @@ impl Holding {
         matches!(self, Self::Connections | Self::Input | Self::Output | Self::Unconfirmed)
     }
 
+    /// What freeing it does. `None` for the kinds that have a [`Holding::manual_remedy`].
+    pub fn effect(self) -> Option<&'static str> {
+        Some(match self {
+            Self::Connections | Self::Input | Self::Output | Self::Unconfirmed => "closes all connections",
+            Self::KafkaProducers => "forgets each producer once it has been idle for 15 minutes",
+            Self::KafkaGroups => "deletes the consumer groups without members, and their committed offsets",
+            Self::KafkaMembers => "removes the members of all consumer groups, which then join again",
+            Self::Topology => "deletes all queues and exchanges that the user has created, with their messages",
+            Self::MqttSessions => "drops all wills, and ends offline sessions that have no queue",
+            Self::MqttSubscriptions => "deletes all MQTT sessions and shared subscriptions, with their messages",
+            Self::MqttRetained => "deletes all retained messages",
+            Self::TransientMessages | Self::QueuedMessages | Self::StreamOffsets | Self::MqttQos2 => return None,
+        })
+    }
+
     /// How to free it, if that deletes data which a person must choose.
     pub fn manual_remedy(self) -> Option<&'static str> {
         match self {

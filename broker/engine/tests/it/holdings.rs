@@ -1,7 +1,7 @@
 //! At a shared limit, those who have filled it give way, and other virtual hosts go on.
 
 use holdfast_amqp_codec::Method;
-use holdfast_engine::admin::{AdminAction, AdminReply, ManagementAction, ManagementReply, PermissionRecord};
+use holdfast_engine::admin::{AdminAction, AdminReply, Declared, ManagementAction, ManagementReply, PermissionRecord};
 use holdfast_engine::{Budgets, Input, Memory};
 use holdfast_queue::MachineVersion;
 use holdfast_queue::time::Duration;
@@ -113,4 +113,24 @@ fn connections_are_limited_only_while_memory_is_short() {
     (1..9).for_each(|at| (2_000..2_048).for_each(|channel| many[at].send(cluster, channel, Method::ChannelOpen {})));
     cluster.run(Duration::from_secs(1));
     assert_eq!(many.iter().filter(|client| client.is_closed(cluster)).count(), 1);
+}
+
+#[test]
+fn topology_stops_growing_where_memory_gets_short() {
+    let cluster = &mut with_shop(Cluster::ready_with(1, Budgets { topology_bytes: 200_000, ..Budgets::default() }));
+    let declares = |cluster: &mut Cluster, vhost: &str, name: u32| {
+        let what = Declared::Queue {
+            name: name.to_string(),
+            durable: true,
+            auto_delete: false,
+            arguments: Default::default(),
+        };
+        cluster.admin(0, AdminAction::Manage(ManagementAction::Declare { vhost: vhost.into(), what })).is_ok()
+    };
+    assert!((0..10).all(|name| declares(cluster, "/", name)));
+    uses_mib(cluster, 16);
+    assert!(!declares(cluster, "/", 10) && declares(cluster, "/", 9) && declares(cluster, "shop", 0));
+    uses_mib(cluster, 10);
+    assert!(declares(cluster, "/", 10));
+    assert!(!(11..20).all(|name| declares(cluster, "/", name)));
 }

@@ -11,7 +11,7 @@ export function page() {
   /** @param {any} held */
   const action = (held) => {
     if (held.remedy) return `To free it, ${held.remedy}.`;
-    if (!isAdministrator() || held.vhost === "") return "";
+    if (!isAdministrator() || held.vhost === "" || (held.name === "topology" && held.user === "")) return "";
     return h("button", { type: "button", onclick: () => free(held, () => table.refresh()) }, "Free");
   };
   /** @type {RemoteTable} */
@@ -42,13 +42,13 @@ export function page() {
  * @param {any} held
  * @param {() => Promise<void>} refresh
  */
-function free({ name, vhost, user }, refresh) {
+function free({ name, vhost, user, effect }, refresh) {
   const owner = user === "" ? `all users of ${vhost}` : `${user} in ${vhost}`;
   ask({
     title: `Free ${name}`,
-    text: `This ends the ${name} of ${owner} on all members. Connections may be closed, and nothing can be undone.`,
+    text: `For ${owner}, this ${effect}. It cannot be undone.`,
     action: "Free",
-    fields: [],
+    destroys: true,
     act: async () => {
       await remove(`holdfast/holdings/${user === "" ? path(vhost, name) : path(vhost, name, user)}`);
       await refresh();

@@ -40,10 +40,11 @@ async fn listed(management: &Management, caller: &Caller, only: Option<&str>, as
     let is_shown = |held: &Held| held.vhost != CANARY_VHOST && only.is_none_or(|vhost| held.vhost == vhost);
     let shown: Vec<_> = all.into_iter().filter(|(_, held)| is_shown(held)).collect();
     Listing::of(&asked.0)?.answer(&shown, |(member, Held { kind, vhost, user, bytes }), out| {
-        let remedy = Holding::named(kind).and_then(Holding::manual_remedy);
-        out.add_all(
-            &json!({ "name": kind, "vhost": vhost, "user": user, "member": member, "bytes": bytes, "remedy": remedy }),
-        )
+        let known = Holding::named(kind);
+        out.add_all(&json!({
+            "name": kind, "vhost": vhost, "user": user, "member": member, "bytes": bytes,
+            "effect": known.and_then(Holding::effect), "remedy": known.and_then(Holding::manual_remedy),
+        }))
     })
 }
 

@@ -73,12 +73,7 @@ impl MetaMachine {
     /// # Errors
     /// Names the owner, and what can be done.
     pub fn check_cost(&self, owner: Owner<'_>, cost: Cost, budget: TopologyBudget) -> Result<(), Refusal> {
-        let [objects, groups, sessions] =
-            [&self.accounts.bytes, &self.accounts.groups, self.mqtt_ledger()].map(|ledger| ledger.shares(owner));
-        let sum = |part: fn(Shares) -> u64| {
-            self.bytes_of_cost(Cost { bytes: part(objects) + part(sessions), groups: part(groups) }, budget)
-        };
-        let held = Shares { total: sum(|it| it.total), of_vhost: sum(|it| it.of_vhost), of_user: sum(|it| it.of_user) };
+        let held = self.topology_shares(owner, budget);
         if held.admit(self.bytes_of_cost(cost, budget), budget.bytes) {
             return Ok(());
         }
@@ -89,6 +84,15 @@ impl MetaMachine {
             held.of_user >> 20
         );
         Err(Refusal { code: 406, text })
+    }
+
+    pub fn topology_shares(&self, owner: Owner<'_>, budget: TopologyBudget) -> Shares {
+        let [objects, groups, sessions] =
+            [&self.accounts.bytes, &self.accounts.groups, self.mqtt_ledger()].map(|ledger| ledger.shares(owner));
+        let sum = |part: fn(Shares) -> u64| {
+            self.bytes_of_cost(Cost { bytes: part(objects) + part(sessions), groups: part(groups) }, budget)
+        };
+        Shares { total: sum(|it| it.total), of_vhost: sum(|it| it.of_vhost), of_user: sum(|it| it.of_user) }
     }
 
     /// What exists can always be declared again.
