@@ -24,7 +24,9 @@ use crate::admin::{
     ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports,
 };
 use crate::api::refused;
-use crate::clients::topology::queue_limits::{check_room_for_binding, check_room_for_exchange, check_room_for_queue};
+use crate::clients::topology::queue_limits::{
+    charged, check_room_for_binding, check_room_for_exchange, check_room_for_queue,
+};
 use crate::cluster::Cluster;
 use crate::cluster::admin_requests::{check_quotas, link_command, need_metadata};
 use crate::cluster::alarms::AlarmState;
@@ -480,7 +482,7 @@ fn declaration_within_limits(
         MetaCommand::Bind { vhost, binding, .. } => check_room_for_binding(vhost, binding, metadata, alarms, cx),
         _ => Ok(()),
     };
-    room.map(|()| command).map_err(|refusal| bad(refusal.text))
+    room.and_then(|()| charged(command, None, metadata, alarms, cx)).map_err(|refusal| bad(refusal.text))
 }
 
 /// Returns the names of the queues that a message with this routing key and these headers would reach. The message

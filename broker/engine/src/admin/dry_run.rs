@@ -1,7 +1,7 @@
 //! Makes the changes of an import in a copy of the metadata, with the checks that the real ones get.
 
 use holdfast_queue::Machine;
-use holdfast_queue::meta::{MetaCommand, MetaMachine};
+use holdfast_queue::meta::{Charged, MetaCommand, MetaMachine};
 
 use crate::admin::access::{access_command, declaration};
 use crate::admin::requests::{policy_command, refusal_of_metadata};
@@ -18,7 +18,13 @@ impl Member {
             QueueLimit::Replicas(most) => (u64::MAX, most),
         };
         let meta = self.cluster.metadata().cloned().unwrap_or_default();
-        Box::new(MetadataCopy { meta, boot: self.cluster.local.boot(), most_queues, most_replicas })
+        Box::new(MetadataCopy {
+            meta,
+            boot: self.cluster.local.boot(),
+            most_queues,
+            most_replicas,
+            budget: self.cx.config.budgets.topology(),
+        })
     }
 }
 
@@ -27,7 +33,7 @@ pub struct DryRun(pub MetadataCopy);
 impl DryRun {
     /// Carries out an action in the copy. What depends on the members' present use of memory is not checked.
     pub fn change(&mut self, action: AdminAction) -> Result<(), AdminError> {
-        let MetadataCopy { ref meta, boot, most_queues, most_replicas } = self.0;
+        let MetadataCopy { ref meta, boot, most_queues, most_replicas, budget } = self.0;
         let command = match action {
             AdminAction::PutPolicy { kind, vhost, name, policy } => {
                 policy_command(meta.version(), kind, (vhost, name), policy)?
@@ -44,7 +50,9 @@ impl DryRun {
         {
             return Err(refused(AdminErrorKind::BadRequest, why, ""));
         }
-        self.0.meta.try_out(command).map_err(refusal_of_metadata)
+        let charged = Charged { user: String::new(), subscriber: None, budget, command };
+        meta.check_charged(&charged).map_err(|refusal| refused(AdminErrorKind::BadRequest, refusal.text, ""))?;
+        self.0.meta.try_out(charged.command).map_err(refusal_of_metadata)
     }
 
     pub fn metadata(&self) -> &MetaMachine {

@@ -322,11 +322,12 @@ pub struct MetadataCopy {
     /// The limits of durable queues in the cluster, and of replicas on a member.
     pub(crate) most_queues: u64,
     pub(crate) most_replicas: u64,
+    pub(crate) budget: holdfast_queue::meta::TopologyBudget,
 }
 
 impl PartialEq for MetadataCopy {
     fn eq(&self, other: &Self) -> bool {
-        let parts = |it: &Self| (it.meta.snapshot(), it.boot, it.most_queues, it.most_replicas);
+        let parts = |it: &Self| (it.meta.snapshot(), it.boot, it.most_queues, it.most_replicas, it.budget);
         parts(self) == parts(other)
     }
 }

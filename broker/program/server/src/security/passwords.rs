@@ -299,7 +299,7 @@ mod tests {
     #[tokio::test]
     async fn every_refusal_takes_its_time_and_an_unknown_user_takes_no_turn() {
         let (passwords, known) = (Passwords::new(7), hash(b"guest").unwrap());
-        let _taken = passwords.turns.turn(Door::Http, passwords.turns.front(Door::Http, "$").await.unwrap()).await;
+        let _taken = passwords.turns.turn(Door::Http, passwords.turns.front(Door::Http, "$", 0).await.unwrap()).await;
         for (door, hash) in [(Door::Http, String::new()), (Door::Amqp, known)] {
             let (began, mut is_told) = (Instant::now(), false);
             assert!(!passwords.check(door, hash, Vec::new(), || is_told = true).await);
