@@ -263,7 +263,7 @@ impl Publishers {
         }
         let headers = publish.properties.headers().ok().flatten();
         let headers = headers.filter(|_| {
-            connections.connected.get(&conn).is_none_or(|client| !client.endpoint.caller.moving().is_some())
+            connections.connected.get(&conn).is_none_or(|client| client.endpoint.caller.moving().is_none())
         });
         let copies = headers.and_then(|headers| Copies::of(&headers).ok()).unwrap_or_default();
         for address in ReplyAddress::among(b"", publish.routing_key.as_bytes(), &copies.keys) {

@@ -174,7 +174,7 @@ impl Publisher<'_> {
             if is_deleted {
                 backlog.take_room(Room::UNLIMITED);
             }
-            if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, &self.cluster)) {
+            if backlog.is_open() && (is_deleted || reaches_leader_of(backlog.group, self.cluster)) {
                 open.push(*queue);
             }
         }

@@ -130,7 +130,7 @@ impl Publisher<'_> {
     /// Sends a letter to a queue for which it does not wait. A parked letter is not sent to a queue without a leader,
     /// because it would hold up others.
     fn send_at_once(&mut self, sending: &mut Sending, target: &Target) {
-        if sending.is_parked && !reaches_leader_of(target.group, &self.cluster) {
+        if sending.is_parked && !reaches_leader_of(target.group, self.cluster) {
             sending.is_complete = false;
             return self.leaders.dead_letters.check_again(sending.from, sending.number);
         }
@@ -172,7 +172,7 @@ impl Publisher<'_> {
         }
         let letters = self.leaders.dead_letters.groups.entry(sending.from).or_default();
         let backlog = letters.backlogs.entry(target.queue).or_insert_with(|| Backlog::new(target.group));
-        let turn = match letters.round.has_seen(number) && reaches_leader_of(target.group, &self.cluster) {
+        let turn = match letters.round.has_seen(number) && reaches_leader_of(target.group, self.cluster) {
             true => backlog.turn_of(number, body_bytes, sending.size, self.cx.now),
             false => backlog.join(number),
         };
