@@ -131,7 +131,7 @@ test: ## what CI runs
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes about 90 minutes more than make test."
-	@tests/stages test "test-promises CASE=survival" sim test-console docs test-tutorials test-dashboards test-authentication test-csi test-image test-store "test-fleet CLUSTERS=100" test-links test-kafka test-dialects "sim PROFILE=dialects" test-amqp1 "sim PROFILE=amqp1" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=diverged SEEDS=20" "sim PROFILE=copies SEEDS=20" "sim PROFILE=overload SEEDS=20" "e2e CASE=others" test-release mutants
+	@tests/stages test "test-promises CASE=survival" sim test-console docs test-tutorials test-dashboards test-authentication test-csi test-image test-store "test-fleet CLUSTERS=100" test-limits test-links test-kafka test-dialects "sim PROFILE=dialects" test-amqp1 "sim PROFILE=amqp1" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=diverged SEEDS=20" "sim PROFILE=copies SEEDS=20" "sim PROFILE=overload SEEDS=20" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
 compile:
