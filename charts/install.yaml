@@ -1259,11 +1259,29 @@ spec:
                       enabled:
                         default: false
                         type: boolean
+                      keepOfflineQos0:
+                        description: "Whether a persistent session collects QoS 0 messages while its client is offline. Default: true."
+                        nullable: true
+                        type: boolean
                       maxCleanSessionBytes:
                         description: "How many bytes of QoS 1 and 2 may wait for a clean session before its client is disconnected. Default: 64 MiB."
                         format: int32
                         maximum: 2147483647.0
                         minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        description: "How many bytes a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        description: "How many messages a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
                         nullable: true
                         type: integer
                       maxSessionExpirySeconds:
@@ -1301,11 +1319,29 @@ spec:
                       enabled:
                         default: false
                         type: boolean
+                      keepOfflineQos0:
+                        description: "Whether a persistent session collects QoS 0 messages while its client is offline. Default: true."
+                        nullable: true
+                        type: boolean
                       maxCleanSessionBytes:
                         description: "How many bytes of QoS 1 and 2 may wait for a clean session before its client is disconnected. Default: 64 MiB."
                         format: int32
                         maximum: 2147483647.0
                         minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        description: "How many bytes a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        description: "How many messages a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
                         nullable: true
                         type: integer
                       maxSessionExpirySeconds:
@@ -1605,11 +1641,29 @@ spec:
                       enabled:
                         default: false
                         type: boolean
+                      keepOfflineQos0:
+                        description: "Whether a persistent session collects QoS 0 messages while its client is offline. Default: true."
+                        nullable: true
+                        type: boolean
                       maxCleanSessionBytes:
                         description: "How many bytes of QoS 1 and 2 may wait for a clean session before its client is disconnected. Default: 64 MiB."
                         format: int32
                         maximum: 2147483647.0
                         minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        description: "How many bytes a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        description: "How many messages a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
                         nullable: true
                         type: integer
                       maxSessionExpirySeconds:
@@ -1647,11 +1701,29 @@ spec:
                       enabled:
                         default: false
                         type: boolean
+                      keepOfflineQos0:
+                        description: "Whether a persistent session collects QoS 0 messages while its client is offline. Default: true."
+                        nullable: true
+                        type: boolean
                       maxCleanSessionBytes:
                         description: "How many bytes of QoS 1 and 2 may wait for a clean session before its client is disconnected. Default: 64 MiB."
                         format: int32
                         maximum: 2147483647.0
                         minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        description: "How many bytes a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        description: "How many messages a persistent session keeps while its client is offline. The oldest are dropped. Default: all."
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
                         nullable: true
                         type: integer
                       maxSessionExpirySeconds:
