@@ -18,9 +18,10 @@ def check() -> None:
         raise OSError(f"cgroups cannot limit CPU here: write +cpu to {PARENT}/cgroup.subtree_control")
 
 
-def group_of(pid: int) -> Path:
+def group_of(pid: int, controller: str = "cpu") -> Path:
     rows = (line.split(":", 2) for line in Path(f"/proc/{pid}/cgroup").read_text().splitlines())
-    return next(PARENT / path.lstrip("/") for _, controllers, path in rows if ("" if IS_V2 else "cpu") in controllers.split(","))
+    hierarchy = "" if IS_V2 else controller
+    return next(ROOT / hierarchy / path.lstrip("/") for _, controllers, path in rows if hierarchy in controllers.split(","))
 
 
 def move(pid: int, group: Path) -> None:
