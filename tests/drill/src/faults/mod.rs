@@ -13,6 +13,7 @@ mod policies;
 mod pressure;
 mod processes;
 mod regions;
+mod slow_leaders;
 mod versions;
 
 use std::time::Duration;
@@ -95,6 +96,9 @@ const PLAIN: Fault = Fault {
 
 /// Two workers for each member, as on a machine with four cores.
 const TWO_WORKERS: Shape = Shape { workers: Some(2), ..PLAIN.shape };
+
+const SLOW_LEADER: &str = "for 25 s; after 10 s it leads nothing, and the p99 of the other members' clients is at most \
+                           3 times what it was; it leads again after the fault";
 
 /// All faults, in the order in which they run.
 pub const FAULTS: &[Fault] = &[
@@ -449,6 +453,27 @@ pub const FAULTS: &[Fault] = &[
         // time (measured), and latencies would only show the wait for the CPU.
         live_rate: 1500,
         kept_rate: 100,
+        ..PLAIN
+    },
+    Fault {
+        name: "slow-disk",
+        title: "the leader's disk does 20 syncs a second",
+        how: SLOW_LEADER,
+        run: |run| Box::pin(slow_leaders::slow_leader(run, slow_leaders::Cause::Disk)),
+        ..PLAIN
+    },
+    Fault {
+        name: "slow-cpu",
+        title: "the leader runs for 20 ms of each 200",
+        how: SLOW_LEADER,
+        run: |run| Box::pin(slow_leaders::slow_leader(run, slow_leaders::Cause::Cpu)),
+        ..PLAIN
+    },
+    Fault {
+        name: "slow-network",
+        title: "100 ms of delay on the leader's network",
+        how: SLOW_LEADER,
+        run: |run| Box::pin(slow_leaders::slow_leader(run, slow_leaders::Cause::Network)),
         ..PLAIN
     },
     Fault {

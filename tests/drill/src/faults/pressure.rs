@@ -34,9 +34,9 @@ const SERVING_SOON: u64 = 1_000_000;
 const STALLED: &str = "fdatasync:delay_enter=10000000:when=1";
 const TRACED: &str = "fdatasync:delay_enter=1:when=1";
 /// The factor by which a slow follower may raise latencies.
-const TIMES_WORSE: u32 = 3;
+pub(super) const TIMES_WORSE: u32 = 3;
 /// Latencies below this are noise: two syncs of a shared disk take as long.
-const NOISE: Duration = Duration::from_millis(15);
+pub(super) const NOISE: Duration = Duration::from_millis(15);
 /// Time until the members lead about as many groups each.
 const EVEN_WITHIN: Duration = Duration::from_secs(120);
 
@@ -84,7 +84,7 @@ async fn stall_follower(run: &mut Run) -> Result<()> {
 /// Measures the latency of confirms during the next phase, for the producers in `spared`. The caller has selected them
 /// before the fault. A selection after it could include producers that have just left the struck member, whose confirms
 /// have waited.
-async fn latency(run: &Run, spared: &Watch) -> Result<Duration> {
+pub(super) async fn latency(run: &Run, spared: &Watch) -> Result<Duration> {
     let watch = spared.again();
     tokio::time::sleep(PHASE).await;
     run.workload.p99_since(&watch).context("no confirms at all")
