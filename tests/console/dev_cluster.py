@@ -22,15 +22,17 @@ START_WITHIN_S = 120
 class DevCluster:
     """Runs `holdfast-broker dev`. With `respawn`, members start again after their processes have ended."""
 
-    def __init__(self, broker: Path, *, respawn: bool = True, archive: bool = False) -> None:
+    def __init__(self, broker: Path, *, respawn: bool = True, archive: bool = False, avoids_slow_members: bool = False) -> None:
         self.folder = tempfile.TemporaryDirectory(prefix="holdfast-console-")
         data = Path(self.folder.name) / "data"
         self.log = Path(self.folder.name) / "log"
         command = [str(broker), "dev", "--members", "3", "--port", "0", "--data-dir", str(data)]
         command += ["--respawn"] if respawn else []
         command += ["--archive", str(Path(self.folder.name) / "archive")] if archive else []
+        # A test that stops a member would otherwise move leaders during later tests.
+        environment = os.environ | {"HOLDFAST_AVOID_SLOW_MEMBERS": str(avoids_slow_members).lower()}
         with self.log.open("w") as log:
-            self.process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT)
+            self.process = subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT, env=environment)
         try:
             self.settings = self._wait(data / "dev.json")
         except BaseException:

@@ -335,6 +335,27 @@ class Pages(ConsoleTest):
         expect(self.page.get_by_text("It gets too little processor time.")).to_be_visible()
         self.picture("slow-member")
 
+    def test_a_member_that_is_slower_than_its_peers_is_named_with_the_cause(self) -> None:
+        own = DevCluster(BROKER, avoids_slow_members=True)
+        self.addCleanup(own.stop)
+        pid, deadline = int(own.members()[1]["pid"]), time.monotonic() + PATIENCE_MS / 1000
+        report = own.api("holdfast/cluster")
+        while not any(it["name"] == "dev-1" and it["slow"] for it in report["members"]):
+            self.assertLess(time.monotonic(), deadline, report)
+            for _ in range(5):
+                os.kill(pid, signal.SIGSTOP)
+                time.sleep(0.3)
+                os.kill(pid, signal.SIGCONT)
+                time.sleep(0.03)
+            report = own.api("holdfast/cluster")
+        # As during its recovery, when no other figure shows it.
+        for member in report["members"]:
+            member["still_ms_per_second"] = 0
+        self.page.route("**/api/holdfast/cluster", lambda route: route.fulfill(json=report))
+        card = self.page.get_by_role("article").filter(has_text="slow CPU: the wait for CPU takes")
+        for text in "dev-1", "Other members lead its queues", "check its CPU limit":
+            expect(card).to_contain_text(text)
+
     def test_a_nearly_full_disk_needs_attention(self) -> None:
         def full(route: Any) -> None:
             answer = route.fetch()

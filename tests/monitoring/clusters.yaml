@@ -230,6 +230,20 @@ tests:
     - labels: ALERTS{alertname="HoldfastClockOff", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-1-0"}
       value: 1
 
+- name: a member's disk stays slow; in calm, a member lacks CPU for a short time
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_member_slow{namespace="shop", messagequeuecluster="orders", pod="orders-0-0", cause="disk"}', values: 0x9 1x20}
+  - {series: 'holdfast_member_slow{namespace="shop", messagequeuecluster="orders", pod="orders-0-0", cause="cpu"}', values: 0x30}
+  - {series: 'holdfast_member_slow{namespace="shop", messagequeuecluster="calm", pod="calm-1-0", cause="cpu"}', values: 0x16 1x3 0x10}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastMemberSlow", alertstate="firing"}', eval_time: 14m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastMemberSlow", alertstate="firing"}
+    eval_time: 20m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastMemberSlow", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders", pod="orders-0-0", cause="disk"}
+      value: 1
+
 - name: dead letters wait; those of calm are stored after some minutes
   interval: 1m
   input_series:

@@ -81,6 +81,7 @@ pub use seam::kafka_turns::KafkaTurns;
 pub use seam::listeners::{Listener, ListenerClient, OfflineRules, Protocol};
 pub use seam::reading::{PayloadsRead, Reading};
 pub use seam::remote::{RemoteId, RemoteNews, RemoteOrder};
+pub use seam::usage::Usage;
 pub use seam::{
     AWAITED_FOR, AdminRequestId, ConnId, Event, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Memory, Output,
     PasswordToken, Severity,

@@ -29,9 +29,9 @@ use crate::cluster::membership::local::AfterIdentity;
 use crate::cluster::metadata::leases::LEASE;
 use crate::cluster::replicas::hosts::Hosts;
 use crate::cluster::replicas::workers::Crew;
-use crate::cx::Cx;
 use crate::cx::config::MemberConfig;
 use crate::cx::metrics::Metrics;
+use crate::cx::{Cx, TICK};
 use crate::kafka::Kafka;
 use crate::leaders::Leaders;
 use crate::leaders::cleaning::clean;
@@ -44,7 +44,6 @@ use crate::shovels::Shovels;
 use crate::subject::{Subject, SubjectNames};
 pub use intake::{Intake, ROUND_BYTES};
 
-const TICK: Duration = Duration::from_millis(50);
 /// A tick that is this late means that the process was paused.
 const PAUSED: Duration = Duration::from_millis(300);
 /// Shorter delays of a tick are usual while clients have much to do.
@@ -211,6 +210,7 @@ impl Member {
                 self.cx.config.budgets.memory_seen(memory, self.cluster.metadata());
                 self.cluster.alarms.memory_seen(memory, &mut self.cluster.network, &mut self.cx);
             }
+            Input::Usage(usage) => self.cluster.usage_seen(usage, &mut self.cx),
             Input::WriteFailed { error } => {
                 self.cx
                     .outputs
@@ -315,6 +315,7 @@ impl Member {
         }
         if self.cx.now >= self.next_tick {
             let late = self.cx.now.since(self.next_tick);
+            self.cluster.slowness.meter.ticked(late);
             self.cx.window.tick(late);
             self.clients.logins.admission.tick(&mut self.cx);
             if late >= LATE {
@@ -421,6 +422,7 @@ impl Member {
             self.cluster.destroy_unknown_groups(&mut self.cx);
             self.tend_deferred_replicas();
             self.tend_damaged();
+            self.placement.tick_shedding(&mut self.cluster, &self.cx);
             self.placement.tick_mover(&mut self.cluster, &self.cx);
             self.placement.tick_synchronising(&mut self.cluster, &self.cx);
             self.leaders.tick_versions(&mut self.cluster, &mut self.cx);
@@ -525,6 +527,7 @@ impl Member {
         metrics.waiting_connections = self.clients.logins.admission.waiting_count() as u64;
         self.cluster.count_cluster(&mut metrics);
         metrics.queues_lacking_replicas = queues_lacking_replicas(self.cluster.roster());
+        metrics.slow = self.cluster.slowness.own_cause();
         self.cluster.time.count_clocks(&mut metrics, &self.cx);
         self.safekeeping.archive.shipping.count(&mut metrics, &self.cx);
         self.safekeeping.archive.coordinator.count(&mut metrics, &self.cluster, &self.cx);

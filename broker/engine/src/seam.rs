@@ -23,6 +23,7 @@ pub(crate) mod kafka_turns;
 pub(crate) mod listeners;
 pub(crate) mod reading;
 pub(crate) mod remote;
+pub(crate) mod usage;
 
 use std::fmt;
 use std::time::Duration;
@@ -115,6 +116,8 @@ pub enum Input {
     Upkeep(Upkeep),
     /// The driver reports this about once a second.
     Memory(Memory),
+    /// The driver reports this once a second. Without it, the member is never found slow.
+    Usage(usage::Usage),
     /// No further write becomes durable. The member answers with [`Output::Exit`].
     WriteFailed { error: String },
 

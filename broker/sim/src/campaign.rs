@@ -132,6 +132,7 @@ impl Campaign {
             Profile::Dialects => "sim PROFILE=dialects",
             Profile::Amqp1 => "sim PROFILE=amqp1",
             Profile::Overload => "sim PROFILE=overload",
+            Profile::Slow => "sim PROFILE=slow",
             Profile::Clients => "sim-clients",
             Profile::Archive => "sim-archive",
             Profile::Shovels => "sim-shovels",

@@ -25,6 +25,7 @@
 //! | `streams` | streams with readers and named consumers, also after restores and recoveries: an offset names one message |
 //! | `kafka` | Kafka clients: idempotent producers, consumer groups and compaction, also after restores |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
+//! | `slow` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
 //! | `jms` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_recovery` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
@@ -69,6 +70,7 @@ pub mod restored;
 pub mod rng;
 pub mod run;
 pub mod shovels;
+mod slow;
 pub mod streams;
 pub mod trace;
 mod violation;

@@ -35,6 +35,8 @@ enum Named {
     Amqp1,
     /// Work takes time, and members get far too much of it.
     Overload,
+    /// Work takes time, and one member, all, or any leader turns slow.
+    Slow,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// Backups under load and faults. The clients' ledger judges the copies.
@@ -140,6 +142,7 @@ impl Arguments {
             (None, Some(Named::Dialects)) => Profile::Dialects,
             (None, Some(Named::Amqp1)) => Profile::Amqp1,
             (None, Some(Named::Overload)) => Profile::Overload,
+            (None, Some(Named::Slow)) => Profile::Slow,
             (None, Some(Named::Storm)) => Profile::Storm,
             (None, Some(Named::Clients)) => Profile::Clients,
             (None, Some(Named::Archive)) => Profile::Archive,
@@ -185,6 +188,7 @@ impl Arguments {
             | Named::Dialects
             | Named::Amqp1
             | Named::Overload
+            | Named::Slow
             | Named::Storm
             | Named::Clients
             | Named::Archive

@@ -297,6 +297,21 @@ pub enum Mutation {
     /// A member does not warn of a stream that can fill its disk.
     #[cfg(feature = "mutants")]
     StreamNotWarnedOf,
+    /// A slow member keeps its leaderships.
+    #[cfg(feature = "mutants")]
+    SlowLeaderStays,
+    /// The balancer gives leaderships back to a member that is still slow.
+    #[cfg(feature = "mutants")]
+    BalancedToSlowMember,
+    /// A member calls itself slow although its peers are no faster.
+    #[cfg(feature = "mutants")]
+    SlowWithoutComparison,
+    /// A member calls itself slow although its work explains its late ticks.
+    #[cfg(feature = "mutants")]
+    BusyTakenForSlow,
+    /// Slowness that follows a queue from leader to leader moves it again and again.
+    #[cfg(feature = "mutants")]
+    LoadNeverBlamed,
     /// A Kafka batch that is sent again is stored again.
     #[cfg(feature = "mutants")]
     ProducerForgotten,
@@ -512,6 +527,16 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::StreamNotWarnedOf,
         #[cfg(feature = "mutants")]
+        Self::SlowLeaderStays,
+        #[cfg(feature = "mutants")]
+        Self::BalancedToSlowMember,
+        #[cfg(feature = "mutants")]
+        Self::SlowWithoutComparison,
+        #[cfg(feature = "mutants")]
+        Self::BusyTakenForSlow,
+        #[cfg(feature = "mutants")]
+        Self::LoadNeverBlamed,
+        #[cfg(feature = "mutants")]
         Self::ProducerForgotten,
         #[cfg(feature = "mutants")]
         Self::StaleCommit,
@@ -597,6 +622,12 @@ impl Mutation {
             | Self::HighestAckStored
             | Self::ReaderPrefetchIgnored
             | Self::StreamNotWarnedOf => Profile::Streams,
+            #[cfg(feature = "mutants")]
+            Self::SlowLeaderStays
+            | Self::BalancedToSlowMember
+            | Self::SlowWithoutComparison
+            | Self::BusyTakenForSlow
+            | Self::LoadNeverBlamed => Profile::Slow,
             #[cfg(feature = "mutants")]
             Self::ProducerForgotten
             | Self::StaleCommit
@@ -756,6 +787,11 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::HighestAckStored) => Some(Mutant::HighestAckStored),
             Some(Mutation::ReaderPrefetchIgnored) => Some(Mutant::ReaderPrefetchIgnored),
             Some(Mutation::StreamNotWarnedOf) => Some(Mutant::StreamNotWarnedOf),
+            Some(Mutation::SlowLeaderStays) => Some(Mutant::SlowLeaderStays),
+            Some(Mutation::BalancedToSlowMember) => Some(Mutant::BalancedToSlowMember),
+            Some(Mutation::SlowWithoutComparison) => Some(Mutant::SlowWithoutComparison),
+            Some(Mutation::BusyTakenForSlow) => Some(Mutant::BusyTakenForSlow),
+            Some(Mutation::LoadNeverBlamed) => Some(Mutant::LoadNeverBlamed),
             Some(Mutation::ProducerForgotten) => Some(Mutant::ProducerForgotten),
             Some(Mutation::StaleCommit) => Some(Mutant::StaleCommit),
             Some(Mutation::LateCommitStored) => Some(Mutant::LateCommitStored),

@@ -30,6 +30,8 @@ pub enum Profile {
     Amqp1,
     /// Work takes time, and members get far too much of it.
     Overload,
+    /// Work takes time, and one member, all, or any leader turns slow.
+    Slow,
     /// Clients that know exactly which messages they must receive, while leaders change.
     Clients,
     /// The cluster writes an archive, which standbys follow.
@@ -149,6 +151,7 @@ impl Profile {
             Self::Dialects => dialects(&mut rng),
             Self::Amqp1 => amqp1(&mut rng),
             Self::Overload => crate::overload::plan(&mut rng),
+            Self::Slow => crate::slow::plan(&mut rng),
             Self::Storm => storm(&mut rng),
             Self::Clients => clients(&mut rng),
             Self::Archive => archive::plan(seed, &mut rng),
@@ -175,6 +178,7 @@ impl Profile {
             Self::Dialects => "--profile dialects".to_owned(),
             Self::Amqp1 => "--profile amqp1".to_owned(),
             Self::Overload => "--profile overload".to_owned(),
+            Self::Slow => "--profile slow".to_owned(),
             Self::Storm => "--profile storm".to_owned(),
             Self::Clients => "--profile clients".to_owned(),
             Self::Archive => "--profile archive".to_owned(),

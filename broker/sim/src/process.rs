@@ -21,7 +21,7 @@ use crate::Violation;
 use crate::disk::SimDisk;
 use crate::mutants::Mutation;
 use crate::rng::Rng;
-use crate::world::{Core, Speed};
+use crate::world::{Core, Speed, Starvation};
 
 /// How much a scrub may read between two writes: a whole segment, since all segments are smaller.
 const SCRUB_STEP_BYTES: u64 = 1 << 20;
@@ -169,6 +169,10 @@ pub struct Process {
     pub stall: (u64, u64),
     /// Without one, work takes no time, and each input is a round.
     pub speed: Option<Speed>,
+    /// This and the next need a `speed`.
+    pub starvation: Option<Starvation>,
+    /// Further work in each round, as under a load that would be too costly to simulate.
+    pub extra_round_us: u64,
 }
 
 impl Process {
@@ -196,6 +200,8 @@ impl Process {
             backlog: VecDeque::new(),
             stall: (0, 0),
             speed: None,
+            starvation: None,
+            extra_round_us: 0,
         }
     }
 

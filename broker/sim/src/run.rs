@@ -104,6 +104,7 @@ impl Run {
             Profile::Kafka => crate::kafka::play(world, &plan, self.seed, rng),
             Profile::Streams => crate::streams::play(world, &plan, self.seed, rng),
             Profile::Overload => crate::overload::play(world, &plan, self.seed, rng),
+            Profile::Slow => crate::slow::play(world, &plan, self.seed, rng),
             Profile::Amqp1 => {
                 play(world, &plan)?;
                 crate::jms::receive_one_by_one(world)?;

@@ -38,7 +38,7 @@ use crate::process::{Process, small_limits};
 use crate::rng::Rng;
 
 pub use abroad::{FIRST_GUEST, Leaving};
-pub use cpu::{Core, Speed};
+pub use cpu::{Core, Speed, Starvation};
 pub use rot::{Repairs, RotIn};
 
 pub const MEMBERS: usize = 3;

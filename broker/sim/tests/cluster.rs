@@ -52,6 +52,16 @@ fn an_overloaded_cluster_recovers_once_the_load_falls() {
 }
 
 #[test]
+fn leaders_leave_a_slow_member_and_return_after_its_recovery() {
+    (0..3).for_each(|seed| passes(Profile::Slow, seed));
+}
+
+#[test]
+fn leaders_do_not_wander_if_no_member_would_do_better() {
+    (3..9).for_each(|seed| passes(Profile::Slow, seed));
+}
+
+#[test]
 fn a_slow_member_does_not_stop_the_archive() {
     passes(Profile::Archive, 9);
 }

@@ -129,6 +129,16 @@ groups:
         This is the 99th percentile; confirms of the queues with replicas there may wait for it. Look for other load on the disk, and for its
         limit of operations per second; else move the member to a faster storage class. See "Disks" in docs/troubleshooting.md.
 
+  - alert: HoldfastMemberSlow
+    expr: max by (namespace, messagequeuecluster, pod, cause) (holdfast_member_slow) > 0
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: "The {{ $labels.cause }} of {{ $labels.pod }} in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} is much slower than that of its peers"
+      description: >-
+        Other members lead its queues. Its own clients may be slow, and so may all if another member fails. The pod's log has the figures.
+        Check its volume, its node or its zone. See "Find the cause" in docs/slow-members.md.
+
   - alert: HoldfastClockOff
     expr: max by (namespace, messagequeuecluster, pod) (abs(holdfast_clock_offset_seconds)) > 2
     for: 5m

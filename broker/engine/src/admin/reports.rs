@@ -277,6 +277,7 @@ impl Member {
             last_failover: self.admin.last_failover,
             failovers: self.admin.failovers,
             members: members_health(self.cluster.roster(), &self.cluster.readiness),
+            slow_members: self.cluster.slow_members_by_name(),
             alarms: alarms_by_name(self.cluster.roster(), &self.cluster.alarms, &self.cx),
             blocked_connections: self.clients.connections.blocked_connections() as u64,
             lacking_copies: lacking_copies(self.cluster.metadata()),

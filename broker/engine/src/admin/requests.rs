@@ -116,12 +116,16 @@ fn member_to_remove(name: &str, roster: Roster<'_>) -> Result<MemberId, AdminErr
     Ok(id)
 }
 
-fn transfer_leader(group: GroupId, to: &str, replicas: &mut Replicas) -> Result<(), AdminError> {
-    let member = replicas.metadata().and_then(|meta| meta.members().find(|(_, member)| member.name == to));
+fn transfer_leader(group: GroupId, to: &str, cluster: &mut Cluster) -> Result<(), AdminError> {
+    let member = cluster.metadata().and_then(|meta| meta.members().find(|(_, member)| member.name == to));
     let Some(member) = member.map(|(id, _)| id) else {
         return Err(refused(AdminErrorKind::NotFound, format!("there is no member '{to}'"), ""));
     };
-    let Some(host) = replicas.hosts_mut() else {
+    if let Some(slow) = cluster.slow_members_by_name().iter().find(|slow| slow.member == to) {
+        let error = format!("member '{to}' is slow and would hand the group back: {}", slow.detail);
+        return Err(refused(AdminErrorKind::Conflict, error, "choose another member, or wait until it has recovered"));
+    }
+    let Some(host) = cluster.replicas.hosts_mut() else {
         return Err(refused(AdminErrorKind::Unavailable, "this member is blank", ""));
     };
     if host.key(group).is_none() {
@@ -346,7 +350,7 @@ impl Member {
                 self.admin.bootstrap(request, (cluster_id, members), user, defaults, &mut self.cluster, &mut self.cx)
             }
             AdminAction::Transfer { group, to } => {
-                transfer_leader(group, &to, &mut self.cluster.replicas).map(|()| Some(AdminReply::Done))
+                transfer_leader(group, &to, &mut self.cluster).map(|()| Some(AdminReply::Done))
             }
             AdminAction::DrainLeaders { deadline_ms } => {
                 let until = self.cx.now + Duration::from_millis(deadline_ms.min(60_000));

@@ -12,6 +12,7 @@
 //! | `metadata` | leases, commands to the metadata, and the duties of their leader |
 //! | `network` | peer connections, heartbeats, suspicion, relays; the peer protocol |
 //! | `time` | the time that the members agree on |
+//! | `slowness` | which members are much slower than their peers |
 //! | `alarms`, `causes` | memory and disk alarms of this and other members |
 //! | `effect_barrier` | holds back the effects of the groups led here for a backup, or for a point of the archive |
 //! | `service` | whether clients are served: not once the archive is handed over or claimed |
@@ -30,6 +31,7 @@ pub(crate) mod network;
 pub(crate) mod replicas;
 pub(crate) mod sequence;
 pub(crate) mod service;
+mod slowness;
 pub(crate) mod time;
 
 use holdfast_journal::AnyReader;
@@ -55,6 +57,7 @@ use crate::cluster::replicas::Replicas;
 use crate::cluster::replicas::diverged::Diverged;
 use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cluster::service::Service;
+use crate::cluster::slowness::Slowness;
 use crate::cluster::time::Timekeeping;
 use crate::cx::Cx;
 use crate::waiting::Waiter;
@@ -75,6 +78,7 @@ pub(crate) struct Cluster {
     pub(crate) network: Network,
     pub(crate) second: SecondProcesses,
     pub(crate) time: Timekeeping,
+    pub(crate) slowness: Slowness,
     pub(crate) alarms: AlarmState,
     pub(crate) effect_barrier: EffectBarrier,
     pub(crate) service: Service,
@@ -100,6 +104,7 @@ impl Cluster {
             network,
             second: SecondProcesses::new(sequence, now),
             time: Timekeeping::default(),
+            slowness: Slowness::default(),
             alarms: AlarmState::default(),
             effect_barrier: EffectBarrier::default(),
             service: Service::default(),

@@ -27,6 +27,8 @@ pub struct MemberConfig {
     pub supports: MachineVersion,
     /// While this member leads the metadata, the cluster's machine version does not rise.
     pub holds_version: bool,
+    /// Whether this member gives up its leaderships while it is much slower than its peers.
+    pub avoids_slow_members: bool,
     /// The server version that clients see.
     pub version: String,
     /// The largest accepted message body, in bytes.
@@ -98,6 +100,7 @@ impl Default for MemberConfig {
             amqp_port: 5672,
             supports: MachineVersion::NEWEST,
             holds_version: false,
+            avoids_slow_members: true,
             version: env!("CARGO_PKG_VERSION").into(),
             max_message_bytes: 128 << 20,
             frame_max: 131_072,

@@ -1,3 +1,4 @@
+use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 
 use crate::figures::{LagSums, LinkSums, StreamRoom};
@@ -126,6 +127,8 @@ pub struct Metrics {
     pub clock_offset_ms: i64,
     /// Whether this member knows the time that the members agree on.
     pub has_agreed_time: bool,
+    /// Why this member is much slower than its peers, if it is.
+    pub slow: Option<SlowCause>,
     /// The age of the archive's newest stored point. `None` if there is none, or if no newer one is expected: the
     /// archive is not continuous, or the cluster is handed over or superseded.
     pub archive_point_age_ms: Option<u64>,

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, VecDeque};
 use holdfast_journal::Batch;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::queue::Meter;
-use holdfast_queue::time::Instant;
+use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::Window;
 
 use crate::seam::{Event, Output, Severity};
@@ -22,6 +22,9 @@ use metrics::Metrics;
 use rates::Rates;
 use rng::Rng;
 use stream_traffic::StreamTraffic;
+
+/// From one tick of a member to the next, unless that is late.
+pub(crate) const TICK: Duration = Duration::from_millis(50);
 
 pub(crate) struct Cx {
     pub(crate) config: MemberConfig,

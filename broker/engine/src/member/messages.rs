@@ -86,10 +86,14 @@ impl Member {
                 self.cluster.second.disk_progress_told(from, disk, &self.cluster.network.peers)
             }
             PeerMessage::Heartbeat(heartbeat) => self.cluster.heartbeat(from, &heartbeat, &mut self.cx),
+            PeerMessage::Vitals(report) => self.cluster.slowness.heard(from, *report, &self.cx),
             PeerMessage::AskClock(question) => {
                 self.cluster.time.clock_asked(from, question, &mut self.cluster.network, &mut self.cx)
             }
             PeerMessage::Clock { question, wall_ms, agreed_ms } => {
+                if question.boot == self.cluster.local.boot() {
+                    self.cluster.slowness.meter.responded(from, self.cx.now.since(question.asked));
+                }
                 self.cluster.time.clock_told(from, question, wall_ms, agreed_ms, &self.cluster.local, &self.cx)
             }
             PeerMessage::Envelope(bytes) => self.cluster.envelope_arrived(from, bytes, &mut self.cx),

@@ -27,6 +27,7 @@ use crate::cluster::replicas::known_leaders::KnownLeaders;
 use crate::cx::Cx;
 use crate::placement::Placer;
 use crate::placement::replicas::is_given_up;
+use crate::protocol::vitals::Fitness;
 use crate::waiting::Waiter;
 
 /// The number of groups that may change their replicas at a time because a policy or a leaving member requires it. Such
@@ -51,6 +52,9 @@ const LEAD_AGAIN: Duration = Duration::from_secs(60);
 const GIVEN_UP_FOR: Duration = Duration::from_secs(600);
 /// The leaders of all groups are checked at this interval while no leadership needs to move.
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
+/// The pause after a leadership has gone to a member that was slow lately. If it is slow again under load, few queues
+/// notice.
+const RETURN_EVERY: Duration = Duration::from_secs(2);
 const REPORTED_DONE: usize = 20;
 /// A report lists at most this many moves. Of the others, it gives only the number.
 const REPORTED: usize = 100;
@@ -83,6 +87,8 @@ pub(crate) struct Rebalance {
     looked_at: GroupId,
     /// When the leaders of all groups are checked next: at once if a group gets a new leader.
     look_again: Instant,
+    /// See [`RETURN_EVERY`].
+    paused_until: Instant,
     next_removal: Instant,
     /// Leaving members without a replica of the metadata, and when this was first noticed.
     out_of_touch: BTreeMap<MemberId, Instant>,
@@ -142,6 +148,13 @@ impl Placer {
     pub(crate) fn excuse_leaders(&mut self, cx: &Cx) {
         let recent = cx.now + (GIVEN_UP_FOR - QUIET_FOR);
         self.rebalance.refusals.take_back_from(recent);
+    }
+
+    /// A member that is known to be slow says when it has recovered, so it need not wait for [`GIVEN_UP_FOR`].
+    pub(super) fn excuse_slow_members(&mut self, cluster: &Cluster) {
+        for (member, _) in cluster.slow_members() {
+            self.rebalance.refusals.take_back_all_of(member);
+        }
     }
 
     /// Called when a group has another leader. The old one may have given up the leadership by itself, although it was
@@ -318,7 +331,7 @@ impl Placer {
             self.rebalance.leaders = format!("leaders stay: {why}");
             return;
         }
-        if now < self.rebalance.look_again {
+        if now < self.rebalance.look_again.max(self.rebalance.paused_until) {
             return;
         }
         if let Some(group) = self.relocating(cluster, cx) {
@@ -334,6 +347,9 @@ impl Placer {
         // The text may already have the reason, from [`Placer::even_leaders_out`].
         if !self.rebalance.leaders.starts_with(&goes) {
             self.rebalance.leaders = goes;
+        }
+        if cluster.fitness_of(to) == Fitness::Returning {
+            self.rebalance.paused_until = now + RETURN_EVERY;
         }
         self.rebalance.leading = Some((group, to, now));
         if let Some((leader, _)) = cluster.leaders.announced(group) {

@@ -9,6 +9,7 @@
 //! | `report`, `links` | the questions and reports for the management API; those about shovels and federation |
 //! | `streams` | what the gateways of readers ask the leader and the replicas of a stream |
 //! | `quotas` | what each member wants and uses of the quotas |
+//! | `vitals` | how fast each member is, and whether it has found itself slow |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
 //! | `archive` | what the coordinator of an archive tells all members, and their answers |
 //! | `shipping` | the orders to ship logs to the archive, their reports, and what is archived |
@@ -25,3 +26,4 @@ pub(crate) mod quotas;
 pub(crate) mod report;
 pub(crate) mod shipping;
 pub(crate) mod streams;
+pub(crate) mod vitals;

@@ -63,6 +63,7 @@ mod short_lived;
 mod shovel_backlogs;
 mod shovel_guards;
 mod shovels;
+mod slow_members;
 mod stream_leaders;
 mod streams;
 mod synchronising;

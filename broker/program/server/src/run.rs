@@ -35,6 +35,7 @@ use crate::monitoring::memory::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::probes;
 use crate::monitoring::queue_metrics;
+use crate::monitoring::usage;
 use crate::network::clients::Clients;
 use crate::network::descriptors::Budget;
 use crate::network::http_server;
@@ -331,6 +332,7 @@ impl Process<'_> {
         let (own_host, _) = host_and_port(&self.config.advertise.peer).unwrap_or_default();
         let watermark = Watermark::new(self.high_watermark_bytes(), inbox.clone());
         self.runtimes.sockets.spawn(watermark.clone().watch());
+        self.runtimes.sockets.spawn(usage::watch(metrics.clone(), inbox.clone()));
         let peers = Peers::new(inbox.clone(), self.tls.clone(), own_host, most_queued(self.high_watermark_bytes()));
         let authenticator = self.authenticator(&inbox)?;
         let surroundings = Surroundings {
@@ -446,6 +448,7 @@ impl Process<'_> {
             audit: self.config.audit_level(),
             holds_version: self.config.canary.is_some_and(|canary| canary.hold_machine_version),
             recover_after: self.config.recover_after(),
+            avoids_slow_members: self.config.avoid_slow_members.unwrap_or(true),
             replication,
             recovered_with: recovery::dirs::recovered_with(self.data_dir.path()),
             anonymous_user: self.config.clients.as_ref().and_then(|clients| clients.anonymous_user.clone()),

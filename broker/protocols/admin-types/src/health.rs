@@ -65,6 +65,8 @@ pub struct Health {
     pub failovers: u64,
     pub members: Vec<KnownMember>,
     pub alarms: Vec<Alarm>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub slow_members: Vec<crate::SlowMember>,
     /// Connections to the broker that wait because of an alarm.
     pub blocked_connections: u64,
     /// Whether every group led here would keep a quorum of caught-up voters if any one zone failed.

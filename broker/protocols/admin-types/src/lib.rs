@@ -19,6 +19,7 @@ mod profile;
 mod queues;
 mod recovery;
 mod restore;
+mod slowness;
 mod source;
 mod users;
 
@@ -42,5 +43,6 @@ pub use recovery::{
     PlannedQueue, QueueRecovery, QueueRecoveryPlan, RecoveryPlan, Survey, begun_under,
 };
 pub use restore::{LostProgress, ReceivedFile, ReceivedFiles, RestoreId, RestoreProgress, RestoreState, StepDone};
+pub use slowness::{SLOW_MEMBERS_FEATURE, SlowCause, SlowMember};
 pub use source::{ApplySourceRequest, SourceOrder, SourceProgress, SourceStage, SourceTrouble, Until};
 pub use users::{Credentials, Password, User, Users};

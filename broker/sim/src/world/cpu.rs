@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use holdfast_engine::member::Intake;
-use holdfast_engine::{ConnId, Input, Metrics};
+use holdfast_engine::{ConnId, Input, Metrics, Usage};
 use holdfast_queue::time::Instant;
 
 use super::{Event, World};
@@ -24,6 +24,21 @@ pub struct Speed {
     pub write_us: u64,
 }
 
+/// A process runs only at the beginning of each period.
+#[derive(Clone, Copy, Debug)]
+pub struct Starvation {
+    pub runs_us: u64,
+    pub of_us: u64,
+}
+
+/// Since the last [`Input::Usage`].
+#[derive(Default)]
+struct Used {
+    cpu_us: u64,
+    writes: u64,
+    disk_us: u64,
+}
+
 /// The core thread of a process, with the lanes of the real one.
 #[derive(Default)]
 pub struct Core {
@@ -33,6 +48,7 @@ pub struct Core {
     paused: BTreeMap<ConnId, Vec<Input>>,
     /// Whether an [`Event::Round`] is on the agenda.
     is_busy: bool,
+    used: Used,
 }
 
 impl Core {
@@ -55,6 +71,11 @@ impl Core {
         } else {
             self.clients.extend(self.paused.remove(&conn).into_iter().flatten());
         }
+    }
+
+    pub(super) fn count_write(&mut self, takes_us: u64) {
+        self.used.writes += 1;
+        self.used.disk_us += takes_us;
     }
 
     fn take(&mut self, mut intake: Intake) -> Vec<Input> {
@@ -93,6 +114,16 @@ impl World {
         }
     }
 
+    /// Tells a member with a [`Speed`] what it has used in the last second.
+    pub(super) fn report_usage(&mut self, member: usize) {
+        let process = &mut self.processes[member];
+        let Some(running) = process.running.as_mut().filter(|_| process.speed.is_some()) else { return };
+        let Used { cpu_us, writes, disk_us } = std::mem::take(&mut running.core.used);
+        let usage =
+            Usage { cpu_millicores: cpu_us / 1000, writes, write_us: disk_us / writes.max(1), ..Usage::default() };
+        self.wake_core(member, Some(Input::Usage(usage)));
+    }
+
     /// Ends the member's round, and begins the next one if there is work.
     pub(super) fn next_round(&mut self, member: usize, life: u64) -> Result<(), Violation> {
         let (now, wall) = (Instant(self.now_us), self.wall_ms(member));
@@ -101,6 +132,10 @@ impl World {
         }
         if self.processes[member].is_paused(now.0) {
             self.schedule(now.0 + super::CLIENT_TICK_US, Event::Round { member, life });
+            return Ok(());
+        }
+        if let Some(starved) = self.processes[member].starvation.filter(|it| now.0 % it.of_us >= it.runs_us) {
+            self.schedule(now.0.next_multiple_of(starved.of_us), Event::Round { member, life });
             return Ok(());
         }
         self.drain(member)?;
@@ -118,7 +153,9 @@ impl World {
         }
         running.member.flush(now);
         let steps = STEPS_OF_A_ROUND + of_inputs + steps_so_far(running.member.counters()) - before;
-        let takes_us = steps * process.speed.map_or(1, |it| it.step_us) + process.stops_in_round_us.take().unwrap_or(0);
+        let works_us = steps * process.speed.map_or(1, |it| it.step_us) + process.extra_round_us;
+        running.core.used.cpu_us += works_us;
+        let takes_us = works_us + process.stops_in_round_us.take().unwrap_or(0);
         process.unfinished_round_us = Some(now.0);
         self.touched[member] = true;
         self.schedule(now.0 + takes_us, Event::Round { member, life });

@@ -176,6 +176,7 @@ impl World {
         }
         running.writing = running.queued.drain(..).collect();
         let takes = self.disk_rng.range(150, 3_000) + extra;
+        running.core.count_write(takes);
         self.schedule(now + takes, Event::DiskDone { member, life });
     }
 
@@ -231,6 +232,7 @@ impl World {
         }
         if process.running.is_some() {
             self.look_at_holds(member, false);
+            self.report_usage(member);
         }
         let Some(running) = &mut self.processes[member].running else { return Ok(()) };
         let kept_up = if running.writing.is_empty() { running.keep_up() } else { Ok(None) };

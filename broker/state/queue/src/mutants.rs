@@ -163,6 +163,16 @@ pub enum Mutant {
     ReaderPrefetchIgnored,
     /// A member does not warn of a stream that can fill its disk.
     StreamNotWarnedOf,
+    /// A slow member keeps its leaderships.
+    SlowLeaderStays,
+    /// The balancer gives leaderships back to a member that is still slow.
+    BalancedToSlowMember,
+    /// A member calls itself slow although its peers are no faster.
+    SlowWithoutComparison,
+    /// A member calls itself slow although its work explains its late ticks.
+    BusyTakenForSlow,
+    /// Slowness that follows a queue from leader to leader moves it again and again.
+    LoadNeverBlamed,
     /// A stream does not remember the batches of idempotent Kafka producers.
     ProducerForgotten,
     /// A member that was removed from its Kafka consumer group can still commit.

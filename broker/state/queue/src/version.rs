@@ -119,6 +119,8 @@ impl MachineVersion {
     pub const DIVERGED_REPLICAS: MachineVersion = MachineVersion(10);
     /// A member's identity has its last boot, and members tell each other how far their disks are.
     pub const SECOND_PROCESSES: MachineVersion = MachineVersion(11);
+    /// Members tell each other how fast they are, and a slow one gives up its leaderships.
+    pub const SLOW_MEMBERS: MachineVersion = MachineVersion(11);
     /// Checkpoints and Raft messages describe how the last terms of a log began.
     pub const TERM_HISTORIES: MachineVersion = MachineVersion(11);
     /// A restored or promoted cluster remembers the clusters that it continues.

@@ -26,6 +26,7 @@ use crate::protocol::quotas::QuotaMessage;
 use crate::protocol::report::{Question, ReportPart};
 use crate::protocol::shipping::ShipMessage;
 use crate::protocol::streams::ReaderMessage;
+use crate::protocol::vitals::VitalsReport;
 
 /// Each member sends a heartbeat to each peer every 150 ms (docs/decisions.md, "One Raft group for each queue").
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,6 +75,8 @@ pub(crate) enum PeerMessage {
     /// Repeated while the sender has an alarm. Needs [`holdfast_queue::MachineVersion::HOLDINGS`].
     AlarmCauses(Causes),
     Heartbeat(Heartbeat),
+    /// Follows a heartbeat once a second. Needs [`holdfast_queue::MachineVersion::SLOW_MEMBERS`].
+    Vitals(Box<VitalsReport>),
     /// Follows each heartbeat. This message and the next need [`holdfast_queue::MachineVersion::SECOND_PROCESSES`].
     DiskProgress(DiskProgress),
     /// The receiver is a second process with a member's identity, and must say so in its hellos.
@@ -295,6 +298,7 @@ impl PeerMessage {
     pub(crate) fn lane(&self) -> Lane {
         match self {
             Self::Heartbeat(_)
+            | Self::Vitals(_)
             | Self::DiskProgress(_)
             | Self::AlarmCauses(_)
             | Self::AskClock(_)
@@ -381,6 +385,7 @@ impl Codec for PeerMessage {
             Self::Hello(hello) => tagged(out, 1, |out| hello.encode(out)),
             Self::Refused { reason } => tagged(out, 2, |out| reason.encode(out)),
             Self::Heartbeat(heartbeat) => tagged(out, 3, |out| heartbeat.encode(out)),
+            Self::Vitals(report) => tagged(out, 29, |out| report.encode(out)),
             Self::DiskProgress(disk) => tagged(out, 24, |out| {
                 disk.boot.encode(out);
                 disk.sequence.encode(out);
@@ -556,6 +561,7 @@ impl Codec for PeerMessage {
             1 => Self::Hello(Codec::decode(input)?),
             2 => Self::Refused { reason: Codec::decode(input)? },
             3 => Self::Heartbeat(Codec::decode(input)?),
+            29 => Self::Vitals(Codec::decode(input)?),
             24 => Self::DiskProgress(DiskProgress { boot: Codec::decode(input)?, sequence: Codec::decode(input)? }),
             25 => Self::Denounced,
             22 => Self::AskClock(Codec::decode(input)?),

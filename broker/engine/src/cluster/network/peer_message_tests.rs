@@ -11,6 +11,7 @@ use crate::figures::{
 };
 use crate::protocol::archive::CutChange;
 use crate::protocol::streams::{Filter, Record, StreamId, Stretch, StretchStart, Wanted};
+use crate::protocol::vitals::{Cause, Finding, Fitness, Vitals};
 
 fn report_part() -> ReportPart {
     let consumer = ConsumerReport { tag: "t".into(), queue: "q".into(), no_ack: true, ..ConsumerReport::default() };
@@ -119,6 +120,11 @@ fn samples() -> Vec<PeerMessage> {
         }),
         PeerMessage::DiskProgress(DiskProgress { boot: BootId(8), sequence: 70 }),
         PeerMessage::Denounced,
+        PeerMessage::Vitals(Box::new(VitalsReport {
+            vitals: Vitals { late_us: 1, write_us: 2, round_trip_us: Some(3), ..Vitals::default() },
+            fitness: Fitness::Recovering { finding: Finding { cause: Cause::Disk, own_us: 4, peers_us: 5 } },
+            relieved_of: Cause::ALL.into(),
+        })),
         PeerMessage::Heartbeat(Heartbeat {
             boot: BootId(1),
             hears: vec![MemberId(2)],

@@ -4,6 +4,8 @@
 
 use holdfast_queue::ids::{GroupId, MemberId};
 use holdfast_queue::meta::{MetaCommand, Relocation};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::time::Duration;
 
 use super::relocations::CALM_FOR;
@@ -19,7 +21,10 @@ impl Placer {
         let own = (member == cluster.me()).then(|| cluster.replicas.oldest_write_age_ms(cx));
         let write_age_ms = own.or_else(|| cluster.network.peers.get(member).map(|peer| peer.write_age_ms));
         let is_well = write_age_ms.is_some_and(|age_ms| Duration::from_millis(age_ms) < STALLED);
-        is_well && !self.rebalance.refusals.is_refused(group, member)
+        let is_slow = cluster.fitness_of(member).finding().is_some();
+        #[cfg(feature = "mutants")]
+        let is_slow = is_slow && !is_planted(Mutant::BalancedToSlowMember);
+        is_well && !is_slow && !self.rebalance.refusals.is_refused(group, member)
     }
 
     /// The next group that should get another leader, so that all members lead about the same number. The error is the
@@ -44,7 +49,9 @@ impl Placer {
             0 => String::new(),
             some => format!(" but {some}, whose leaders gave them up or did not take them"),
         };
-        let settled = format!("every group{refused} is led where it should be, or cannot be");
+        let mut settled = format!("every group{refused} is led where it should be, or cannot be");
+        let slow = cluster.slow_members_by_name().into_iter().map(|slow| format!("; member '{}' is slow", slow.member));
+        settled.extend(slow);
         match self.next_lead(cluster, cx) {
             Ok(Some(Relocation { group, from, to, why })) => {
                 self.rebalance.look_again = cx.now;

@@ -21,6 +21,10 @@ impl Refusals {
         self.0.retain(|_, until| *until < recent);
     }
 
+    pub(super) fn take_back_all_of(&mut self, member: MemberId) {
+        self.0.retain(|(_, refused), _| *refused != member);
+    }
+
     pub(super) fn forget_expired(&mut self, now: Instant) {
         self.0.retain(|_, until| now < *until);
     }

@@ -54,6 +54,8 @@ pub struct Cluster {
     builds: Vec<MachineVersion>,
     /// Members that start from now on hold the machine version.
     pub holds_version: bool,
+    /// The setting of members that start from now on.
+    pub avoids_slow_members: bool,
     /// Each member's disk, which outlives the member's process.
     disks: Vec<MemoryDisk>,
     starts: u64,
@@ -161,6 +163,7 @@ impl Cluster {
             budgets,
             builds,
             holds_version: false,
+            avoids_slow_members: true,
             losses: Vec::new(),
             stopped: Vec::new(),
             lines: Lines::default(),

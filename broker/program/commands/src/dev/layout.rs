@@ -148,6 +148,7 @@ impl MemberPlan {
             min_cluster_epoch: 0,
             authentication: None,
             recover_after_seconds: 600,
+            avoid_slow_members: None,
             listeners: Listeners {
                 amqp: Listen::At(self.amqp),
                 amqps: Listen::Off,

@@ -162,6 +162,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume) -> Config {
         min_cluster_epoch: 0,
         authentication: None,
         recover_after_seconds: 0,
+        avoid_slow_members: None,
         listeners: Listeners {
             amqp: public(args.port, settings.amqp),
             amqps: Listen::Off,

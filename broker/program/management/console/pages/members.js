@@ -65,6 +65,7 @@ export function trouble(member) {
   if (standsStill(member)) {
     return `slow: stands still ${percent(member.still_ms_per_second / 1000)} of the time`;
   }
+  if (member.slow) return `slow ${member.slow.cause.replace("cpu", "CPU")}: ${member.slow.detail}`;
   if (member.write_ms > SLOW_WRITE_MS) return `slow disk: a write takes ${milliseconds(member.write_ms)}`;
   if (isNearlyFull(diskUse(member))) return `disk ${percent(diskUse(member))} full`;
   if (isNearlyFull(memoryUse(member))) return `memory ${percent(memoryUse(member))} full`;
@@ -102,6 +103,7 @@ function remedy(member) {
   if (standsStill(member)) {
     return "It gets too little processor time. Raise its CPU limit, or see what else runs on its node.";
   }
+  if (member.slow) return `If this lasts, ${member.slow.advice}.`;
   if (member.write_ms > SLOW_WRITE_MS) return "Publishers may wait for it. See what else uses this disk.";
   if (isNearlyFull(diskUse(member))) {
     return `Publishers wait once only ${size(member.disk_limit_bytes)} is free. Make room on it, or enlarge it.`;
@@ -142,6 +144,7 @@ function memberCard(member, leads) {
     { class: `member ${kind}` },
     h("h3", {}, h("span", { class: "dot", "aria-hidden": "true" }), member.name),
     wrong !== "" && h("p", { class: "trouble" }, wrong),
+    member.live && Boolean(member.slow) && h("p", {}, "Other members lead its queues until it has recovered."),
     remedy(member) !== "" && h("p", {}, remedy(member)),
     member.live && ageOfFigures(member) !== "" && h("small", {}, ageOfFigures(member)),
     member.live &&

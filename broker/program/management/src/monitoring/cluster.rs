@@ -68,6 +68,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
         let stale_since_ms = status.and_then(|it| it.stale_since_ms);
         let figures = status.map(|it| &it.figures);
         let alarms = health.alarms.iter().find(|it| it.member == member.name).cloned().unwrap_or_default();
+        let slow = health.slow_members.iter().find(|it| it.member == member.name);
         json!({
             "name": member.name,
             "zone": member.zone,
@@ -87,6 +88,7 @@ async fn cluster(State(management): Shared, caller: Caller) -> Answer {
             "disk_total_bytes": figures.map(|it| it.disk_total_bytes),
             "disk_limit_bytes": figures.map(|it| it.disk_limit_bytes),
             "streams": figures.and_then(|it| it.streams).map(room_json),
+            "slow": slow.map(|it| json!({ "cause": it.cause, "detail": it.detail, "advice": it.cause.advice() })),
             "still_ms_per_second": figures.map(|it| it.still_ms),
             "clock_offset_ms": report.clocks.iter().find(|(name, _)| *name == member.name).map(|(_, ms)| ms),
             "write_ms": figures.map(|it| it.write_us as f64 / 1000.0),

@@ -70,6 +70,7 @@ impl Newcomers {
                 min_cluster_epoch: 0,
                 authentication: None,
                 recover_after_seconds: 600,
+                avoid_slow_members: None,
                 listeners: Listeners {
                     amqp: Listen::At(amqp),
                     amqps: Listen::Off,

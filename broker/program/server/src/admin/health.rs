@@ -10,6 +10,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
         // Settings that older builds ignore. The operator reports a spec that needs one of them.
         features: [
             holdfast_admin::CANARY_FEATURE,
+            holdfast_admin::SLOW_MEMBERS_FEATURE,
             "certificateLogin",
             "queueLimit",
             "quotas",

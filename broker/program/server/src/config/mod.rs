@@ -60,6 +60,10 @@ pub struct Config {
     /// seconds without a majority. 0: never.
     #[serde(default = "recover_after_seconds")]
     pub recover_after_seconds: u64,
+    /// Whether this member gives up its leaderships while it is much slower than its peers. Default: true. If this is
+    /// `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub avoid_slow_members: Option<bool>,
     #[serde(default, deserialize_with = "section")]
     pub listeners: Listeners,
     /// If this is `None`, the key is not written, since earlier releases refuse it.
@@ -415,6 +419,10 @@ impl Config {
         if let Some(zone) = environment("HOLDFAST_ZONE") {
             config.member.zone = zone;
         }
+        if let Some(text) = environment("HOLDFAST_AVOID_SLOW_MEMBERS") {
+            let problem = format!("HOLDFAST_AVOID_SLOW_MEMBERS: `{text}` is not a boolean");
+            config.avoid_slow_members = Some(text.parse().map_err(|_| Complaint::new(problem, "write true or false"))?);
+        }
         config.add_listeners_of(environment)?;
         config.add_extra_listeners_of(environment)?;
         config.add_proxies_of(environment)?;
@@ -601,6 +609,7 @@ fn every_key() -> Value {
         min_cluster_epoch: 0,
         audit: Some(audit::AuditConfig::default()),
         recover_after_seconds: recover_after_seconds(),
+        avoid_slow_members: Some(true),
         listeners: Listeners::default(),
         canary: Some(CanaryConfig::default()),
         management: Some(ManagementConfig {
@@ -895,6 +904,16 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         assert_eq!(config.cluster_id.as_deref(), Some("0012e400"));
         assert_eq!(config.recover_after(), None);
         assert_eq!(config.advertise.peer, "demo-0-0.demo-nodes.ns.svc:5680");
+    }
+
+    #[test]
+    fn the_variable_for_slow_members_overrides_the_key() {
+        let with = |value: Option<&str>| {
+            let environment = |name: &str| value.filter(|_| name == "HOLDFAST_AVOID_SLOW_MEMBERS").map(String::from);
+            Config::parse(&format!("{GOOD}avoidSlowMembers: false\n"), &environment).map(|it| it.avoid_slow_members)
+        };
+        assert_eq!([None, Some("true")].map(|value| with(value).unwrap()), [Some(false), Some(true)]);
+        assert!(with(Some("never")).unwrap_err().problem.contains("HOLDFAST_AVOID_SLOW_MEMBERS"));
     }
 
     #[test]

@@ -14,7 +14,7 @@ const EVERY: Duration = Duration::from_secs(1);
 /// The same above a quarter of the watermark. Many clients together can fill the rest within a second.
 const OFTEN: Duration = Duration::from_millis(100);
 /// Where control groups are mounted.
-const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
+pub(super) const CONTROL_GROUPS: &str = "/sys/fs/cgroup";
 /// A limit of at least this means no limit (version 1 of control groups writes a huge number).
 const UNLIMITED_BYTES: u64 = 1 << 60;
 

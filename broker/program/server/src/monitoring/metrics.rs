@@ -29,6 +29,9 @@ pub struct NodeMetrics {
     pub providers: ProviderStatus,
     /// Time of one write with its `fdatasync`, in seconds.
     pub sync_seconds: Histogram,
+    /// The count and the sum of `sync_seconds`, which a histogram does not give back.
+    pub journal_writes: Counter,
+    pub journal_write_us: Counter,
     /// Batches made durable by one sync.
     pub sync_batches: Histogram,
     /// Time from when the core hands over a batch until its write begins, in seconds.
@@ -82,6 +85,8 @@ impl NodeMetrics {
             disk: DiskMeter::default(),
             round_seconds: Histogram::new(exponential_buckets(0.000_01, 4.0, 10)),
             worker_rounds: Counter::default(),
+            journal_writes: Counter::default(),
+            journal_write_us: Counter::default(),
             journal_backlog_bytes: AtomicU64::new(0),
             last_round_ms: AtomicU64::new(0),
             disk_free_limit_bytes: AtomicU64::new(0),
@@ -590,6 +595,12 @@ impl Collector for Snapshot {
             ("holdfast_clock_offset_seconds", "How far this member's clock is ahead of the others' time");
         let offset = ConstGauge::new(self.engine.clock_offset_ms as f64 / 1e3);
         offset.encode(encoder.encode_descriptor(name, help, None, offset.metric_type())?)?;
+        let (name, help) = ("holdfast_member_slow", "Whether this member is much slower than its peers");
+        let mut descriptor = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for cause in holdfast_admin::SlowCause::KNOWN {
+            let gauge = ConstGauge::new(i64::from(self.engine.slow == Some(cause)));
+            gauge.encode(descriptor.encode_family(&[("cause", cause.name())])?)?;
+        }
         for (name, help, value) in self.gauges() {
             let gauge = ConstGauge::new(value as i64);
             gauge.encode(encoder.encode_descriptor(name, help, None, gauge.metric_type())?)?;
@@ -640,6 +651,7 @@ mod tests {
         metrics.engine.lock().unwrap().confirmed = 7;
         metrics.engine.lock().unwrap().memory_alarm = true;
         metrics.engine.lock().unwrap().blocked_connections = 3;
+        metrics.engine.lock().unwrap().slow = Some(holdfast_admin::SlowCause::Disk);
         metrics.sync_seconds.observe(0.001);
         metrics.member.set("orders-0-0".into()).unwrap();
         metrics.cluster.set("8b1c".into()).unwrap();
@@ -657,6 +669,8 @@ mod tests {
             "rabbitmq_identity_info{rabbitmq_node=\"orders-0-0\",rabbitmq_cluster=\"orders\",\
              rabbitmq_cluster_permanent_id=\"8b1c\",rabbitmq_endpoint=\"aggregated\"} 1",
             "holdfast_journal_sync_seconds_count 1",
+            "holdfast_member_slow{cause=\"disk\"} 1",
+            "holdfast_member_slow{cause=\"cpu\"} 0",
         ] {
             assert!(text.lines().any(|l| l == line), "{line} in\n{text}");
         }

@@ -13,5 +13,6 @@ pub(crate) mod probes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
 mod stream_metrics;
+pub(crate) mod usage;
 
 pub use memory::limit_bytes as memory_limit_bytes;

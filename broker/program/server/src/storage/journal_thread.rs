@@ -280,7 +280,10 @@ impl<F: HoldingFileSystem> Writer<F> {
         }
         let began = Instant::now();
         let written = self.journal.write_many(together)?;
-        self.metrics.sync_seconds.observe(began.elapsed().as_secs_f64());
+        let took = began.elapsed();
+        self.metrics.sync_seconds.observe(took.as_secs_f64());
+        self.metrics.journal_writes.inc();
+        self.metrics.journal_write_us.inc_by(took.as_micros() as u64);
         tell_if_slow("writing and syncing what was to be confirmed", began, bytes);
         self.metrics.sync_batches.observe(together.len() as f64);
         self.metrics.journal_backlog_bytes.fetch_sub(bytes, Ordering::Relaxed);

@@ -87,6 +87,17 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
     /// Starts to transfer leadership to `to`. Proposals are refused until the transfer is done, or until an election
     /// timeout has passed.
     pub fn transfer(&mut self, to: MemberId, cx: &mut Context<M::Effect>) -> Result<(), TransferError> {
+        self.transfer_if_near(self.last(), to, cx)
+    }
+
+    /// Transfers leadership to the first of `heirs` that can take it. Only committed entries count as its lag: behind
+    /// a slow network, many more are always on their way.
+    pub fn leave_slow_member(&mut self, heirs: &[MemberId], cx: &mut Context<M::Effect>) -> bool {
+        heirs.iter().any(|heir| self.transfer_if_near(self.commit(), *heir, cx).is_ok())
+    }
+
+    /// `to` must have nearly all entries up to `index`.
+    fn transfer_if_near(&mut self, index: u64, to: MemberId, cx: &mut Context<M::Effect>) -> Result<(), TransferError> {
         if !self.is_leader() {
             return Err(TransferError::NotLeader);
         }
@@ -112,7 +123,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         if cx.stalled.contains(&to) {
             return Err(TransferError::DiskStalled(to));
         }
-        let entries = self.last().saturating_sub(progress.matched);
+        let entries = index.saturating_sub(progress.matched);
         if progress.state != ProgressState::Replicate || entries > TRANSFER_LAG {
             return Err(TransferError::Lagging { to, entries });
         }
@@ -139,8 +150,10 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     /// Transfers leadership to the voter with the longest log. Returns false if no voter can take it.
     pub fn transfer_away(&mut self, cx: &mut Context<M::Effect>) -> bool {
+        let mut successors = self.successors();
+        successors.sort_by_key(|voter| cx.slow.contains(&voter.member));
         self.raw.raft.lead_transferee.is_some()
-            || self.successors().into_iter().any(|voter| self.transfer(voter.member, cx).is_ok())
+            || successors.into_iter().any(|voter| self.transfer(voter.member, cx).is_ok())
     }
 
     /// Returns the other voters, those with the longest logs first. Voters with equally long logs are ordered

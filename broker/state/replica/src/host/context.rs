@@ -32,6 +32,8 @@ pub(crate) struct Context<E> {
     pub suspected: BTreeSet<MemberId>,
     /// Members that report that their disks have stalled.
     pub stalled: BTreeSet<MemberId>,
+    /// Members that report that they are much slower than their peers.
+    pub slow: BTreeSet<MemberId>,
     pub boots: BTreeMap<MemberId, BootId>,
     /// Groups whose raft-rs node may have a Ready to process.
     pub dirty: BTreeSet<GroupId>,

@@ -88,6 +88,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             writes: Writes::new(),
             suspected: BTreeSet::new(),
             stalled: BTreeSet::new(),
+            slow: BTreeSet::new(),
             boots: BTreeMap::new(),
             dirty: BTreeSet::new(),
             active: BTreeSet::new(),
@@ -402,6 +403,12 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
     /// take it now.
     pub fn hand_over(&mut self, group: GroupId) -> bool {
         self.guarded(group, |group, cx| group.transfer_away(cx)).unwrap_or(false)
+    }
+
+    /// Starts to transfer the group's leadership from this slow member to the first of `heirs` that can take it. Returns
+    /// false if none can.
+    pub fn hand_over_to(&mut self, group: GroupId, heirs: &[MemberId]) -> bool {
+        self.guarded(group, |group, cx| group.leave_slow_member(heirs, cx)).unwrap_or(false)
     }
 
     /// Hands over all leaderships, and retries until `until`. Meanwhile this member does not campaign.

@@ -58,6 +58,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.cx.stalled = members;
     }
 
+    /// Sets the members that are much slower than their peers. They are the last choice of a hand-over.
+    pub fn set_slow(&mut self, members: BTreeSet<MemberId>) {
+        self.cx.slow = members;
+    }
+
     /// Returns the bytes of durable payloads that are kept in memory.
     pub fn cached_bytes(&self) -> usize {
         self.cx.cache.bytes()

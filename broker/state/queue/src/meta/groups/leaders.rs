@@ -64,6 +64,11 @@ impl MetaMachine {
         }))
     }
 
+    /// The lower it is, the more the group's policy wants the leader in this member's zone.
+    pub fn leader_zone_rank(&self, group: &GroupInfo, member: MemberId) -> usize {
+        zone_rank(self.leader_zones(group), &self.members, member)
+    }
+
     fn leads(&self, member: MemberId) -> u64 {
         self.loads.get(&member).map_or(0, |load| load.leaders)
     }

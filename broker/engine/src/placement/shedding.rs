@@ -1,0 +1,84 @@
+//! A slow member hands its leaderships over. It does not need the coordinator for that, which may be slow itself.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use holdfast_queue::ids::{GroupId, MemberId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::time::{Duration, Instant};
+
+use crate::cluster::Cluster;
+use crate::cx::Cx;
+use crate::placement::Placer;
+
+/// A slow member can still win an election, or get a new queue.
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// The transfers that are under way at a time.
+const AT_ONCE: usize = 64;
+/// A group accepts no entries during a transfer, so one that has failed is not repeated at once.
+const AGAIN_AFTER: Duration = Duration::from_secs(3);
+
+#[derive(Default)]
+pub(super) struct Shedding {
+    waiting: VecDeque<GroupId>,
+    /// When each transfer began.
+    under_way: BTreeMap<GroupId, Instant>,
+    next_look: Instant,
+}
+
+impl Placer {
+    pub(crate) fn tick_shedding(&mut self, cluster: &mut Cluster, cx: &Cx) {
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::SlowLeaderStays) {
+            return;
+        }
+        self.excuse_slow_members(cluster);
+        match cluster.fitness_of(cluster.me()).finding() {
+            Some(_) => self.shedding.hand_over_next(cluster, cx),
+            None => self.shedding = Shedding::default(),
+        }
+    }
+}
+
+impl Shedding {
+    fn hand_over_next(&mut self, cluster: &mut Cluster, cx: &Cx) {
+        self.under_way.retain(|group, since| cluster.leaders.leads(*group) && cx.now.since(*since) < AGAIN_AFTER);
+        if self.waiting.is_empty() && cx.now >= self.next_look {
+            (self.waiting, self.next_look) = (by_urgency(cluster).into(), cx.now + LOOK_EVERY);
+        }
+        for _ in self.under_way.len()..AT_ONCE {
+            let Some(group) = self.waiting.pop_front() else { return };
+            if self.under_way.contains_key(&group) {
+                continue;
+            }
+            let heirs = heirs(group, cluster);
+            if cluster.replicas.hosts_mut().is_some_and(|hosts| hosts.host_mut(group).hand_over_to(group, &heirs)) {
+                self.under_way.insert(group, cx.now);
+            }
+        }
+    }
+}
+
+/// The groups led here: the metadata, then those that are in use, then the idle ones.
+fn by_urgency(cluster: &Cluster) -> Vec<GroupId> {
+    let awake: BTreeSet<GroupId> = cluster.replicas.hosts().iter().flat_map(|hosts| hosts.awake_groups()).collect();
+    let mut groups: Vec<GroupId> = cluster.leaders.led_here().collect();
+    groups.sort_by_cached_key(|group| (*group != GroupId::META, !awake.contains(group)));
+    groups
+}
+
+/// The members that would lead the group better than this one, the best first. Voters outside the target are left out,
+/// since they would hand the group back.
+fn heirs(group: GroupId, cluster: &Cluster) -> Vec<MemberId> {
+    let Some(meta) = cluster.metadata() else { return Vec::new() };
+    let Some(info) = meta.group(group) else { return Vec::new() };
+    let rank = |member: MemberId| cluster.fitness_of(member).rank();
+    let is_up = |member| cluster.network.peers.get(member).is_some_and(|peer| peer.ready && !peer.draining);
+    let voters = info.target.voters.iter().map(|voter| voter.member);
+    let mut heirs: Vec<MemberId> = voters.filter(|it| is_up(*it) && rank(*it) < rank(cluster.me())).collect();
+    // Equally good members take turns.
+    let first = group.0 as usize % heirs.len().max(1);
+    heirs.rotate_left(first);
+    heirs.sort_by_key(|it| (rank(*it), *it != info.target.preferred_leader, meta.leader_zone_rank(info, *it)));
+    heirs
+}
