@@ -9,11 +9,14 @@ pub(crate) mod lease_facts;
 mod links;
 mod listeners;
 mod messages;
+pub(crate) mod peer_traffic;
+mod references;
 mod replicas;
 mod service;
 mod streams;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
+use holdfast_queue::Machine;
 use holdfast_queue::ids::{BootId, GroupId};
 use holdfast_queue::time::{Duration, Instant};
 
@@ -302,6 +305,7 @@ impl Member {
         self.cluster.network.peers.flush(&mut self.cx.outputs);
         self.leaders.end_round();
         self.cluster.network.backlog.end_round();
+        self.cluster.network.short_frames.end_round();
         self.clients.logins.admission.end_round(&self.clients.connections, &self.cx);
         self.clients.connections.audit.flush(&mut self.cx);
     }
@@ -413,6 +417,9 @@ impl Member {
                 &mut self.cx,
             );
             self.leaders.forget_payload();
+            self.clients.local_replicas.forget_payloads();
+            let version = self.cluster.metadata().map(Machine::version);
+            self.cluster.network.short_frames.tick(version, self.cx.config.compression, self.cx.now);
             self.leaders.retry_proposals(&mut self.cluster, &mut self.cx);
             if self.cluster.care_for_members(&mut self.cx) {
                 self.placement.coordinate(&mut self.cluster, &mut self.cx);

@@ -276,6 +276,18 @@ pub enum Mutation {
     /// Packing loses messages of a stream, and nobody compares the checksum.
     #[cfg(feature = "mutants")]
     PackLacksMessage,
+    /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
+    #[cfg(feature = "mutants")]
+    MissOvertaken,
+    /// A gateway takes a message from the wrong entry of its replica, and does not compare the checksum.
+    #[cfg(feature = "mutants")]
+    OtherEntryDelivered,
+    /// A compressed block is used again for other bytes of the same size.
+    #[cfg(feature = "mutants")]
+    BlocksConfused,
+    /// A follower stores its own pack, although that differs from the leader's.
+    #[cfg(feature = "mutants")]
+    OtherPackSpliced,
     /// Retention drops a chunk although the rest is smaller than the limit.
     #[cfg(feature = "mutants")]
     RetentionEarly,
@@ -513,6 +525,14 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::PackLacksMessage,
         #[cfg(feature = "mutants")]
+        Self::MissOvertaken,
+        #[cfg(feature = "mutants")]
+        Self::OtherEntryDelivered,
+        #[cfg(feature = "mutants")]
+        Self::BlocksConfused,
+        #[cfg(feature = "mutants")]
+        Self::OtherPackSpliced,
+        #[cfg(feature = "mutants")]
         Self::RetentionEarly,
         #[cfg(feature = "mutants")]
         Self::TwoActiveOfName,
@@ -615,6 +635,7 @@ impl Mutation {
             Self::NoJumpAfterRecovery
             | Self::SkippedCommandsRead
             | Self::PackLacksMessage
+            | Self::OtherPackSpliced
             | Self::RetentionEarly
             | Self::TwoActiveOfName
             | Self::BehindReplicaClamps
@@ -640,7 +661,7 @@ impl Mutation {
             | Self::TombstoneIgnored
             | Self::AssignedBeforeRevoked => Profile::Kafka,
             #[cfg(feature = "mutants")]
-            Self::ResendNotDeduplicated => Profile::Mixed,
+            Self::ResendNotDeduplicated | Self::MissOvertaken => Profile::Mixed,
             #[cfg(feature = "mutants")]
             Self::RepairedWithHoles => Profile::Rot,
             #[cfg(feature = "mutants")]
@@ -780,6 +801,10 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::NoJumpAfterRecovery) => Some(Mutant::NoJumpAfterRecovery),
             Some(Mutation::SkippedCommandsRead) => Some(Mutant::SkippedCommandsRead),
             Some(Mutation::PackLacksMessage) => Some(Mutant::PackLacksMessage),
+            Some(Mutation::MissOvertaken) => Some(Mutant::MissOvertaken),
+            Some(Mutation::OtherEntryDelivered) => Some(Mutant::OtherEntryDelivered),
+            Some(Mutation::BlocksConfused) => Some(Mutant::BlocksConfused),
+            Some(Mutation::OtherPackSpliced) => Some(Mutant::OtherPackSpliced),
             Some(Mutation::RetentionEarly) => Some(Mutant::RetentionEarly),
             Some(Mutation::TwoActiveOfName) => Some(Mutant::TwoActiveOfName),
             Some(Mutation::BehindReplicaClamps) => Some(Mutant::BehindReplicaClamps),

@@ -6,7 +6,8 @@ use std::time::Duration;
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::identity::MemberUuid;
 use holdfast_engine::{
-    ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Crew, Input, LinkId, Member, MemberConfig, Start, Worker,
+    ArchiveJob, ArchiveLane, ArchiveSettings, Budgets, Compression, Crew, Input, LinkId, Member, MemberConfig, Start,
+    Worker,
 };
 use holdfast_journal::{
     Batch, Chore, EntryReader, Journal, JournalConfig, JournalReader, Op, Recovered, Upkeep, Written,
@@ -40,6 +41,11 @@ fn budgets_for(seed: u64) -> Budgets {
 /// In every fourth process, some reads must wait for the disk.
 fn has_cold_disk(seed: u64) -> bool {
     seed / 6 % 4 == 1
+}
+
+/// Half of the processes compress what they send.
+fn compression_for(seed: u64) -> Compression {
+    if (seed / 24).is_multiple_of(2) { Compression::None } else { Compression::Zstd }
 }
 
 /// The number of workers of a process: one, two or three. It may differ after a restart.
@@ -250,6 +256,7 @@ impl Process {
             site: self.site,
             replication: crate::mutants::at_limits(mutation, self.limits.clone()),
             budgets: budgets_for(start.seed),
+            compression: compression_for(start.seed),
             workers: workers_for(start.seed),
             recover_after: Some(RECOVERS_AFTER),
             archive: self.archive.clone().map(|settings| crate::mutants::at_archive(mutation, settings)),

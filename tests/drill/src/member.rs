@@ -88,6 +88,7 @@ impl Member {
             archive: None,
             source: None,
             shovels: None,
+            peer_compression: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
             tls: member.tls.clone(),
             limits: Limits {

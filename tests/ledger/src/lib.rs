@@ -48,6 +48,16 @@ pub fn encode_body(id: MessageId, size_bytes: usize) -> Vec<u8> {
     body
 }
 
+/// As [`encode_body`], but the body shrinks when it is compressed.
+#[must_use]
+pub fn encode_compressible_body(id: MessageId, size_bytes: usize) -> Vec<u8> {
+    let mut body = encode_body(id, size_bytes / 2);
+    body.resize(size_bytes.max(HEAD_BYTES), b' ');
+    let sum = checksum(&body);
+    body[12..16].copy_from_slice(&sum.to_be_bytes());
+    body
+}
+
 /// Reads the message's id from a body. Returns `None` if the body is truncated, changed or of another origin.
 #[must_use]
 pub fn decode_body(body: &[u8]) -> Option<MessageId> {

@@ -47,6 +47,7 @@ pub(crate) struct Clients {
     pub(crate) commands: Commands,
     pub(crate) publishers: Publishers,
     pub(crate) consumers: Consumers,
+    pub(crate) local_replicas: consumers::local_replicas::LocalReplicas,
     pub(crate) streams: Streams,
     pub(crate) mqtt: MqttSessions,
     deletions: Deletions,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use holdfast_queue::time::Duration;
 use holdfast_replica::HostConfig;
+use serde::{Deserialize, Serialize};
 
 use crate::cx::budgets::Budgets;
 use crate::seam::audit::AuditLevel;
@@ -19,6 +20,7 @@ pub struct MemberConfig {
     /// The addresses of other members by their names, if they may differ from those in the metadata. The latter are
     /// then not dialled: the cluster of which this one is a copy may run there.
     pub advertise_others: BTreeMap<String, String>,
+    pub compression: Compression,
     /// See [`holdfast_manifests::identity::LastBoot::site`].
     pub site: u32,
     /// The port of AMQP without TLS. A link whose URI names `localhost` with this port needs no socket.
@@ -62,6 +64,15 @@ pub struct MemberConfig {
     pub archive: Option<ArchiveSettings>,
 }
 
+/// How a member compresses the messages that it sends to the others. It reads theirs in any case.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Compression {
+    #[default]
+    None,
+    Zstd,
+}
+
 /// The archive that the cluster writes. The driver has its store and its keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ArchiveSettings {
@@ -96,6 +107,7 @@ impl Default for MemberConfig {
             zone: String::new(),
             advertise_peer: String::new(),
             advertise_others: BTreeMap::new(),
+            compression: Compression::None,
             site: 0,
             amqp_port: 5672,
             supports: MachineVersion::NEWEST,

@@ -26,6 +26,7 @@ pub struct Metrics {
     /// Unroutable messages that were dropped because they were not mandatory.
     pub dropped: u64,
     pub sizes: Sizes,
+    pub savings: Savings,
     pub channels_closed: u64,
     pub connections_opened: u64,
     pub connections_closed: u64,
@@ -150,6 +151,19 @@ pub struct Deliveries {
     pub got_unacked: u64,
     pub got_empty: u64,
     pub redelivered: u64,
+}
+
+/// What did not have to travel between members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Savings {
+    /// Messages for consumers here that came from a follower here.
+    pub local_delivery_bytes: u64,
+    /// How often this member had to ask the leader for such a message after all.
+    pub local_delivery_misses: u64,
+    /// By how much compression has shortened what this member sent.
+    pub compression_bytes: u64,
+    /// Packs of streams led here that followers have built themselves.
+    pub pack_bytes: u64,
 }
 
 /// Message sizes, counted in RabbitMQ's classes.

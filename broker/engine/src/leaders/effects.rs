@@ -48,7 +48,8 @@ impl Leaders {
             _ => true,
         };
         if let Some(effect) = self.for_gateway((group, index), effect, copies, has_room, cluster, cx) {
-            cluster.network.send(gateway, PeerMessage::QueueEffect { group, effect }, cx);
+            let message = self.misses.by_reference(PeerMessage::QueueEffect { group, effect }, gateway, cluster, cx);
+            cluster.network.send(gateway, message, cx);
         }
     }
 

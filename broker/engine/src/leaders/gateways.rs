@@ -139,11 +139,9 @@ impl Leaders {
             self.reads.caught_up(&consumer);
         }
         self.pushed.may_push(from, bytes);
-        cluster.network.send_or_take(
-            from,
-            PeerMessage::Outstanding { group, queue, consumer, through, deliveries },
-            cx,
-        );
+        let answer = PeerMessage::Outstanding { group, queue, consumer, through, deliveries };
+        let answer = self.misses.by_reference(answer, from, cluster, cx);
+        cluster.network.send_or_take(from, answer, cx);
     }
 
     /// Tells all other members which groups this member has begun to lead.

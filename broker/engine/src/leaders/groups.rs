@@ -469,7 +469,7 @@ impl Leaders {
     ) {
         invariant!(group != GroupId::META, "the effects of the metadata wait for leases, and do not pass here");
         if !cluster.leaders.leads(group) {
-            return;
+            return self.begin_follower_pack(group, cluster, cx);
         }
         if let Some(leading) = self.leaderships.led.get_mut(&group) {
             leading.applied_at = cx.now;
@@ -496,6 +496,7 @@ impl Leaders {
         self.copies.stop_leading(group);
         cluster.effect_barrier.forget(group);
         self.reads.forget(group);
+        self.follower_packs.forget(group);
         self.packing.forget(group);
         self.drifts.forget(group);
     }

@@ -9,10 +9,12 @@
 //! | `ended_boots` | tells the groups, in turns, that a boot has ended |
 //! | `gateways` | tells gateways who leads, and what they have missed |
 //! | `effects`, `contents` | send the effects of entries to the gateways, with their messages |
+//! | `references` | leaves out the messages that a gateway has in its own replica |
 //! | `copies` | `min-in-sync-replicas`: confirms that wait for more disks than a majority |
 //! | `dead_letters` | publishes dead letters to their dead-letter exchanges |
 //! | `deadlines` | entries that let messages and queues expire while nothing else happens |
 //! | `streams` | the rules of streams; packs their chunks |
+//! | `follower_packs` | followers build the same packs, so that these need not be sent |
 //! | `cleaning` | compacts Kafka topics |
 //! | `stamps` | the time that entries get |
 //! | `arrivals`, `history` | when the oldest messages of queues arrived; an hour of figures |
@@ -32,6 +34,7 @@ pub(crate) mod dead_letters;
 mod deadlines;
 mod effects;
 mod ended_boots;
+mod follower_packs;
 mod gateways;
 mod groups;
 pub(crate) mod heads;
@@ -40,6 +43,7 @@ pub(crate) mod peeks;
 mod pushed;
 mod queues;
 pub(crate) mod reads;
+mod references;
 mod retained;
 mod scatter;
 mod stamps;
@@ -82,7 +86,9 @@ pub(crate) struct Leaders {
     heads: Heads,
     history: History,
     pushed: Pushed,
+    pub(crate) misses: references::Misses,
     packing: Packing,
+    follower_packs: follower_packs::FollowerPacks,
     pub(crate) cleaning: cleaning::Cleaning,
     pub(crate) stream_ends: stream_ends::StreamEnds,
     /// Groups led here whose version may have to be raised to that of the metadata.

@@ -4,14 +4,16 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
-use holdfast_queue::queue::{Packer, QueueCommand};
+use holdfast_queue::queue::{Pack, Packer, QueueCommand};
 use holdfast_queue::time::{Duration, Instant, Stamp};
 
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::leaders::Leaders;
 use crate::leaders::contents::Unread;
+use crate::leaders::follower_packs::{Builders, is_worth_asking, stream_of};
 use crate::leaders::reads::Asked;
+use crate::protocol::streams::StreamId;
 use crate::seam::Severity;
 
 /// The most streams that are packed at the same time, one chunk each.
@@ -21,7 +23,11 @@ const WAIT_FOR_PACK: Duration = Duration::from_secs(10);
 
 enum Step {
     Reading(Packer),
-    Proposed { until: Instant },
+    /// The followers may still be building theirs.
+    Built(Box<Pack>),
+    Proposed {
+        until: Instant,
+    },
 }
 
 /// The packing of one chunk.
@@ -29,6 +35,7 @@ struct Job {
     queue: QueueId,
     first: u64,
     step: Step,
+    builders: Builders,
 }
 
 #[derive(Default)]
@@ -47,6 +54,10 @@ impl Packing {
         self.waiting.retain(|(waiting, _)| *waiting != group);
         self.jobs.remove(&group);
         self.tried.remove(&group);
+    }
+
+    pub(super) fn builders(&mut self, group: GroupId, first: u64) -> Option<&mut Builders> {
+        self.jobs.get_mut(&group).filter(|job| job.first == first).map(|job| &mut job.builders)
     }
 
     fn line_up(&mut self, group: GroupId, queue: QueueId) {
@@ -106,6 +117,7 @@ impl Leaders {
         if self.packing.jobs.get(&group).is_some_and(|job| !self.is_loose(group, job, cluster)) {
             self.packing.end_job(group);
         }
+        self.propose_pack(group, cluster, cx);
         self.packing.line_up(group, queue);
         self.begin_jobs(cluster, cx);
     }
@@ -123,6 +135,10 @@ impl Leaders {
         for group in over.map(|(group, _)| *group).collect::<Vec<_>>() {
             self.packing.end_job(group);
         }
+        for group in self.packing.jobs.keys().copied().collect::<Vec<_>>() {
+            self.propose_pack(group, cluster, cx);
+        }
+        self.follower_packs.tick(cx.now);
         self.begin_jobs(cluster, cx);
     }
 
@@ -138,15 +154,21 @@ impl Leaders {
             let packer = stream.and_then(|stream| stream.packer(stream.next_to_pack(from)?));
             let Some(packer) = packer.filter(|_| self.leaderships.is_adopted(group)) else { continue };
             let first = packer.first();
+            let builders = match stream.is_some_and(|stream| is_worth_asking(stream, &packer)) {
+                true => Builders::ask(StreamId { group, queue }, first, cluster, cx),
+                false => Builders::default(),
+            };
             self.packing.tried.insert(group, first + 1);
-            self.packing.jobs.insert(group, Job { queue, first, step: Step::Reading(packer) });
+            self.packing.jobs.insert(group, Job { queue, first, step: Step::Reading(packer), builders });
             self.go_on_packing(group, cluster, cx);
         }
     }
 
     /// Adds the payloads that are at hand to the group's pack. Then proposes the pack, or has more payloads read.
     pub(super) fn go_on_packing(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
-        let Some(mut job) = self.packing.jobs.remove(&group) else { return };
+        let Some(mut job) = self.packing.jobs.remove(&group) else {
+            return self.go_on_with_follower_pack(group, cluster, cx);
+        };
         if !self.is_loose(group, &job, cluster) {
             return self.packing.line_up(group, job.queue);
         }
@@ -158,21 +180,37 @@ impl Leaders {
                     self.read_for(Asked::Pack { group }, missing, cluster, cx);
                     Step::Reading(packer)
                 }
-                Ok(()) if cluster.is_at_rest(cx) => {
-                    self.packing.tried.insert(group, job.first);
-                    return self.packing.line_up(group, job.queue);
-                }
-                Ok(()) => {
-                    let pack = Box::new(packer.finish());
-                    self.propose_alone(group, QueueCommand::Pack { queue: job.queue, pack }, cluster, cx);
-                    Step::Proposed { until: cx.now + WAIT_FOR_PACK }
-                }
+                Ok(()) => Step::Built(Box::new(packer.finish())),
             };
         }
         self.packing.jobs.insert(group, job);
+        self.propose_pack(group, cluster, cx);
     }
 
-    fn fill(&self, group: GroupId, packer: &mut Packer, cluster: &mut Cluster, cx: &mut Cx) -> Result<(), Unread> {
+    /// Proposes the group's pack if it is built, and no follower is waited for.
+    pub(super) fn propose_pack(&mut self, group: GroupId, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(Job { queue, first, step, builders }) = self.packing.jobs.get_mut(&group) else { return };
+        let (Step::Built(pack), Some(stream)) = (&mut *step, stream_of(group, *queue, cluster)) else { return };
+        if builders.are_awaited(stream, *first, cx.now) {
+            return;
+        }
+        if cluster.is_at_rest(cx) || stream.next_to_pack(*first) != Some(*first) {
+            self.packing.tried.insert(group, *first);
+            return self.packing.end_job(group);
+        }
+        cluster.network.short_frames.packs.proposing(group, &pack.contents, &builders.built, cx.now);
+        let command = QueueCommand::Pack { queue: *queue, pack: std::mem::take(pack) };
+        *step = Step::Proposed { until: cx.now + WAIT_FOR_PACK };
+        self.propose_alone(group, command, cluster, cx);
+    }
+
+    pub(super) fn fill(
+        &self,
+        group: GroupId,
+        packer: &mut Packer,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Result<(), Unread> {
         loop {
             let Some(index) = packer.missing().next() else { return Ok(()) };
             if let Err(error) = packer.add(&self.payload_to_pack(group, index, cluster, cx)?) {

@@ -6,7 +6,9 @@ use holdfast_queue::ids::{BootId, GroupId, MemberId};
 use holdfast_queue::queue::QueueEffect;
 
 use crate::cluster::network::peer_message::{Frame, GatewayEffect, PeerMessage};
+use crate::cluster::network::short_frames::overheard;
 use crate::member::Member;
+use crate::protocol::references::ReferenceMessage;
 
 /// A message between two members that proves a lease, or needs one.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +38,7 @@ pub struct Overheard {
 /// Finds the messages about leases in a frame that `from` sends to `to`.
 pub fn overhear(from: MemberId, to: MemberId, frame: Bytes) -> Vec<Overheard> {
     let mut found = Vec::new();
-    for message in Frame::new(frame).map_while(Result::ok) {
+    for message in Frame::new(overheard(frame).unwrap_or_default()).map_while(Result::ok) {
         let message = match message {
             PeerMessage::Relay { from, to, messages } => {
                 found.extend(overhear(from, to, messages));
@@ -47,9 +49,9 @@ pub fn overhear(from: MemberId, to: MemberId, frame: Bytes) -> Vec<Overheard> {
             PeerMessage::QueueEffect { effect: GatewayEffect { effect: QueueEffect::Ended { .. }, .. }, .. } => {
                 continue;
             }
-            PeerMessage::QueueEffect { group, .. } | PeerMessage::Attached { group, .. } => {
-                LeaseMessage::Effect { group }
-            }
+            PeerMessage::QueueEffect { group, .. }
+            | PeerMessage::Reference(ReferenceMessage::Deliver { group, .. })
+            | PeerMessage::Attached { group, .. } => LeaseMessage::Effect { group },
             PeerMessage::LeaseRequest { round, .. } => LeaseMessage::Request { round },
             PeerMessage::LeaseProbe { round } => LeaseMessage::Probe { round },
             PeerMessage::LeaseProbeAck { round, term } => LeaseMessage::ProbeAck { round, term },

@@ -20,6 +20,12 @@ use crate::waiting::Tracked;
 impl Member {
     /// Handles a whole frame. A link that sends messages before its hello is closed.
     pub(crate) fn link_frame(&mut self, link: LinkId, bytes: Bytes) {
+        let bytes = match self.cluster.network.short_frames.expand(bytes) {
+            Ok(bytes) => bytes.unwrap_or_default(),
+            Err(error) => {
+                return self.cluster.close_link(link, format!("it sent a malformed frame: {error}"), &mut self.cx);
+            }
+        };
         for message in Frame::new(bytes) {
             let message = match message {
                 Ok(message) => message,
@@ -203,6 +209,8 @@ impl Member {
                 self.kafka.message(from, *message, &mut self.clients, &mut self.cluster, &mut self.cx)
             }
             PeerMessage::Stream(message) => self.about_stream(from, message),
+            PeerMessage::Reference(message) => self.about_reference(from, message),
+            PeerMessage::Pack(message) => self.leaders.about_pack(from, message, &mut self.cluster, &mut self.cx),
             PeerMessage::Quota(message) => self.clients.publishers.quotas.hear(from, message, &self.cx),
             PeerMessage::Ship(message) => {
                 self.safekeeping.archive.shipping.message(from, message, &mut self.cluster, &mut self.cx)

@@ -8,6 +8,7 @@
 //! | `dead_letters` | the question for room in a full queue; how many letters are on their way |
 //! | `report`, `links` | the questions and reports for the management API; those about shovels and federation |
 //! | `streams` | what the gateways of readers ask the leader and the replicas of a stream |
+//! | `references` | deliveries and packs whose bytes the receiver has in its own replica |
 //! | `quotas` | what each member wants and uses of the quotas |
 //! | `vitals` | how fast each member is, and whether it has found itself slow |
 //! | `points` | the attempts at the points of an archive, and what members note for them |
@@ -23,6 +24,7 @@ pub(crate) mod kafka;
 mod links;
 pub(crate) mod points;
 pub(crate) mod quotas;
+pub(crate) mod references;
 pub(crate) mod report;
 pub(crate) mod shipping;
 pub(crate) mod streams;

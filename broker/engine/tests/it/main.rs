@@ -50,6 +50,7 @@ mod named_consumers;
 mod next_incarnation;
 mod paged_out;
 mod patterns;
+mod peer_traffic;
 mod points;
 mod policies;
 mod queue_limits;

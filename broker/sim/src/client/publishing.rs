@@ -5,7 +5,7 @@ use holdfast_amqp_codec::{BasicProperties, ContentHeader, Method, ShortStr, writ
 use super::{
     CHANNEL, CHANNELS_PER_CLIENT, Client, LARGE_BODIES_PERCENT, LARGEST_BODY_BYTES, Role, SMALL_BODY_BYTES, WINDOW,
 };
-use crate::ledger::{Ledger, MessageId, encode_body};
+use crate::ledger::{Ledger, MessageId, encode_body, encode_compressible_body};
 
 impl Client {
     pub(super) fn publish_some(&mut self, now_us: u64, total: u64, eagerness: u64, ledger: &mut Ledger) {
@@ -46,7 +46,8 @@ impl Client {
     pub(super) fn publish(&mut self, queue: &str, id: MessageId) {
         let is_large = self.rng.chance(LARGE_BODIES_PERCENT);
         let largest = if is_large { LARGEST_BODY_BYTES as u64 } else { SMALL_BODY_BYTES };
-        let body = encode_body(id, self.rng.range(16, largest) as usize);
+        let encode = if id.number.is_multiple_of(3) { encode_body } else { encode_compressible_body };
+        let body = encode(id, self.rng.range(16, largest) as usize);
         if self.speaks_amqp1() {
             return self.publish_in_amqp1(id, &body);
         }

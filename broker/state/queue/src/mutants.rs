@@ -149,6 +149,14 @@ pub enum Mutant {
     SkippedCommandsRead,
     /// A pack has empty messages in place of its last ones, and the machine does not compare it with its chunk.
     PackLacksMessage,
+    /// A delivery that the gateway's replica lacks is skipped, and later ones reach the consumer.
+    MissOvertaken,
+    /// A gateway takes a message from the wrong entry of its replica, and does not compare the checksum.
+    OtherEntryDelivered,
+    /// A compressed block is used again for other bytes of the same size.
+    BlocksConfused,
+    /// A follower stores its own pack, although that differs from the leader's.
+    OtherPackSpliced,
     /// A stream drops a chunk as soon as it has the size of its limit, so that less than that is left.
     RetentionEarly,
     /// A new named consumer becomes active, and the active one is not told.

@@ -115,6 +115,10 @@ impl MachineVersion {
     pub const AMQP_1: MachineVersion = MachineVersion(10);
     /// Leaders send [`crate::queue::Delivery::was_only_released`].
     pub const RELEASED_DELIVERIES: MachineVersion = MachineVersion(11);
+    /// Gateways take the messages of deliveries from their own replicas.
+    pub const LOCAL_DELIVERIES: MachineVersion = MachineVersion(11);
+    /// Frames between members may be compressed, or lack a pack that their receiver has built itself.
+    pub const SHORT_FRAMES: MachineVersion = MachineVersion(11);
     /// Leaders send samples of their logs, and a member's identity lists its diverged replicas.
     pub const DIVERGED_REPLICAS: MachineVersion = MachineVersion(10);
     /// A member's identity has its last boot, and members tell each other how far their disks are.

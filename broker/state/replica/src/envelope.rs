@@ -3,6 +3,8 @@
 //! The encoding is our own, so that network bytes never reach raft-rs' protobuf parser (CVE-2025-53605). Every length
 //! is checked against the remaining bytes. Arbitrary bytes give an error, never a panic.
 
+use std::ops::Range;
+
 use bytes::{BufMut, Bytes};
 use holdfast_journal::GroupKey;
 use holdfast_queue::codec::Pieces;
@@ -214,6 +216,18 @@ impl Envelope {
         }
         reader.u64()?;
         Ok(GroupId(reader.varint()?))
+    }
+
+    /// Where an encoded Raft message has the payloads of its entries. `None` for all other envelopes.
+    pub fn payload_ranges(bytes: &Bytes) -> Option<Vec<Range<usize>>> {
+        let Body::Raft(message) = Envelope::decode(bytes.clone()).ok()?.body else { return None };
+        let payloads = message.entries.iter().map(|entry| &entry.data).filter(|payload| !payload.is_empty());
+        let range = |payload: &Bytes| {
+            // A decoded payload is a slice of the envelope.
+            let start = payload.as_ptr().addr() - bytes.as_ptr().addr();
+            start..start + payload.len()
+        };
+        Some(payloads.map(range).collect())
     }
 
     /// For logs and metrics.

@@ -5,11 +5,13 @@
 //! |---|---|
 //! | `subscribing`, `settling`, `cancelling` | the life of a consumer |
 //! | `grants` | credit from the client, and drains |
+//! | `local_replicas` | deliveries whose messages come from this member's own replica |
 //! | `shared_prefetch`, `ack_timeouts` | consumers that share a prefetch, or must acknowledge in time |
 
 pub(crate) mod ack_timeouts;
 mod cancelling;
 pub(super) mod grants;
+pub(crate) mod local_replicas;
 mod settling;
 pub(super) mod shared_prefetch;
 mod subscribing;

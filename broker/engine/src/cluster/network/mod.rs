@@ -6,6 +6,7 @@
 //! | `peers` | `Peers`: peer connections, suspicion, relays |
 //! | `dialling`, `links` | which addresses are dialled; hellos, heartbeats and refusals |
 //! | `hello`, `peer_message`, `to_self` | the peer protocol; the messages of this member to itself |
+//! | `short_frames` | compression; packs that are not sent, because their receiver has built them too |
 //! | `second_process`, `doubt` | `SecondProcesses`: ignores a copy of a member; how it is told from a restart |
 
 mod backlog;
@@ -16,6 +17,7 @@ mod links;
 pub(crate) mod peer_message;
 pub(crate) mod peers;
 pub(crate) mod second_process;
+pub(crate) mod short_frames;
 pub(crate) mod to_self;
 
 use std::collections::VecDeque;
@@ -26,6 +28,7 @@ use holdfast_queue::meta::{MemberInfo, MetaMachine, Standing};
 
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cluster::network::peers::{Lane, Peers};
+use crate::cluster::network::short_frames::ShortFrames;
 use crate::cluster::network::to_self::ToSelf;
 use crate::cluster::replicas::workers::Shape;
 use crate::cx::Cx;
@@ -36,12 +39,19 @@ pub(crate) struct Network {
     /// The sender of all messages: this member's id, or 0 while it belongs to no cluster.
     me: MemberId,
     pub(crate) peers: Peers,
+    pub(crate) short_frames: ShortFrames,
     to_self: VecDeque<ToSelf>,
 }
 
 impl Network {
     pub(super) fn new(me: MemberId) -> Self {
-        Self { backlog: backlog::Backlog::default(), me, peers: Peers::default(), to_self: VecDeque::new() }
+        Self {
+            backlog: backlog::Backlog::default(),
+            me,
+            peers: Peers::default(),
+            short_frames: ShortFrames::default(),
+            to_self: VecDeque::new(),
+        }
     }
 
     pub(crate) fn me(&self) -> MemberId {
@@ -85,6 +95,12 @@ impl Network {
 
     /// Queues a message for a member. All messages of a round to the same member share a frame.
     pub(crate) fn send(&mut self, to: MemberId, message: PeerMessage, cx: &mut Cx) {
+        if self.short_frames.compresses()
+            && self.peers.is_direct(to)
+            && let Some(frame) = self.short_frames.of_message(&message, &mut cx.metrics.savings)
+        {
+            return self.peers.send_frame(to, frame.into(), &mut cx.outputs);
+        }
         self.send_in(message.lane(), to, &message, cx);
     }
 
@@ -94,6 +110,12 @@ impl Network {
 
     /// Sends a Raft envelope. A large one is already encoded as a frame, which saves a copy.
     pub(crate) fn send_envelope(&mut self, to: MemberId, bytes: Pieces, shape: Shape, cx: &mut Cx) {
+        if self.short_frames.may_shorten_envelopes()
+            && self.peers.is_direct(to)
+            && let Some(frame) = self.short_frames.of_envelope(to, &bytes, shape, &mut cx.metrics.savings)
+        {
+            return self.peers.send_frame(to, frame.into(), &mut cx.outputs);
+        }
         match shape {
             Shape::Frame if self.peers.is_direct(to) => self.peers.send_frame(to, bytes, &mut cx.outputs),
             // The envelope must go through a third member, as a message. Leave out the first byte, which only marks a

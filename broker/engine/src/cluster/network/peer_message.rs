@@ -23,6 +23,7 @@ use crate::protocol::dead_letters::RoomWanted;
 use crate::protocol::kafka::KafkaMessage;
 use crate::protocol::points::PointMessage;
 use crate::protocol::quotas::QuotaMessage;
+use crate::protocol::references::{PackMessage, ReferenceMessage};
 use crate::protocol::report::{Question, ReportPart};
 use crate::protocol::shipping::ShipMessage;
 use crate::protocol::streams::ReaderMessage;
@@ -273,6 +274,8 @@ pub(crate) enum PeerMessage {
         part: Box<ReportPart>,
     },
     Quota(QuotaMessage),
+    Reference(ReferenceMessage),
+    Pack(PackMessage),
     Ship(ShipMessage),
     Stream(ReaderMessage),
     Kafka(Box<KafkaMessage>),
@@ -481,6 +484,8 @@ impl Codec for PeerMessage {
             Self::RejoinMetadata { generation } => tagged(out, 34, |out| generation.encode(out)),
             Self::Barrier(message) => tagged(out, 35, |out| message.encode(out)),
             Self::Quota(message) => tagged(out, 185, |out| message.encode(out)),
+            Self::Reference(message) => tagged(out, 210, |out| message.encode(out)),
+            Self::Pack(message) => tagged(out, 211, |out| message.encode(out)),
             Self::Point(message) => message.encode(out),
             Self::Stream(message) => message.encode(out),
             Self::Kafka(message) => {
@@ -623,6 +628,8 @@ impl Codec for PeerMessage {
                 fenced: Codec::decode(input)?,
             },
             185 => Self::Quota(Codec::decode(input)?),
+            210 => Self::Reference(Codec::decode(input)?),
+            211 => Self::Pack(Codec::decode(input)?),
             105 => Self::Ship(Codec::decode(input)?),
             110 => Self::ArchiveBulletin(Codec::decode(input)?),
             111 => Self::ArchiveReceipt(Codec::decode(input)?),
@@ -676,13 +683,16 @@ fn tagged(out: &mut Writer, tag: u8, fields: impl FnOnce(&mut Writer)) {
 /// The first byte of a frame that holds only one encoded envelope. No message has this tag.
 pub(crate) const ENVELOPE_FRAME: u8 = 255;
 
+/// The first byte of a [short frame](super::short_frames). No message has this tag either.
+pub(crate) const SHORT_FRAME: u8 = 254;
+
 /// The tag of [`PeerMessage::Relay`].
 const RELAY: u8 = 20;
 
 /// Tells whether a large frame may be dropped if too much data waits for a link. Raft sends its envelopes again, and
 /// senders never rely on relayed messages.
 pub fn is_sent_again(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(ENVELOPE_FRAME | RELAY)))
+    matches!(frame, [ENVELOPE_FRAME | RELAY, ..] | [SHORT_FRAME, ENVELOPE_FRAME, ..])
 }
 
 /// Decodes the messages of a frame one by one, up to the first error.

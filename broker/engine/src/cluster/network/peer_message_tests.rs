@@ -10,6 +10,7 @@ use crate::figures::{
     RepairReport, Sample, Uses, WaitingMessage, ZoneRisk,
 };
 use crate::protocol::archive::CutChange;
+use crate::protocol::references::Checksum;
 use crate::protocol::streams::{Filter, Record, StreamId, Stretch, StretchStart, Wanted};
 use crate::protocol::vitals::{Cause, Finding, Fitness, Vitals};
 
@@ -155,6 +156,8 @@ fn samples() -> Vec<PeerMessage> {
                 copies: 3,
             },
         },
+        PeerMessage::Reference(ReferenceMessage::Miss { consumer, number: 3 }),
+        PeerMessage::Pack(PackMessage::Built { group: GroupId(1), first: 300, checksum: Some(Checksum::of(b"pack")) }),
         PeerMessage::LeaseProbeAck { round: 1, term: 2 },
         PeerMessage::LeaseGrant { round: 1, commit: 300, fenced: Vec::new() },
         PeerMessage::LeaseGrant { round: 1, commit: 300, fenced: vec![GroupId(2), GroupId(u64::MAX)] },

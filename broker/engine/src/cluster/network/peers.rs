@@ -83,6 +83,8 @@ pub(crate) struct Peer {
     /// The members that the peer hears on its links.
     hears: Vec<MemberId>,
     pub(crate) alarms: Alarms,
+    /// The size of all frames to it, over all its boots.
+    pub(crate) sent_bytes: u64,
     outbox: PieceWriter,
     outbox_beside: PieceWriter,
 }
@@ -107,6 +109,7 @@ impl Peer {
             suspected: false,
             hears: Vec::new(),
             alarms: Alarms::default(),
+            sent_bytes: 0,
             outbox: PieceWriter::default(),
             outbox_beside: PieceWriter::default(),
         }
@@ -439,6 +442,7 @@ impl Peers {
             impossible!("whole frames go only to a linked peer");
             return;
         };
+        peer.sent_bytes += frame.len() as u64;
         outputs.extend(peer.take_frame());
         outputs.extend([Output::LinkSend { link, frame }]);
     }
@@ -472,12 +476,14 @@ impl Peer {
 
     fn take_frame(&mut self) -> Option<Output> {
         let frame = take_pieces(&mut self.outbox)?;
+        self.sent_bytes += frame.len() as u64;
         invariant!(self.link.is_some(), "nothing is queued for a peer without a link");
         Some(Output::LinkSend { link: self.link?, frame })
     }
 
     fn take_frame_beside(&mut self) -> Option<Output> {
         let frame = take_pieces(&mut self.outbox_beside)?;
+        self.sent_bytes += frame.len() as u64;
         invariant!(self.link.is_some(), "nothing is queued for a peer without a link");
         Some(Output::LinkSend { link: self.beside.or(self.link)?, frame })
     }

@@ -228,6 +228,10 @@ impl Hosts {
         self.host(group).last_term(group)
     }
 
+    pub(crate) fn replicated_to(&self, group: GroupId, member: MemberId) -> u64 {
+        self.host(group).replicated_to(group, member)
+    }
+
     pub fn copies(&self, group: GroupId, index: u64) -> usize {
         self.host(group).copies(group, index)
     }

@@ -75,6 +75,15 @@ impl MemoryDisk {
         found
     }
 
+    /// Changes this text in all payloads. They stay readable, like those of a replica with another history.
+    pub fn falsify(&self, text: &str) {
+        for payload in &mut self.0.lock().expect("no panic holds it").payloads {
+            if let Some(at) = payload.windows(text.len()).position(|part| part == text.as_bytes()) {
+                *payload = [&payload[..at], b"?", &payload[at + 1..]].concat().into();
+            }
+        }
+    }
+
     /// Writes a batch. Returns the inputs that report this to the member.
     pub fn write(&self, batch: Batch) -> [Input; 2] {
         let mut contents = self.0.lock().expect("no panic holds it");

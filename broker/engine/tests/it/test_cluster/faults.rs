@@ -31,6 +31,7 @@ pub fn start(
         supports: cluster.builds[at],
         holds_version: cluster.holds_version,
         avoids_slow_members: cluster.avoids_slow_members,
+        compression: cluster.compression,
         archive: cluster.archive.settings.clone(),
         // Members of one cluster may have different numbers of workers.
         workers: 1 + at % 3,

@@ -23,8 +23,8 @@ use holdfast_amqp_codec::FrameDecoder;
 use holdfast_engine::admin::{AdminAction, AdminError, AdminReply, AdminRequest, ExpectedMember, UserCredentials};
 use holdfast_engine::backup::HoldOrder;
 use holdfast_engine::{
-    AdminRequestId, ArchiveSettings, Budgets, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member, Output,
-    Reading, RemoteOrder,
+    AdminRequestId, ArchiveSettings, Budgets, Compression, ConnId, FRAME_ROOM_BYTES, Input, LinkId, LinkOrigin, Member,
+    Output, Reading, RemoteOrder,
 };
 use holdfast_journal::Recovered;
 use holdfast_queue::MachineVersion;
@@ -56,6 +56,8 @@ pub struct Cluster {
     pub holds_version: bool,
     /// The setting of members that start from now on.
     pub avoids_slow_members: bool,
+    /// Of the members that start from now on.
+    pub compression: Compression,
     /// Each member's disk, which outlives the member's process.
     disks: Vec<MemoryDisk>,
     starts: u64,
@@ -164,6 +166,7 @@ impl Cluster {
             builds,
             holds_version: false,
             avoids_slow_members: true,
+            compression: Compression::None,
             losses: Vec::new(),
             stopped: Vec::new(),
             lines: Lines::default(),

@@ -161,6 +161,7 @@ impl MemberPlan {
             archive: None,
             source: None,
             shovels: Some(ShovelsConfig { allow: LOOPBACK.map(Into::into).into(), ..ShovelsConfig::default() }),
+            peer_compression: None,
             advertise: Advertise { peer: self.peer.to_string(), ..Advertise::default() },
             tls,
             limits: Limits { journal_segment_mib: SEGMENT_MIB, workers, ..Limits::default() },

@@ -67,6 +67,7 @@ pub fn dev(args: DevArgs) -> Result<(), Failure> {
     // The members inherit the variable. An error in it is reported once, and before they start.
     holdfast_server::config::audit::AuditConfig::of_environment(&|name| std::env::var(name).ok())?;
     holdfast_server::config::authentication::of_environment(&|name| std::env::var(name).ok())?;
+    holdfast_server::config::compression::of_environment(&|name| std::env::var(name).ok())?;
     ShovelsConfig::of_environment(&|name| std::env::var(name).ok())?;
     let archives = args.archives.prepare()?;
     // A member ends when the *thread* that has started it ends. This thread starts all members, since it lasts as long

@@ -180,6 +180,7 @@ fn config(args: &SingleArgs, settings: &Settings, volume: &Volume) -> Config {
         archive: None,
         source: None,
         shovels: None,
+        peer_compression: None,
         advertise: Advertise { peer: PEER_ADDRESS.into(), ..Advertise::default() },
         tls: volume.tls_files(),
         limits: Limits {

@@ -83,6 +83,7 @@ impl Newcomers {
                 archive: None,
                 source: None,
                 shovels: None,
+                peer_compression: None,
                 advertise: Advertise { peer: peer.to_string(), ..Advertise::default() },
                 tls: authority.issue(&name, &["127.0.0.1", "localhost"]).unwrap(),
                 limits: Limits { journal_segment_mib: 16, ..Limits::default() },

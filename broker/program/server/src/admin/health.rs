@@ -21,6 +21,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "cloudStores",
             "shovels",
             "proxyProtocol",
+            "peerCompression",
             "maxCleanSessionBytes",
             "maxOfflineMessages",
             "maxOfflineBytes",

@@ -15,6 +15,7 @@ pub mod archive;
 pub mod audit;
 pub mod authentication;
 pub mod canary;
+pub mod compression;
 pub mod listeners;
 pub mod proxies;
 pub mod shovels;
@@ -30,6 +31,7 @@ use std::time::Duration;
 
 use holdfast_admin::authentication::Authentication;
 use holdfast_engine::CertificateUsers;
+use holdfast_engine::Compression;
 use holdfast_engine::MOST_WORKERS;
 use serde::de::value::MapDeserializer;
 use serde::{Deserialize, Deserializer, Serialize};
@@ -89,6 +91,9 @@ pub struct Config {
     pub shovels: Option<ShovelsConfig>,
     #[serde(deserialize_with = "section")]
     pub advertise: Advertise,
+    /// If this is `None`, the key is not written, since earlier releases refuse it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer_compression: Option<Compression>,
     #[serde(deserialize_with = "section")]
     pub tls: TlsFiles,
     #[serde(default, deserialize_with = "section")]
@@ -425,6 +430,7 @@ impl Config {
         }
         config.add_listeners_of(environment)?;
         config.add_extra_listeners_of(environment)?;
+        config.peer_compression = compression::of_variable(environment)?.or(config.peer_compression);
         config.add_proxies_of(environment)?;
         config.add_queue_limit_of(environment)?;
         config.audit = audit::AuditConfig::of_variable(environment)?.or(config.audit);
@@ -603,6 +609,7 @@ pub fn without_scheme(address: &str) -> &str {
 /// type of its key.
 fn every_key() -> Value {
     let config = Config {
+        peer_compression: Some(Compression::None),
         member: MemberConfig::default(),
         data_dir: PathBuf::new(),
         cluster_id: None,
@@ -689,6 +696,20 @@ tls: {ca: /tls/ca.crt, cert: /tls/tls.crt, key: /tls/tls.key}
         assert!(with("HOLDFAST_SOURCE", archive).unwrap_err().problem.starts_with("HOLDFAST_SOURCE: unknown field"));
         let unchecked = with("HOLDFAST_ARCHIVE", r#"{"store": {"url": "s3://b/c"}}"#);
         assert!(unchecked.unwrap_err().problem.starts_with("archive.store: "));
+    }
+
+    #[test]
+    fn compression_is_set_by_its_key_or_its_variable() {
+        let with = |line: &str, value: &str| {
+            let environment = |key: &str| (key == compression::VARIABLE).then(|| value.to_owned());
+            Config::parse(&format!("{GOOD}{line}"), &environment).map(|config| config.peer_compression)
+        };
+        assert!(!Config::parse(GOOD, &nothing).unwrap().to_yaml().contains("peerCompression"));
+        assert_eq!(with("peerCompression: zstd", "").unwrap(), Some(Compression::Zstd));
+        assert_eq!(with("peerCompression: none", "Zstd").unwrap(), Some(Compression::Zstd));
+        assert_eq!(with("peerCompression: zstd", "none").unwrap(), Some(Compression::None));
+        assert!(with("peerCompression: lz4", "").unwrap_err().problem.contains("peerCompression"));
+        assert!(with("", "lz4").unwrap_err().problem.starts_with(compression::VARIABLE));
     }
 
     #[test]

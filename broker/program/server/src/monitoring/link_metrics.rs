@@ -28,7 +28,7 @@ const OF_FEDERATION: &[Their] = &[
     ("shutdown", &[State::Paused, State::Ended]),
 ];
 
-fn describe(out: &mut String, name: &str, kind: &str, help: &str) -> fmt::Result {
+pub(super) fn describe(out: &mut String, name: &str, kind: &str, help: &str) -> fmt::Result {
     writeln!(out, "# HELP {name} {help}.\n# TYPE {name} {kind}")
 }
 

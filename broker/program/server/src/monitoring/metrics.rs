@@ -10,7 +10,7 @@ use crate::RABBITMQ_VERSION;
 use crate::monitoring::log_output::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::measured_files::DiskMeter;
-use holdfast_engine::{Metrics, Sizes};
+use holdfast_engine::{Metrics, PeerTraffic, Sizes};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
 use prometheus_client::metrics::MetricType;
@@ -61,6 +61,7 @@ pub struct NodeMetrics {
     pub standby_point_ms: AtomicU64,
     /// The engine's metrics, as last copied.
     pub engine: Mutex<Metrics>,
+    pub peer_traffic: Mutex<Vec<PeerTraffic>>,
     pub member: OnceLock<String>,
     /// Set if the member runs a canary.
     pub canary: OnceLock<crate::canary::Results>,
@@ -95,6 +96,7 @@ impl NodeMetrics {
             ready: AtomicBool::new(false),
             standby_point_ms: AtomicU64::new(0),
             engine: Mutex::default(),
+            peer_traffic: Mutex::default(),
             member: OnceLock::new(),
             canary: OnceLock::new(),
             cluster: OnceLock::new(),
@@ -222,6 +224,8 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
     encode(&mut out, &registry)?;
     out.truncate(out.trim_end().trim_end_matches(END).len());
     write_sizes(&mut out, &m.engine().sizes)?;
+    let peers = m.peer_traffic.lock().unwrap_or_else(PoisonError::into_inner).clone();
+    super::peer_metrics::write(&mut out, &peers, &m.engine().savings)?;
     super::link_metrics::write_sums(&mut out, &m.engine().links)?;
     super::stream_metrics::write_sums(&mut out, &m.engine())?;
     out.push_str(END);

@@ -9,6 +9,7 @@ pub mod log_output;
 pub mod logging;
 pub mod memory;
 pub(crate) mod metrics;
+mod peer_metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;

@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use holdfast_engine::{Input, LinkId, LinkOrigin, is_sent_again};
+use holdfast_engine::{Input, LinkId, LinkOrigin, expanded_bytes, is_sent_again};
 use holdfast_queue::codec::Pieces;
 use rustls::pki_types::ServerName;
 use socket2::{SockRef, TcpKeepalive};
@@ -358,7 +358,7 @@ impl Peers {
         loop {
             match frames.next().await {
                 Ok(Some(bytes)) => {
-                    let count = bytes.len();
+                    let count = expanded_bytes(&bytes);
                     let input = Input::LinkFrame { link, bytes };
                     if self.inbox.peers.send(Arrival::Input(input), count).await.is_err() {
                         return "the process is ending".into();

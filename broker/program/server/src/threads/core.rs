@@ -406,6 +406,7 @@ impl Core {
         if self.counters_at.is_none_or(|at| at.elapsed() >= COUNTERS_EVERY) {
             self.counters_at = Some(std::time::Instant::now());
             *metrics.engine.lock().unwrap_or_else(PoisonError::into_inner) = self.member.metrics();
+            *metrics.peer_traffic.lock().unwrap_or_else(PoisonError::into_inner) = self.member.peer_traffic();
             *metrics.cluster_name.lock().unwrap_or_else(PoisonError::into_inner) = self.member.cluster_name();
         }
         for done in self.counting.drain(..) {

@@ -11,6 +11,7 @@ use super::{Codec, DecodeError, Reader, Writer};
 use crate::queue::{GroupChange, QueueCommand};
 use crate::time::Stamp;
 use bytes::Bytes;
+use std::ops::Range;
 
 const ENTRY_VERSION: u8 = 1;
 const ENTRY_HEADER: usize = 9;
@@ -326,6 +327,19 @@ pub fn entry_time_ms(payload: &Bytes) -> Option<u64> {
         .then(|| input.fixed64().ok())
         .flatten()
         .map(|bits| Stamp::from_bits(bits).time_ms())
+}
+
+/// Where the batches are in an entry's payload, up to the first malformed one. Their commands are not decoded.
+pub fn batch_ranges(payload: Bytes) -> impl Iterator<Item = Range<usize>> {
+    let mut input = Reader::new(payload);
+    let is_entry = input.u8() == Ok(ENTRY_VERSION) && input.fixed64().is_ok();
+    let next = move || {
+        let start = is_entry.then_some(input.position())?;
+        let head = decode_head(&mut input).ok()?;
+        input.skip(head.bytes).ok()?;
+        Some(start..input.position())
+    };
+    std::iter::from_fn(next).fuse()
 }
 
 /// The message published by the command at offset `sub` of an entry's payload. The cost does not depend on the offset.

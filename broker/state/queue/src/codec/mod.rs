@@ -12,7 +12,9 @@ mod pieces;
 mod types;
 
 pub use buffer::{Codec, DecodeError, Reader, Writer};
-pub use entry::{Batch, CheckedBatch, Entry, EntryBuilder, Message, Origin, Positioned, entry_time_ms, message_at};
+pub use entry::{
+    Batch, CheckedBatch, Entry, EntryBuilder, Message, Origin, Positioned, batch_ranges, entry_time_ms, message_at,
+};
 pub use pieces::{PieceWriter, Pieces};
 
 pub(crate) use buffer::{codec_enum, codec_struct};

@@ -178,6 +178,8 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub installing: bool,
     /// An entry is being applied. If that panics, the machine's state may be neither the old nor the new one.
     pub applying: bool,
+    /// Until then, this member is expected to deliver messages from this replica.
+    pub delivers_until: Instant,
     /// The next snapshot must bring all payloads, because a payload was missing here.
     pub distrust_bodies: bool,
     /// Payloads at or below this index may be missing here; see [`crate::group::partial`]. The index is 0 for a complete
@@ -289,6 +291,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             install: None,
             installing: false,
             applying: false,
+            delivers_until: Instant(0),
             distrust_bodies: false,
             missing_up_to: start.missing_up_to,
             outdated: None,

@@ -6,6 +6,7 @@
 //! | `birth` | create, join, restore, destroy |
 //! | `context` | the state that all groups of a host share |
 //! | `sharing` | what several hosts of one member share |
+//! | `deliveries` | lets a follower's member deliver messages from its own log |
 //! | `guard` | a panic takes one replica out of service, not the process |
 //! | `parking` | envelopes for groups that are not known yet |
 //! | `upkeep` | the journal's reports: moved bodies, logs to shorten, lost payloads and checkpoints |
@@ -13,6 +14,7 @@
 
 pub(crate) mod birth;
 pub(crate) mod context;
+mod deliveries;
 pub(crate) mod guard;
 pub(crate) mod parking;
 pub(crate) mod raft_warnings;

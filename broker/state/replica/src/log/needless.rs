@@ -8,7 +8,7 @@ use holdfast_queue::ids::GroupId;
 use crate::group::Group;
 use crate::host::context::Context;
 
-/// A follower delivers nothing. Of the applied entries with live messages it keeps only the last ones, in case it
+/// Of the applied entries with live messages, a follower that delivers nothing keeps only the last ones, in case it
 /// becomes leader.
 const KEPT_BY_FOLLOWERS: u64 = 64;
 
@@ -22,6 +22,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let dead = self.machine.oldest_live().map_or(u64::MAX, |oldest| oldest.saturating_sub(1));
         let needless = if self.is_leader() {
             self.raw.raft.prs().iter().map(|(_, progress)| progress.matched).fold(dead, u64::min)
+        } else if cx.now < self.delivers_until {
+            self.floor.min(dead)
         } else {
             self.floor.min(dead.max(self.applied.saturating_sub(KEPT_BY_FOLLOWERS)))
         };

@@ -78,6 +78,11 @@ impl Packer {
         self.first
     }
 
+    /// The size of the messages that are still needed.
+    pub fn missing_bytes(&self) -> u64 {
+        self.missing.iter().map(|payload| u64::from(payload.bytes)).sum()
+    }
+
     /// The indexes of the entries that are still needed, in the order in which [`Packer::add`] takes them.
     pub fn missing(&self) -> impl Iterator<Item = u64> {
         self.missing.iter().map(|payload| payload.index)

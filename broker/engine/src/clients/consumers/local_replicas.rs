@@ -1,0 +1,150 @@
+//! Deliveries whose messages come from this member's own replica. The leader has sent only a [`Reference`].
+//!
+//! Nothing here waits for the replica or its disk. After a miss, the delivery counts as one that was lost on its way:
+//! later ones are dropped, and the leader is asked for all of them in order.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use holdfast_queue::codec::{Message, message_at};
+use holdfast_queue::ids::{ConsumerId, GroupId, MemberId, QueueId};
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::queue::{Delivery, QueueEffect};
+
+use crate::clients::consumers::Consumers;
+use crate::clients::{Commands, Connections};
+use crate::cluster::Cluster;
+use crate::cluster::network::peer_message::{GatewayEffect, PeerMessage};
+use crate::cx::Cx;
+use crate::protocol::references::{Checksum, Reference, ReferenceMessage};
+
+/// Each leader sends the deliveries of one entry together, but the frames of several leaders alternate.
+const KEPT_PAYLOADS: usize = 2;
+
+struct Payload {
+    group: GroupId,
+    index: u64,
+    bytes: Bytes,
+}
+
+/// The payloads that were used last. The next delivery is usually in one of them.
+#[derive(Default)]
+pub(crate) struct LocalReplicas(VecDeque<Payload>);
+
+impl LocalReplicas {
+    pub(crate) fn forget_payloads(&mut self) {
+        self.0.clear();
+    }
+
+    /// The message, if the replica here has the same one as the leader, and has it in memory.
+    fn message(
+        &mut self,
+        group: GroupId,
+        reference: &Reference,
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) -> Option<Message> {
+        let at = reference.delivery.message;
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::OtherEntryDelivered)
+            && let Some(Ok(other)) = self.0.front().map(|payload| message_at(&payload.bytes, at.sub))
+        {
+            return Some(other);
+        }
+        let is_it = |payload: &Payload| payload.group == group && payload.index == at.index;
+        if !self.0.iter().any(is_it) {
+            let bytes = cluster.replicas.hosts_mut()?.host_mut(group).unverified_payload(group, at.index, cx.now)?;
+            self.0.truncate(KEPT_PAYLOADS - 1);
+            self.0.push_front(Payload { group, index: at.index, bytes });
+        }
+        let message = message_at(&self.0.iter().find(|payload| is_it(payload))?.bytes, at.sub).ok()?;
+        if Checksum::of_message(&message) != reference.checksum {
+            return None;
+        }
+        cx.metrics.savings.local_delivery_bytes += u64::from(reference.delivery.size);
+        Some(message)
+    }
+}
+
+/// What it takes to turn the references of `leader` into deliveries.
+pub(crate) struct Resolving<'a> {
+    pub(crate) leader: MemberId,
+    pub(crate) replicas: &'a mut LocalReplicas,
+    pub(crate) consumers: &'a mut Consumers,
+    pub(crate) connections: &'a mut Connections,
+    pub(crate) commands: &'a mut Commands,
+}
+
+impl Resolving<'_> {
+    /// As [`Consumers::deliver`].
+    pub(crate) fn deliver(&mut self, group: GroupId, reference: &Reference, cluster: &mut Cluster, cx: &mut Cx) {
+        let delivery = reference.delivery;
+        let Some(consumer) = self.connections.consumer_mut(&delivery.consumer, cluster) else { return };
+        if delivery.number == consumer.last + 1 {
+            if let Some(message) = self.replicas.message(group, reference, cluster, cx) {
+                return self.consumers.deliver(
+                    group,
+                    (delivery, message),
+                    self.connections,
+                    self.commands,
+                    cluster,
+                    cx,
+                );
+            }
+            self.report_miss(&delivery, cluster, cx);
+        }
+        self.ask_up_to(group, &delivery, cluster, cx);
+    }
+
+    /// As [`Consumers::outstanding`]. The answer ends before the first miss.
+    pub(crate) fn outstanding(
+        &mut self,
+        (group, queue, id): (GroupId, QueueId, ConsumerId),
+        through: u64,
+        references: &[Reference],
+        cluster: &mut Cluster,
+        cx: &mut Cx,
+    ) {
+        let Some(last) = self.connections.consumer_mut(&id, cluster).map(|consumer| consumer.last) else { return };
+        let (mut found, mut missed) = (Vec::new(), None);
+        for reference in references.iter().filter(|reference| reference.delivery.number > last) {
+            let (delivery, content) = (reference.delivery, self.replicas.message(group, reference, cluster, cx));
+            if content.is_none() {
+                self.report_miss(&delivery, cluster, cx);
+                missed = Some(delivery);
+                break;
+            }
+            found.push(GatewayEffect { effect: QueueEffect::Deliver { delivery }, content, copies: 0 });
+        }
+        let through = missed.map_or(through, |delivery| delivery.number - 1);
+        self.consumers.outstanding((group, queue, id), (through, found), self.connections, self.commands, cluster, cx);
+        if let Some(newest) = missed.and(references.last()) {
+            self.ask_up_to(group, &newest.delivery, cluster, cx);
+        }
+    }
+
+    /// Makes the leader answer the next request with messages, and lets that request leave at once.
+    fn report_miss(&mut self, delivery: &Delivery, cluster: &mut Cluster, cx: &mut Cx) {
+        let Some(consumer) = self.connections.consumer_mut(&delivery.consumer, cluster) else { return };
+        consumer.asked = None;
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::MissOvertaken) {
+            consumer.last = delivery.number;
+        }
+        cx.metrics.savings.local_delivery_misses += 1;
+        let miss = ReferenceMessage::Miss { consumer: delivery.consumer, number: delivery.number };
+        cluster.network.send(self.leader, PeerMessage::Reference(miss), cx);
+    }
+
+    fn ask_up_to(&mut self, group: GroupId, delivery: &Delivery, cluster: &mut Cluster, cx: &mut Cx) {
+        let Delivery { queue, consumer: id, number, .. } = *delivery;
+        if self.connections.is_closing(&id) {
+            return;
+        }
+        if let Some(consumer) = self.connections.consumer_mut(&id, cluster).filter(|consumer| consumer.last < number) {
+            consumer.known_last = consumer.known_last.max(number);
+            self.consumers.ask_missed((group, queue, id), self.connections, self.commands, cluster, cx);
+        }
+    }
+}

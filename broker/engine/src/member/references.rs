@@ -1,0 +1,29 @@
+//! Passes what concerns deliveries from the local replica to the leader's side or to the gateway's.
+
+use holdfast_queue::ids::MemberId;
+
+use crate::clients::consumers::local_replicas::Resolving;
+use crate::member::Member;
+use crate::protocol::references::ReferenceMessage;
+
+impl Member {
+    pub(super) fn about_reference(&mut self, from: MemberId, message: ReferenceMessage) {
+        let Self { clients, leaders, cluster, cx, .. } = self;
+        let mut resolving = Resolving {
+            leader: from,
+            replicas: &mut clients.local_replicas,
+            consumers: &mut clients.consumers,
+            connections: &mut clients.connections,
+            commands: &mut clients.commands,
+        };
+        match message {
+            ReferenceMessage::Miss { consumer, number } => leaders.misses.note(consumer, number, cx.now),
+            ReferenceMessage::Deliver { group, .. } | ReferenceMessage::Outstanding { group, .. }
+                if resolving.commands.is_of_an_incarnation_that_is_over(group, from, cluster) => {}
+            ReferenceMessage::Deliver { group, reference } => resolving.deliver(group, &reference, cluster, cx),
+            ReferenceMessage::Outstanding { group, queue, consumer, through, references } => {
+                resolving.outstanding((group, queue, consumer), through, &references, cluster, cx);
+            }
+        }
+    }
+}
