@@ -123,7 +123,7 @@ mod tests {
         assert_eq!((first.text, violations()), ("there is a message", 2));
 
         let (output, input) = pipe().expect("a pipe");
-        #[allow(clippy::disallowed_methods, reason = "violations are counted for each thread")]
+        #[allow(clippy::disallowed_methods, reason = "a pipe that nobody reads could fill up")]
         let reading = std::thread::spawn(|| read_to_string(output).expect("text"));
         let log = tracing_subscriber::fmt().with_writer(Arc::new(input)).finish();
         tracing::subscriber::with_default(log, || (2..1000).for_each(|_| record(first)));
