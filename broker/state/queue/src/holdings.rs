@@ -74,8 +74,15 @@ impl Ledger {
         }
     }
 
+    /// A virtual host may hold more than the rule allows, from a time when the limit was higher or did not apply. The
+    /// excess of the largest one does not use up the reserve of the others.
     pub fn admits(&self, owner: Owner<'_>, bytes: u64, limit: u64) -> bool {
-        self.shares(owner).admit(bytes, limit)
+        let (shares, allowed) = (self.shares(owner), limit.saturating_add(limit / 4));
+        if shares.total - shares.of_vhost <= allowed {
+            return shares.admit(bytes, limit);
+        }
+        let excess = self.vhosts.values().map(|held| held.bytes.saturating_sub(allowed)).max().unwrap_or(0);
+        Shares { total: shares.total - excess, ..shares }.admit(bytes, limit)
     }
 
     pub fn charge(&mut self, owner: Owner<'_>, bytes: u64) {
@@ -154,6 +161,14 @@ mod tests {
             fill(&mut ledger, &vhost.to_string(), "app");
         }
         assert!(ledger.total() <= LIMIT + LIMIT / 2);
+    }
+
+    #[test]
+    fn a_vhost_far_beyond_the_limit_locks_out_no_other() {
+        let mut ledger = Ledger::default();
+        ledger.charge(Owner { vhost: "a", user: "ann" }, 10 * LIMIT);
+        let taken = [("a", "ann"), ("b", "bob"), ("c", "cat")].map(|(vhost, user)| fill(&mut ledger, vhost, user));
+        assert_eq!(taken, [10 * LIMIT, 125, 62]);
     }
 
     #[test]

@@ -4,6 +4,7 @@ import contextlib
 import os
 import resource
 import shlex
+import signal
 import tempfile
 import unittest
 from collections.abc import Iterator, Sequence
@@ -46,6 +47,10 @@ class Capped(unittest.TestCase):
     OPTIONS: Sequence[str] = LISTENERS
 
     def setUp(self) -> None:
+        # pika waits for a reply for ever.
+        signal.signal(signal.SIGALRM, lambda *_: self.fail("a client hangs"))
+        signal.setitimer(signal.ITIMER_REAL, 600, 30)
+        self.addCleanup(signal.alarm, 0)
         _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
         program = self.enterContext(capped_program(self.CAP_BYTES))

@@ -102,6 +102,7 @@ impl Charges {
         let limit = self.limit() / 4;
         self.output.total() > limit
             && self.uses_more_than(SLOWS_ABOVE)
+            && self.output.shares(endpoint.owner()).of_user > 0
             && !self.output.admits(endpoint.owner(), 1, limit)
     }
 

@@ -16,9 +16,9 @@ use crate::meta::state::{Placement, QueueInfo};
 const OBJECT_BYTES: u64 = 2 << 10;
 const BINDING_BYTES: u64 = 1 << 10;
 /// What each value in arguments takes, besides its own bytes.
-const VALUE_BYTES: u64 = 64;
-/// How often the metadata, their indexes and the router hold a name or key.
-const NAME_COPIES: u64 = 4;
+const VALUE_BYTES: u64 = 32;
+/// How often the metadata, their indexes, the router and a checkpoint hold a name, key or argument.
+const COPIES: u64 = 4;
 pub(in crate::meta) const SUBSCRIBER_BYTES: u64 = 24;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -46,7 +46,7 @@ fn bytes_of_value(value: &Value) -> u64 {
 impl Cost {
     /// Of an exchange, or of a queue without its replicas.
     pub(in crate::meta) fn of_object(name: &str, arguments: &Arguments) -> Cost {
-        Cost { bytes: OBJECT_BYTES + NAME_COPIES * name.len() as u64 + 2 * bytes_of(arguments), groups: 0 }
+        Cost { bytes: OBJECT_BYTES + COPIES * name.len() as u64 + COPIES * bytes_of(arguments), groups: 0 }
     }
 
     pub(in crate::meta) fn of_queue(queue: &QueueInfo) -> Cost {
@@ -57,7 +57,7 @@ impl Cost {
     pub fn of_binding(binding: &Binding) -> Cost {
         let (Destination::Queue { name } | Destination::Exchange { name }) = &binding.destination;
         let names = (binding.source.len() + name.len() + binding.routing_key.len()) as u64;
-        Cost { bytes: BINDING_BYTES + NAME_COPIES * names + 2 * bytes_of(&binding.arguments), groups: 0 }
+        Cost { bytes: BINDING_BYTES + COPIES * names + COPIES * bytes_of(&binding.arguments), groups: 0 }
     }
 
     fn of_subscribers(subscribers: &BTreeSet<u64>) -> Cost {
