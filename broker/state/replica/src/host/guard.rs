@@ -63,6 +63,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             #[cfg(feature = "mutants")]
             cx.maybe_panic(group);
             group.set_election_timeout(cx);
+            group.read_missed_entries(cx);
             if group.raw.has_ready() {
                 cx.dirty.insert(id);
             }

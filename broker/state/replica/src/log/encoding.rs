@@ -5,7 +5,8 @@
 //! the result. The copy is cheap, since it shares packed records with the machine. A small state is encoded
 //! immediately.
 //!
-//! Payloads that a snapshot needs from the disk take the same way ([`crate::snapshot::reads`]).
+//! Payloads that a snapshot or a follower needs from the disk take the same way ([`crate::snapshot::reads`],
+//! [`super::catch_up`]).
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -23,6 +24,7 @@ use crate::host::context::Context;
 use crate::host::guard::{Panic, guarded};
 use crate::host::replica::Replica;
 use crate::log::bodies::{Bodies, has_bodies};
+use crate::log::catch_up::EntriesRead;
 use crate::membership::conf::StoredConf;
 use crate::snapshot::reads::Read;
 
@@ -36,6 +38,7 @@ pub struct Encoding {
 enum Work {
     State(StateLabel, Box<dyn FnOnce() -> State + Send>),
     Payloads(Box<dyn FnOnce() -> Read + Send>),
+    Entries(Box<dyn FnOnce() -> EntriesRead + Send>),
 }
 
 pub struct Encoded {
@@ -47,6 +50,7 @@ enum Done {
     /// The encoded state, or the reason why encoding failed. Only a defect of the machine makes it fail.
     State(Box<StateLabel>, Result<State, Panic>),
     Payloads(Read),
+    Entries(Box<EntriesRead>),
 }
 
 /// The id of an encoding, and the position in the log that the state belongs to.
@@ -93,15 +97,20 @@ impl Encoding {
         Self { key, work: Work::Payloads(Box::new(work)) }
     }
 
+    pub(super) fn of_entries(key: GroupKey, work: impl FnOnce() -> EntriesRead + Send + 'static) -> Self {
+        Self { key, work: Work::Entries(Box::new(work)) }
+    }
+
     /// Whether the work is to wait for the disk, instead of computing.
     pub fn reads_disk(&self) -> bool {
-        matches!(self.work, Work::Payloads(_))
+        matches!(self.work, Work::Payloads(_) | Work::Entries(_))
     }
 
     pub fn run(self) -> Encoded {
         let done = match self.work {
             Work::State(label, work) => Done::State(Box::new(label), guarded(work)),
             Work::Payloads(work) => Done::Payloads(work()),
+            Work::Entries(work) => Done::Entries(Box::new(work())),
         };
         Encoded { key: self.key, done }
     }
@@ -119,7 +128,7 @@ impl fmt::Debug for Encoding {
             Work::State(label, _) => {
                 write!(f, "the state of {} at index {}, to be written down", self.key, label.index)
             }
-            Work::Payloads(_) => write!(f, "payloads of {}, to be read", self.key),
+            Work::Payloads(_) | Work::Entries(_) => write!(f, "payloads of {}, to be read", self.key),
         }
     }
 }
@@ -132,6 +141,7 @@ impl fmt::Debug for Encoded {
                 write!(f, "the state of {} at index {}, {bytes} bytes", self.key, label.index)
             }
             Done::Payloads(read) => write!(f, "payloads of {}, {} bytes", self.key, read.bytes),
+            Done::Entries(read) => write!(f, "{} entries of {}", read.payloads.len(), self.key),
         }
     }
 }
@@ -152,6 +162,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             _ if group.key != key => {}
             Done::State(label, state) => group.encoded(*label, state, cx),
             Done::Payloads(read) => group.snapshot_payloads_read(read, cx),
+            Done::Entries(read) => group.missed_entries_read(*read),
         });
         // The group may now have messages for followers that waited for the snapshot.
         self.cx.dirty.insert(id);

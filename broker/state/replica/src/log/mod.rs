@@ -3,6 +3,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `storage` | raft-rs' view of the log |
+//! | `catch_up` | reads the entries that a follower lacks on another thread |
 //! | `bodies` | payloads of live messages whose log entries were compacted, and their places on disk |
 //! | `needless` | drops payloads from memory |
 //! | `compaction` | takes checkpoints, and compacts the log |
@@ -10,6 +11,7 @@
 //! | `history` | how the last terms began, by which diverged replicas are found after compaction |
 
 pub(crate) mod bodies;
+mod catch_up;
 pub(crate) mod compaction;
 pub(crate) mod encoding;
 pub(crate) mod history;
@@ -91,6 +93,8 @@ pub(crate) struct GroupLog<R> {
     sorting: bool,
     /// The bytes that may still be read from disk for followers in this tick.
     pub reads_left: Cell<u64>,
+    /// Most groups never need it.
+    catch_up: RefCell<Option<Box<catch_up::CatchUp>>>,
 }
 
 impl<R: EntryReader> GroupLog<R> {
@@ -114,6 +118,7 @@ impl<R: EntryReader> GroupLog<R> {
             lost: BTreeSet::new(),
             sorting: false,
             reads_left: Cell::new(0),
+            catch_up: RefCell::default(),
         }
     }
 

@@ -1,12 +1,84 @@
 //! The interface by which raft-rs reads the log.
 
-use holdfast_journal::EntryReader;
-use holdfast_queue::{impossible, invariant};
+use std::ops::Range;
+
+use bytes::Bytes;
+use holdfast_journal::{EntryReader, Location, ReadError};
+use holdfast_queue::invariant;
 use raft::eraftpb::{Entry, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Result, Storage, StorageError};
 
 use super::GroupLog;
 use crate::envelope::entry;
+
+impl<R: EntryReader> GroupLog<R> {
+    /// The first of these indexes whose entries fit into `limit` bytes, and at least one.
+    fn fitting(&self, indexes: Range<u64>, limit: u64) -> Range<u64> {
+        let mut size = 0u64;
+        let end = indexes.clone().find(|index| {
+            let slot = self.slot(*index);
+            invariant!(slot.is_some(), "each index between the prefix and the end has a slot");
+            // Add the size of the entry's other fields, about as raft-rs counts them.
+            size = size.saturating_add(slot.map_or(0, |slot| u64::from(slot.bytes)) + 12);
+            size > limit && *index > indexes.start
+        });
+        indexes.start..end.unwrap_or(indexes.end)
+    }
+
+    fn places_of_uncached(&self, indexes: Range<u64>) -> Result<Vec<Location>> {
+        let places = indexes.filter(|index| self.cached(*index).is_none()).map(|index| self.location_above(index));
+        places.collect::<Option<_>>().ok_or(Error::Store(StorageError::Unavailable))
+    }
+
+    fn entry_with(&self, index: u64, read: std::result::Result<Bytes, ReadError>) -> Result<Entry> {
+        let payload = read.map_err(|error| {
+            self.unreadable.borrow_mut().insert(index);
+            Error::Store(StorageError::Other(Box::new(error)))
+        })?;
+        Ok(entry(index, self.term(index)?, payload))
+    }
+
+    /// Waits for the disk. Payloads are read together, since a start may have to apply a million of them.
+    fn entries_now(&self, indexes: Range<u64>) -> Result<Vec<Entry>> {
+        let places = self.places_of_uncached(indexes.clone())?;
+        let (mut read, mut entries) = (self.reader.read_all(&places), Vec::with_capacity(indexes.clone().count()));
+        for index in indexes {
+            let payload = self.cached(index).map(Ok).or_else(|| read.next());
+            entries.push(self.entry_with(index, payload.ok_or(Error::Store(StorageError::Unavailable))?)?);
+        }
+        Ok(entries)
+    }
+
+    /// Ends before the first entry that would have to wait for the disk.
+    fn entries_for_follower(&self, indexes: Range<u64>, append: GetEntriesContext) -> Result<Vec<Entry>> {
+        let mut entries = Vec::with_capacity(indexes.clone().count());
+        for index in indexes.clone() {
+            if let Some(payload) = self.cached(index) {
+                entries.push(self.entry_with(index, Ok(payload))?);
+                continue;
+            }
+            // If nothing more may be read in this tick, raft-rs asks again after the follower's next answer.
+            if self.reads_left.get() == 0 {
+                break;
+            }
+            let place = self.location_above(index).ok_or(Error::Store(StorageError::Unavailable))?;
+            let mut catch_up = self.catch_up.borrow_mut();
+            let catch_up = catch_up.get_or_insert_default();
+            let Some(read) = catch_up.payload(place, &self.reader) else {
+                if entries.is_empty() {
+                    catch_up.miss(self.places_of_uncached(indexes.clone())?, append);
+                }
+                break;
+            };
+            self.reads_left.set(self.reads_left.get().saturating_sub(place.len.into()));
+            entries.push(self.entry_with(index, read)?);
+        }
+        match entries.is_empty() && !indexes.is_empty() {
+            true => Err(Error::Store(StorageError::LogTemporarilyUnavailable)),
+            false => Ok(entries),
+        }
+    }
+}
 
 impl<R: EntryReader> Storage for GroupLog<R> {
     fn initial_state(&self) -> Result<RaftState> {
@@ -26,48 +98,8 @@ impl<R: EntryReader> Storage for GroupLog<R> {
         if high > self.last() + 1 {
             return Err(Error::Store(StorageError::Unavailable));
         }
-        let limit = max_size.into().unwrap_or(u64::MAX);
-        let mut size = 0u64;
-        // Payloads on disk are read together, since a start may have to apply a million of them.
-        let (mut found, mut on_disk) = (Vec::new(), Vec::new());
-        for index in low..high {
-            let Some(slot) = self.slot(index) else {
-                impossible!("each index between the prefix and the end has a slot");
-                return Err(Error::Store(StorageError::Unavailable));
-            };
-            // Add the size of the entry's other fields, about as raft-rs counts them.
-            size = size.saturating_add(u64::from(slot.bytes) + 12);
-            if size > limit && !found.is_empty() {
-                break;
-            }
-            let cached = self.cached(index);
-            if cached.is_none() && context.can_async() {
-                // If nothing more may be read in this tick, raft-rs asks again after the follower's next answer.
-                match self.reads_left.get() {
-                    0 if found.is_empty() => return Err(Error::Store(StorageError::LogTemporarilyUnavailable)),
-                    0 => break,
-                    left => self.reads_left.set(left.saturating_sub(u64::from(slot.bytes))),
-                }
-            }
-            if cached.is_none() {
-                on_disk.push(self.location_above(index).ok_or(Error::Store(StorageError::Unavailable))?);
-            }
-            found.push((index, cached));
-        }
-        let mut read = self.reader.read_all(&on_disk);
-        let mut entries = Vec::with_capacity(found.len());
-        for (index, cached) in found {
-            let payload = match cached.map(Ok).or_else(|| read.next()) {
-                Some(Ok(payload)) => payload,
-                Some(Err(error)) => {
-                    self.unreadable.borrow_mut().insert(index);
-                    return Err(Error::Store(StorageError::Other(Box::new(error))));
-                }
-                None => return Err(Error::Store(StorageError::Unavailable)),
-            };
-            entries.push(entry(index, self.term(index)?, payload));
-        }
-        Ok(entries)
+        let wanted = self.fitting(low..high, max_size.into().unwrap_or(u64::MAX));
+        if context.can_async() { self.entries_for_follower(wanted, context) } else { self.entries_now(wanted) }
     }
 
     fn term(&self, index: u64) -> Result<u64> {

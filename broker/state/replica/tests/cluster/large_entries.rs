@@ -65,3 +65,28 @@ fn a_leader_limits_the_bytes_it_reads_for_followers_per_tick() {
     assert!((100_000..200_000).contains(&most), "{most} bytes between two ticks");
     cluster.assert_converged();
 }
+
+#[test]
+fn a_leader_commits_while_another_thread_reads_what_a_follower_lacks() {
+    let config = HostConfig { cache_bytes: 100_000, max_append_bytes: 20_000, ..HostConfig::default() };
+    let mut cluster = Cluster::with_config(3, 5, config);
+    cluster.create(&[1, 2, 3], Some(1));
+    cluster.run_ms(100);
+    cluster.isolate(3);
+    for number in 0..200 {
+        cluster.propose(1, put_sized(number, 10_000)).unwrap();
+        cluster.run_ms(5);
+    }
+    cluster.member(1).disk.reader.is_cold.store(true, std::sync::atomic::Ordering::Relaxed);
+    cluster.member(1).encodes_later = true;
+    cluster.heal();
+    cluster.run_ms(1_000);
+    let before = cluster.status(1).applied;
+    cluster.propose(1, put_sized(200, 10)).unwrap();
+    cluster.run_ms(1_000);
+    assert!(cluster.status(1).applied > before && cluster.status(3).applied < 100);
+    assert!((1..=2).contains(&cluster.member(1).encodings.len()), "heartbeats begin no further readings");
+    cluster.encode_now(1);
+    cluster.run_ms(2_000);
+    cluster.assert_converged();
+}
