@@ -42,6 +42,16 @@ pub enum ReadError {
 const MOST_BYTES_BETWEEN: u64 = 4 << 10;
 /// A single system call reads at most this many bytes, unless one payload is longer.
 const MOST_BYTES_AT_ONCE: u64 = 256 << 10;
+/// A larger payload is read on its own, since a system call is cheaper than copying it out of a shared buffer.
+const MOST_COPIED_BYTES: u32 = 32 << 10;
+
+/// For `vec![0; len]`, jemalloc returns used pages to the kernel. Faulting them in again costs three times the read.
+fn buffer_of(len: usize) -> Vec<u8> {
+    // Otherwise the compiler joins both steps into that same call.
+    let mut buffer = std::hint::black_box(Vec::with_capacity(len));
+    buffer.resize(len, 0);
+    buffer
+}
 
 pub(crate) struct ReadableSegment<F> {
     pub file: F,
@@ -66,7 +76,7 @@ impl<F: StoredFile> ReadableSegment<F> {
         location: Location,
         read: impl FnOnce(u64, &mut [u8]) -> io::Result<Option<usize>>,
     ) -> Option<Result<Bytes, ReadError>> {
-        let mut buffer = vec![0; RECORD_HEADER_BYTES + location.len as usize];
+        let mut buffer = buffer_of(RECORD_HEADER_BYTES + location.len as usize);
         let count = match read(u64::from(location.offset), &mut buffer) {
             Ok(count) => count?,
             Err(error) => return Some(Err(ReadError::Io { location, kind: error.kind() })),
@@ -80,7 +90,7 @@ impl<F: StoredFile> ReadableSegment<F> {
             payloads.push_back(self.read(*location));
             return;
         }
-        let mut buffer = vec![0; (span.end - span.start) as usize];
+        let mut buffer = buffer_of((span.end - span.start) as usize);
         let Ok(count) = self.file.read_at(span.start, &mut buffer) else {
             // Read each payload on its own, because one bad block must not affect the neighbouring records.
             payloads.extend(span.locations.iter().map(|location| self.read(*location)));
@@ -125,7 +135,7 @@ impl<'a> Span<'a> {
         for next in &locations[1..] {
             let (begins, ends) = (u64::from(next.offset), end_of(next));
             let is_close = begins >= end && begins - end <= MOST_BYTES_BETWEEN && ends - start <= MOST_BYTES_AT_ONCE;
-            if next.segment != first.segment || !is_close {
+            if next.segment != first.segment || !is_close || first.len.max(next.len) > MOST_COPIED_BYTES {
                 break;
             }
             end = ends;
