@@ -19,6 +19,8 @@ use crate::protocol::kafka::{Finding, Question};
 use crate::protocol::streams::StreamId;
 
 const MOST_WAIT_MS: i32 = 20_000;
+/// A client has one fetch under way for all its partitions, so a response must keep it busy until the next arrives.
+const MOST_BYTES: u64 = 4 << 20;
 /// Whatever the client's own limit, an empty response waits this long for the leader and the disk.
 const READ_WITHIN: Duration = Duration::from_secs(1);
 /// The size of a batch that is made of AMQP messages.
@@ -254,7 +256,8 @@ impl Fetch {
                 serving.partition(topic, index, Some(Operation::Consume)).and_then(|it| readers.seek(it, offset, now));
             Part { index, stream, room: max_bytes.max(0) as usize, batches: Vec::new(), records: 0 }
         });
-        let room = serving.clients.connections.flow.room_for(0, &serving.cx.config.budgets) as usize;
+        let room =
+            serving.clients.connections.flow.client_share(&serving.cx.config.budgets).clamp(1, MOST_BYTES) as usize;
         Fetch {
             code,
             topics,

@@ -30,7 +30,7 @@ fn applied(cluster: &Cluster, at: usize) -> u64 {
 }
 
 /// Restarts all members, and empties the caches of their disks.
-fn cool_down(cluster: &mut Cluster) {
+pub(crate) fn cool_down(cluster: &mut Cluster) {
     (0..3).for_each(|at| cluster.kill(at));
     (0..3).for_each(|at| cluster.restart(at, |_| {}));
     cluster.wait("all members are ready", |cluster| (0..3).all(|at| cluster.member(at).ready()));

@@ -69,7 +69,12 @@ impl Flow {
 
     /// How many more bytes of a stream a client may get now. One that has read everything may always get a message.
     pub(crate) fn room_for(&self, backlog: u64, budgets: &Budgets) -> u64 {
-        budgets.client_share(self.counted_backlog_bytes).clamp(1, BACKLOG_BYTES).saturating_sub(backlog)
+        self.client_share(budgets).clamp(1, BACKLOG_BYTES).saturating_sub(backlog)
+    }
+
+    /// How many bytes may wait for one client now.
+    pub(crate) fn client_share(&self, budgets: &Budgets) -> u64 {
+        budgets.client_share(self.counted_backlog_bytes)
     }
 
     /// Counts bytes that a client has accepted.

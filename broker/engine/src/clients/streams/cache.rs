@@ -16,6 +16,8 @@ const BUDGET_SHARE: u64 = 8;
 /// The most and the least bytes of messages in one read. The most is enough for a whole packed chunk.
 pub(super) const MOST_READ_BYTES: u64 = 3 << 19;
 const LEAST_READ_BYTES: u64 = 16 << 10;
+/// How many reads are made before their reader needs them.
+const STRETCHES_AHEAD: usize = 2;
 /// Messages stay this long for readers that are a little behind, or have not had their turn.
 const AT_LEAST_FOR: Duration = Duration::from_millis(100);
 /// Messages that nobody has taken for this long are dropped, even if a reader stands before them.
@@ -93,14 +95,27 @@ impl Cache {
     }
 
     /// The stretch with this offset that has all messages, or else all that match the filter.
-    pub(super) fn find(&mut self, at: &StretchStart, now: Instant) -> Option<&mut Kept> {
+    fn start_of(&self, at: &StretchStart) -> Option<StretchStart> {
         let holding = |filter: Option<Filter>| {
             let wanted = StretchStart { filter, ..*at };
             let (place, kept) = self.kept.range(..=&wanted).next_back()?;
             Some(StretchStart { from: place.from, ..wanted }).filter(|start| start == place && at.from < kept.to)
         };
-        let place = holding(None).or_else(|| holding(Some(at.filter.clone()?)))?;
-        let kept = self.kept.get_mut(&place)?;
+        holding(None).or_else(|| holding(Some(at.filter.clone()?)))
+    }
+
+    /// What to read ahead for a reader that has its next messages here. Nothing if that would push out what others need.
+    pub(super) fn lacking_ahead(&self, at: &StretchStart, readers: usize, cx: &Cx) -> Option<StretchStart> {
+        let after =
+            |at: &StretchStart| Some(StretchStart { from: self.kept.get(&self.start_of(at)?)?.to, ..at.clone() });
+        let has_room = read_bytes(readers, cx) > LEAST_READ_BYTES && self.bytes <= budget(cx);
+        let ahead = std::iter::successors(after(at).filter(|_| has_room), after);
+        ahead.take(STRETCHES_AHEAD).find(|place| self.start_of(place).is_none())
+    }
+
+    /// Marks the stretch with this offset as used.
+    pub(super) fn find(&mut self, at: &StretchStart, now: Instant) -> Option<&mut Kept> {
+        let kept = self.kept.get_mut(&self.start_of(at)?)?;
         (kept.used, kept.is_seen) = (now, true);
         Some(kept)
     }
@@ -120,7 +135,8 @@ impl Cache {
         }
     }
 
-    /// Drops the stretches in which no reader stands. `cursors` has the stream and the next offset of each reader.
+    /// Drops the stretches in which no reader stands, unless they were read ahead. `cursors` has the stream and the next
+    /// offset of each reader.
     pub(super) fn tick(&mut self, cursors: impl Iterator<Item = (StreamId, u64)>, cx: &Cx) {
         if self.kept.is_empty() {
             return;
@@ -128,7 +144,7 @@ impl Cache {
         let cursors: BTreeSet<(StreamId, u64)> = cursors.collect();
         self.kept.retain(|place, kept| {
             let has_reader = cursors.range((place.stream, place.from)..(place.stream, kept.to)).next().is_some();
-            cx.now.since(kept.used) < if has_reader { AT_MOST_FOR } else { AT_LEAST_FOR }
+            cx.now.since(kept.used) < if has_reader || !kept.is_seen { AT_MOST_FOR } else { AT_LEAST_FOR }
         });
         self.bytes = self.kept.values().map(|kept| kept.bytes).sum();
         self.shrink(cx);

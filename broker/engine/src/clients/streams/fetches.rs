@@ -79,6 +79,17 @@ impl Supply {
         cluster.network.send_or_take(of, PeerMessage::Stream(ReaderMessage::Read(wanted)), cx);
     }
 
+    /// Fetches what follows the cached messages at `place`, while their reader is busy with them.
+    pub(super) fn read_ahead(&mut self, who: Who, place: &StretchStart, cluster: &mut Cluster, cx: &mut Cx) {
+        let end = self.feeds.get(&place.stream).map_or(0, |feed| feed.end);
+        // Readers that already wait must find a free fetch.
+        if self.fetches.len() < FETCHES_AT_ONCE / 2
+            && let Some(next) = self.cache.lacking_ahead(place, self.busy_readers, cx).filter(|next| next.from < end)
+        {
+            self.fetch(who, next, cluster, cx);
+        }
+    }
+
     pub(super) fn fetched(&mut self, stretch: Stretch, cx: &Cx) {
         self.end_fetch(&stretch.place);
         if self.feeds.contains_key(&stretch.place.stream) && stretch.place.from < stretch.to {

@@ -131,6 +131,7 @@ impl Streams {
         }
         let Some(Removed { cleaned, .. }) = supply.removed_for(who, stream) else { return Peeked::Coming };
         let place = StretchStart { stream, filter: None, cleaned, from };
+        supply.read_ahead(who, &place, cluster, cx);
         if supply.cache.find(&place, cx.now).is_none() {
             supply.fetch(who, place.clone(), cluster, cx);
         }

@@ -40,7 +40,7 @@ pub struct Member {
     pub stalled: bool,
     /// Encoded states are held back until [`Cluster::encode_now`].
     pub encodes_later: bool,
-    encodings: Vec<Encoding>,
+    pub encodings: Vec<Encoding>,
     inbox: VecDeque<(MemberId, Bytes)>,
     /// When the disk will have written the oldest batch.
     disk_due: Option<Instant>,
