@@ -2,7 +2,8 @@
 
 use holdfast::api::v1alpha1::{CrdSet, custom_resource_definitions};
 
-const TOO_LARGE_FOR_CLIENT_SIDE_APPLY_BYTES: usize = 200_000;
+/// `kubectl apply` keeps the object as JSON in an annotation, and all annotations may have 256 KiB.
+const TOO_LARGE_FOR_CLIENT_SIDE_APPLY_BYTES: usize = 250_000;
 
 const REGENERATE: &str = "run `make crds`";
 
@@ -69,8 +70,29 @@ fn operator_pods_leave_an_unreachable_node_after_30_seconds() {
 
 #[test]
 fn each_crd_is_small_enough_for_plain_kubectl_apply() {
-    for (name, text) in documents() {
-        assert!(text.len() < TOO_LARGE_FOR_CLIENT_SIDE_APPLY_BYTES, "{name} has {} bytes", text.len());
+    for crd in CrdSet::ALL.into_iter().flat_map(CrdSet::definitions) {
+        // Go writes each of these characters as six.
+        let size = serde_json::json!(crd).to_string().replace(['&', '<', '>'], r"\u0000").len();
+        assert!(size < TOO_LARGE_FOR_CLIENT_SIDE_APPLY_BYTES, "{} has {size} bytes", crd.spec.names.kind);
+    }
+}
+
+/// Without a webhook, a field or default that only one version has would be lost, or show as drift.
+#[test]
+fn the_versions_differ_only_in_rules_and_descriptions() {
+    fn shape(mut value: serde_json::Value) -> serde_json::Value {
+        if let Some(fields) = value.as_object_mut() {
+            fields.retain(|key, it| key != "x-kubernetes-validations" && !(key == "description" && it.is_string()));
+            fields.values_mut().for_each(|it| *it = shape(it.take()));
+        }
+        value
+    }
+    for crd in CrdSet::ALL.into_iter().flat_map(CrdSet::definitions) {
+        let versions = &crd.spec.versions;
+        let roles = Vec::from_iter(versions.iter().map(|it| (it.name.as_str(), it.served, it.storage)));
+        assert_eq!(roles, [("v1alpha1", true, true), ("v1beta1", true, false)]);
+        let [alpha, beta] = [0, 1].map(|at| shape(serde_json::json!(versions[at].schema)));
+        assert!(alpha == beta && versions[0].subresources == versions[1].subresources, "{}", crd.spec.names.kind);
     }
 }
 

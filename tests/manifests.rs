@@ -59,7 +59,8 @@ fn assert_fit(files: impl Iterator<Item = PathBuf>) {
             continue;
         }
         let crd = crds.iter().find(|crd| manifest["kind"] == crd.spec.names.kind).expect("a known kind");
-        let schema = serde_json::to_value(&crd.spec.versions[0].schema).expect("JSON");
+        let version = crd.spec.versions.iter().find(|it| manifest["apiVersion"] == format!("holdfast.dev/{}", it.name));
+        let schema = serde_json::to_value(&version.expect("a served version").schema).expect("JSON");
         unknown(&manifest["spec"], &schema["openAPIV3Schema"]["properties"]["spec"], &crd.spec.names.kind, &mut found);
     }
     assert_eq!(found, Vec::<String>::new());

@@ -11,6 +11,7 @@ use super::{
     ConditionType, MessageQueueBackup, MessageQueueBackupSchedule, MessageQueueCluster, MessageQueueRecovery,
     MessageQueueRestore, Reason, topology,
 };
+use crate::api::v1beta1;
 
 /// An object whose fields the API server does not prune.
 pub fn free_object(_: &mut SchemaGenerator) -> Schema {
@@ -65,7 +66,7 @@ pub fn custom_resource_definitions() -> Vec<CustomResourceDefinition> {
         MessageQueueRestore::crd(),
         MessageQueueRecovery::crd(),
     ];
-    kinds.map(with_status_default).into()
+    kinds.map(with_status_default).map(v1beta1::added_to).into()
 }
 
 /// New objects begin with `Ready=Unknown`, so that `kubectl wait` and kstatus do not take them for finished.
@@ -103,8 +104,12 @@ impl CrdSet {
     pub fn definitions(self) -> Vec<CustomResourceDefinition> {
         match self {
             Self::Required => custom_resource_definitions(),
-            Self::Topology => topology::definitions().map(with_status_default).into(),
+            Self::Topology => topology::definitions().map(with_status_default).map(v1beta1::added_to).into(),
         }
+    }
+
+    pub fn plurals(self) -> Vec<String> {
+        self.definitions().into_iter().map(|crd| crd.spec.names.plural).collect()
     }
 
     /// The path below `crds/`, and the YAML, of each.
