@@ -150,6 +150,16 @@ pub fn first_host_name(certificate: &str) -> Option<String> {
     })
 }
 
+/// When the first of the certificates in this PEM text expires.
+pub fn first_expiry(certificates: &str) -> Option<Timestamp> {
+    let expiry =
+        |der: CertificateDer<'_>| Some(X509Certificate::from_der(&der).ok()?.1.validity().not_after.timestamp());
+    Timestamp::from_second(
+        CertificateDer::pem_slice_iter(certificates.as_bytes()).map_while(Result::ok).filter_map(expiry).min()?,
+    )
+    .ok()
+}
+
 fn parsed<T>(certificate: &str, read: impl FnOnce(&X509Certificate<'_>) -> Option<T>) -> Option<T> {
     let der = CertificateDer::from_pem_slice(certificate.as_bytes()).ok()?;
     read(&X509Certificate::from_der(&der).ok()?.1)

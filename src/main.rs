@@ -8,7 +8,7 @@ use holdfast::{
     api_error::{in_words, with_causes},
     api_server::{CALL_LIMIT, Clients},
     broker_admin::HttpAdmin,
-    controllers::{Context, DEFAULT_CONTROLLER_NAME, Recorder, Runner, Settings, all_kinds},
+    controllers::{Context, DEFAULT_CONTROLLER_NAME, Namespaces, Recorder, Runner, Settings, all_kinds},
     lease::{Election, Token},
     telemetry::{self, Telemetry},
 };
@@ -51,9 +51,9 @@ struct RunOptions {
     /// Manage only objects with this spec.controllerName. Objects without one belong to the default.
     #[arg(long, env = "CONTROLLER_NAME", default_value = DEFAULT_CONTROLLER_NAME)]
     controller_name: String,
-    /// Watch this namespace only. Default: all.
+    /// Watch only these namespaces, with commas between them. Default: all.
     #[arg(long, env = "WATCH_NAMESPACE")]
-    watch_namespace: Option<String>,
+    watch_namespace: Vec<String>,
     /// Also manage queues, users and the other kinds of topology. Needs their CRDs.
     #[arg(long, env = "TOPOLOGY")]
     topology: bool,
@@ -147,9 +147,10 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
     })?;
     tokio::spawn(telemetry::serve(listener, telemetry.clone()));
 
+    let namespaces = Namespaces::listed(&options.watch_namespace.join(","));
     let mut stop = std::pin::pin!(stop_signal()?);
     tokio::select! {
-        checked = check_api(&client, &server, options.watch_namespace.as_deref()) => checked?,
+        checked = check_api(&client, &server, &namespaces) => checked?,
         () = &mut stop => return Ok(()),
     }
     telemetry.set_ready();
@@ -184,8 +185,12 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
     let (stopping, stopped) = tokio::sync::oneshot::channel::<()>();
     // Ends when the sender is dropped.
     let until_stop = async move { stopped.await.unwrap_or_default() };
-    let runner = all_kinds(Runner::new(ctx, options.watch_namespace, until_stop));
-    let mut controllers = std::pin::pin!(if options.topology { runner.with_topology() } else { runner }.run());
+    let runner = all_kinds(Runner::new(ctx, namespaces, until_stop));
+    let runner = match options.topology {
+        true => runner.with_topology().with_crds(&CrdSet::ALL),
+        false => runner.with_crds(&[CrdSet::Required]),
+    };
+    let mut controllers = std::pin::pin!(runner.run());
     tokio::select! {
         _ = &mut controllers => Err("the controllers ended unexpectedly".to_owned()),
         // Passes in progress are abandoned, since another operator may already be working.
@@ -228,16 +233,20 @@ fn stop_signal() -> Result<impl Future<Output = ()>, Failure> {
 }
 
 /// Waits until the API server answers and has the CRDs. Logs what is missing.
-async fn check_api(client: &Client, server: &str, namespace: Option<&str>) -> Result<(), Failure> {
+async fn check_api(client: &Client, server: &str, namespaces: &Namespaces) -> Result<(), Failure> {
     const TRIES: u32 = 24;
     const PAUSE: Duration = Duration::from_secs(5);
-    let clusters: Api<MessageQueueCluster> = match namespace {
+    let api = |scope| match scope {
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
+    let apis: Vec<Api<MessageQueueCluster>> = namespaces.scopes().into_iter().map(api).collect();
+    let one = ListParams::default().limit(1);
     let mut said = String::new();
     for _ in 0..TRIES {
-        let answer = tokio::time::timeout(PAUSE, clusters.list_metadata(&ListParams::default().limit(1))).await;
+        // One namespace is enough, since another may have been deleted.
+        let any = futures::future::select_ok(apis.iter().map(|api| Box::pin(api.list_metadata(&one))));
+        let answer = tokio::time::timeout(PAUSE, any).await;
         said = match answer {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(kube::Error::Api(status))) if status.code == 404 => {

@@ -14,7 +14,10 @@ defaultImages:
   operator: holdfast/operator:dev
   broker: holdfast/broker:dev
 
-# Watch only this namespace, with a Role. If empty, the operator watches all namespaces, with a ClusterRole.
+# Watch only these namespaces, with a Role in each; they must exist. If this and watchNamespace are empty, the operator
+# watches all namespaces, with a ClusterRole.
+watchNamespaces: []
+# One more entry of watchNamespaces.
 watchNamespace: ""
 # The operator's name. It manages only clusters with this spec.controllerName, so several operators can share one
 # Kubernetes cluster. Clusters without spec.controllerName belong to the operator with the default name.
@@ -59,7 +62,7 @@ rbac:
 networkPolicy:
   # Create NetworkPolicies for ingress traffic. They need a network plugin that enforces them.
   enabled: false
-  # If this and watchNamespace are empty, the operator gives each cluster a policy. Otherwise the chart puts one into
+  # Default: the watched namespaces. If those are all, the operator gives each cluster a policy. Otherwise the chart puts one into
   # each of these namespaces. `helm upgrade` skips those that were deleted; with Argo CD they must exist.
   namespaces: []
   # Who may use AMQP, as `from` of a NetworkPolicy; an empty list admits nobody. Default: the cluster's namespace.

@@ -26,7 +26,7 @@ use anyhow::Result;
 use clap::{Parser, Subcommand};
 
 use crate::{
-    change::{backup, demote, hand_over, promote, recover, restore, switchover},
+    change::{backup, demote, hand_over, maintain, promote, recover, restore, switchover},
     connection::Connection,
     flags::KubectlFlags,
     output::{Exit, Output, note},
@@ -55,6 +55,8 @@ enum Command {
     Status(status::Arguments),
     /// Forward the console's port, print its credentials, and open it
     Console(console::Arguments),
+    /// Start now what waits for a maintenance window
+    Maintain(maintain::Arguments),
     /// Back up a cluster now
     Backup(backup::Arguments),
     /// Print backups as manifests that make them restorable in another Kubernetes cluster
@@ -120,6 +122,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
     match command {
         Command::Status(arguments) => interruptible(status::run(connection, output, arguments)).await,
         Command::Console(arguments) => interruptible(console::run(connection, output, arguments)).await,
+        Command::Maintain(arguments) => interruptible(maintain::run(connection, output, arguments)).await,
         Command::Backup(arguments) => interruptible(backup::run(connection, output, arguments)).await,
         Command::Export(arguments) => interruptible(export::run(connection, output, arguments)).await,
         Command::Restore(arguments) => interruptible(restore::run(connection, output, arguments)).await,

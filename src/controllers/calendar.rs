@@ -31,11 +31,14 @@ impl Calendar {
     ///
     /// Says which field is wrong, and gives a valid example.
     pub fn of(spec: &MessageQueueBackupScheduleSpec) -> Result<Self, CalendarError> {
+        Self::new(&spec.schedule, &spec.time_zone)
+    }
+
+    pub fn new(schedule: &str, time_zone: &str) -> Result<Self, CalendarError> {
         let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        let cron = parser
-            .parse(&spec.schedule)
-            .map_err(|error| CalendarError::Schedule { schedule: spec.schedule.clone(), error })?;
-        let zone = TimeZone::get(&spec.time_zone).map_err(|_| CalendarError::TimeZone(spec.time_zone.clone()))?;
+        let cron =
+            parser.parse(schedule).map_err(|error| CalendarError::Schedule { schedule: schedule.to_owned(), error })?;
+        let zone = TimeZone::get(time_zone).map_err(|_| CalendarError::TimeZone(time_zone.to_owned()))?;
         Ok(Self { cron, zone })
     }
 

@@ -9,6 +9,7 @@ pub mod authentication;
 pub mod auto_grow;
 mod broker_settings;
 mod certificate_login;
+pub mod deferred;
 pub mod drained_zones;
 mod extra_listeners;
 mod members;

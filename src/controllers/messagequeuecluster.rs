@@ -18,6 +18,7 @@ mod demotion;
 mod diverged;
 mod leave;
 mod links;
+mod maintenance;
 mod metrics;
 pub mod plan;
 mod recover;
@@ -39,7 +40,8 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
     let started = std::time::Instant::now();
 
     let observed = observe::observe(&ctx, &mqc, now).await?;
-    let validation = validate::validate(&mqc, &observed, &ctx.settings);
+    let mut validation = validate::validate(&mqc, &observed, &ctx.settings);
+    maintenance::defer(&ctx, &mqc, &mut validation, &observed, now).await?;
     let mut plan = plan::plan(&mqc, &validation, &observed, &uuid::Uuid::new_v4().to_string(), now);
     if let Some(next) = demotion::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
         return Ok(Action::requeue(next));

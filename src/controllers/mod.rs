@@ -4,7 +4,7 @@ use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use jiff::Timestamp;
 use k8s_openapi::api::batch::v1::Job;
-use kube::{Api, Client, Resource, ResourceExt, api::DeleteParams, core::NamespaceResourceScope};
+use kube::{Api, Client, Resource, ResourceExt, api::DeleteParams, core::NamespaceResourceScope, runtime::watcher};
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
@@ -33,13 +33,16 @@ mod digest;
 mod events;
 mod finalizer;
 mod forced_recovery;
+mod installed_crds;
 pub mod jobs;
+mod managed_fields;
 mod memory;
 pub mod messagequeuebackup;
 pub mod messagequeuebackupschedule;
 pub mod messagequeuecluster;
 pub mod messagequeuerecovery;
 pub mod messagequeuerestore;
+mod namespaces;
 pub mod object;
 pub mod outcome;
 pub mod ownership;
@@ -53,6 +56,7 @@ mod status;
 pub mod topology;
 
 pub use events::Recorder;
+pub use namespaces::Namespaces;
 pub use runner::{Kind, Runner};
 
 /// The controller of objects that do not set `spec.controllerName`.
@@ -114,15 +118,21 @@ impl Context {
         found.doing(|| format!("cannot read {} {name}", K::kind(&())))
     }
 
-    /// The API for watches in `namespace` (None: in all namespaces).
-    pub fn watched<K>(&self, namespace: Option<&str>) -> Api<K>
+    /// Watches a kind in these namespaces.
+    fn watch<K>(&self, namespaces: &Namespaces, config: watcher::Config) -> namespaces::Events<K>
     where
-        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
+            + Clone
+            + std::fmt::Debug
+            + DeserializeOwned
+            + Send
+            + 'static,
     {
-        match namespace {
+        let api = |scope: Option<&str>| match scope {
             Some(namespace) => Api::namespaced(self.watches.clone(), namespace),
             None => Api::all(self.watches.clone()),
-        }
+        };
+        namespaces.watch(api, config)
     }
 
     /// Calls `with` with what passes remember about the cluster with this UID.

@@ -6,9 +6,11 @@ use std::{collections::HashSet, fmt::Debug, sync::Arc, time::Duration};
 use futures::{
     FutureExt, StreamExt,
     future::{BoxFuture, Shared, join_all, select},
+    stream,
 };
 use kube::{
     Resource, ResourceExt,
+    api::ApiResource,
     core::NamespaceResourceScope,
     runtime::{
         Controller, WatchStreamExt,
@@ -20,10 +22,11 @@ use serde::de::DeserializeOwned;
 use tracing::Instrument;
 
 use super::{
-    Context, Error,
+    Context, Error, Namespaces,
     cache::{Coverage, nodes},
-    topology,
+    installed_crds, managed_fields, topology,
 };
+use crate::api::v1alpha1::CrdSet;
 
 /// The pause after the first failed pass over an object. It doubles with each further failure in a row.
 const FIRST_PAUSE: Duration = Duration::from_secs(3);
@@ -39,8 +42,8 @@ pub const PAGE: u32 = 100;
 pub trait Kind:
     Resource<DynamicType = (), Scope = NamespaceResourceScope> + Clone + Debug + DeserializeOwned + Send + Sync + 'static
 {
-    /// Adds what else starts a pass, besides a change of the object itself. `namespace` is None for all namespaces.
-    fn watch(controller: Controller<Self>, _ctx: &Arc<Context>, _namespace: Option<&str>) -> Controller<Self> {
+    /// Adds what else starts a pass, besides a change of the object itself.
+    fn watch(controller: Controller<Self>, _ctx: &Arc<Context>, _namespaces: &Namespaces) -> Controller<Self> {
         controller
     }
 
@@ -55,7 +58,7 @@ pub trait Kind:
 
 pub struct Runner {
     ctx: Arc<Context>,
-    namespace: Option<String>,
+    namespaces: Namespaces,
     shutdown: Shared<BoxFuture<'static, ()>>,
     controllers: Vec<BoxFuture<'static, ()>>,
     /// For each kind, lists the UIDs of the objects that its watch shows.
@@ -63,26 +66,34 @@ pub struct Runner {
 }
 
 impl Runner {
-    /// A runner for `namespace` (None: for all namespaces). After `shutdown`, it starts no more passes.
-    pub fn new(
-        ctx: Arc<Context>,
-        namespace: Option<String>,
-        shutdown: impl Future<Output = ()> + Send + 'static,
-    ) -> Self {
-        Self { ctx, namespace, shutdown: shutdown.boxed().shared(), controllers: Vec::new(), listings: Vec::new() }
+    /// A runner for these namespaces. After `shutdown`, it starts no more passes.
+    pub fn new(ctx: Arc<Context>, namespaces: Namespaces, shutdown: impl Future<Output = ()> + Send + 'static) -> Self {
+        Self { ctx, namespaces, shutdown: shutdown.boxed().shared(), controllers: Vec::new(), listings: Vec::new() }
     }
 
     /// Adds the controller of a kind.
     pub fn with<K: Kind>(mut self) -> Self {
-        let (ctx, namespace) = (&self.ctx, self.namespace.as_deref());
+        let (ctx, namespaces) = (&self.ctx, &self.namespaces);
         ctx.telemetry.add_kind(&K::kind(&()));
         let ((objects, writer), memory) = (reflector::store(), ctx.memory.clone());
-        let events = watcher(ctx.watched::<K>(namespace), watcher::Config::default().page_size(PAGE))
-            .modify(|object| object.meta_mut().managed_fields = None)
+        let (resource, noting) = (ApiResource::erase::<K>(&()), ctx.memory.clone());
+        let events = ctx
+            .watch::<K>(namespaces, watcher::Config::default().page_size(PAGE))
+            .modify(move |object| {
+                noting.beta_entries.saw(&resource, object);
+                object.meta_mut().managed_fields = None;
+            })
             .inspect(move |event| memory.caches.responses.saw(event, Coverage::All));
-        let controller = Controller::for_stream(events.reflect(writer).applied_objects(), objects.clone());
+        let stored = objects.clone();
+        let changed = events.reflect(writer).flat_map(move |event| match event {
+            Ok(watcher::Event::Apply(object)) => stream::iter([Ok(object)]).boxed(),
+            // Listed objects reach the store only now. An earlier pass over a new one would be dropped.
+            Ok(watcher::Event::InitDone) => stream::iter(stored.state()).map(|it| Ok(K::clone(&it))).boxed(),
+            other => stream::iter(other.err().map(Err)).boxed(),
+        });
+        let controller = Controller::for_stream(changed, objects.clone());
         self.listings.push(Box::new(move || objects.state().iter().filter_map(|object| object.uid()).collect()));
-        let passes = K::watch(controller, ctx, namespace).graceful_shutdown_on(self.shutdown.clone());
+        let passes = K::watch(controller, ctx, namespaces).graceful_shutdown_on(self.shutdown.clone());
         let passes = passes.run(pass, after_error, ctx.clone()).for_each(|result| async move {
             if let Err(controller::Error::QueueError(error)) = result {
                 tracing::warn!(kind = %K::kind(&()), %error, "cannot watch");
@@ -95,7 +106,7 @@ impl Runner {
     /// Adds the reconciler of the kinds of topology, whose CRDs are optional.
     pub fn with_topology(mut self) -> Self {
         let objects = Arc::new(topology::Objects::default());
-        let passes = topology::run(self.ctx.clone(), self.namespace.clone(), objects.clone(), self.shutdown.clone());
+        let passes = topology::run(self.ctx.clone(), self.namespaces.clone(), objects.clone(), self.shutdown.clone());
         self.listings.push(Box::new(move || objects.uids()));
         self.controllers.push(passes.boxed());
         self
@@ -106,6 +117,14 @@ impl Runner {
         let ctx = self.ctx.clone();
         let watch = async move { nodes::watch(&ctx).await }.boxed();
         self.controllers.push(select(watch, self.shutdown.clone()).map(drop).boxed());
+        self
+    }
+
+    /// Adds what an upgrade or a rollback of these CRDs needs.
+    pub fn with_crds(mut self, sets: &'static [CrdSet]) -> Self {
+        let ctx = self.ctx.clone();
+        let both = async move { tokio::join!(installed_crds::watch(&ctx, sets), managed_fields::rewrite_all(&ctx)) };
+        self.controllers.push(select(both.boxed(), self.shutdown.clone()).map(drop).boxed());
         self
     }
 

@@ -34,7 +34,7 @@ use std::{
 use futures::{StreamExt, stream::FuturesUnordered};
 use jiff::Timestamp;
 
-use super::{Context, Error, blocker::Blocker, elapsed, memory::locked};
+use super::{Context, Error, Namespaces, blocker::Blocker, elapsed, memory::locked};
 use crate::api::v1alpha1::ConditionType;
 
 mod argo_cd;
@@ -91,8 +91,7 @@ const LABEL: &str = "Topology";
 /// The passes over the objects of one cluster. It holds only caches, whose loss costs nothing but calls.
 pub struct Reconciler {
     cluster: ClusterName,
-    /// The one namespace that the operator watches; None for all.
-    watched: Option<String>,
+    watched: Namespaces,
     secrets: secrets::Secrets,
     tombstones: Tombstones,
     down_since: Mutex<Option<Timestamp>>,
@@ -116,7 +115,7 @@ struct Pass<'a> {
 }
 
 impl Reconciler {
-    pub fn new(cluster: ClusterName, watched: Option<String>) -> Self {
+    pub fn new(cluster: ClusterName, watched: Namespaces) -> Self {
         let tombstones = Tombstones::new(cluster.clone());
         Self { cluster, watched, tombstones, secrets: Default::default(), down_since: Mutex::default() }
     }
@@ -126,7 +125,7 @@ impl Reconciler {
         let (now, secrets) = ((ctx.clock)(), &self.secrets);
         secrets.begin_pass(now);
         let down_since = *locked(&self.down_since);
-        let reach = Reach::of(ctx, &self.cluster, self.watched.as_deref(), now).await?;
+        let reach = Reach::of(ctx, &self.cluster, &self.watched, now).await?;
         self.tombstones.load(ctx, reach.uid()).await?;
         let argo_cd_grace = match &reach {
             Reach::Up(cluster) => argo_cd::grace(&cluster.object),

@@ -96,7 +96,8 @@ impl Fleet {
             WitnessedBrokers { brokers: self.brokers.clone(), witness, timeout: Some(Duration::from_secs(2)) };
         let ctx = operator(self.server.client(), Arc::new(brokers), self.seconds.clone());
         self.server.send_events();
-        self.operator = Some(tokio::spawn(kinds(Runner::new(ctx, Some("shop".into()), std::future::pending())).run()));
+        self.operator =
+            Some(tokio::spawn(kinds(Runner::new(ctx, Namespaces::listed("shop"), std::future::pending())).run()));
     }
 
     async fn tick(&self) {

@@ -23,7 +23,9 @@ mod fewer_members;
 mod fleet;
 mod founding;
 mod health;
+mod ignored_fields;
 mod killed;
+mod maintenance;
 mod names;
 mod obstacles;
 mod own_secret;
@@ -58,7 +60,9 @@ use fake_brokers::FakeBrokers;
 use holdfast::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus},
     broker_admin::{BrokerAdmin, Health},
-    controllers::{Context, DEFAULT_CONTROLLER_NAME, Error, Recorder, Settings, messagequeuecluster::reconcile},
+    controllers::{
+        Context, DEFAULT_CONTROLLER_NAME, Error, Namespaces, Recorder, Settings, messagequeuecluster::reconcile,
+    },
 };
 use jiff::Timestamp;
 use kube::Client;

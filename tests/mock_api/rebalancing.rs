@@ -121,3 +121,16 @@ async fn the_successor_leaves_if_its_zone_fails_after_it_has_joined() {
     assert_eq!(zones(&world), CROWDED);
     assert!(world.status().rebalance_failures["zone-3"].message.contains("no node that is Ready"));
 }
+
+#[tokio::test]
+async fn a_move_waits_for_a_maintenance_window() {
+    let world = crowded(&ALL).await;
+    world.set_spec("maintenance", maintenance::nightly());
+    world.run(12).await;
+    assert!(world.status().leaving.is_none() && world.status().is(ConditionType::Ready));
+    assert!(world.message(ConditionType::MaintenancePending).contains("move to another zone"));
+    maintenance::open_window(&world);
+    run_until(&world, |status| status.leaving.is_some()).await;
+    world.run(17).await;
+    assert_eq!(zones(&world), ALL);
+}

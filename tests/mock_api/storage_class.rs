@@ -280,3 +280,19 @@ async fn reverting_a_mistyped_class_removes_the_members_that_wait_for_it() {
         assert_eq!(names(&world, SETS)[..3], ["demo-0", "demo-1", "demo-2"]);
     }
 }
+
+#[tokio::test]
+async fn each_replacement_begins_in_a_maintenance_window_or_on_request() {
+    let world = local(3).await;
+    world.set_spec("maintenance", maintenance::nightly());
+    set_class(&world, "fast");
+    world.run(5).await;
+    assert!(world.status().leaving.is_none() && world.status().only_waits_for_maintenance());
+    maintenance::open_window(&world);
+    world.run(25).await;
+    assert_eq!(classes(&world), ["local", "local", "fast"]);
+    assert!(world.status().only_waits_for_maintenance());
+    maintenance::start(&world);
+    finish(&world).await;
+    assert_eq!(classes(&world), ["fast"; 3]);
+}

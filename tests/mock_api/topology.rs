@@ -48,7 +48,7 @@ fn binding(exchange: &str, queue: &str, key: &str) -> Value {
 }
 
 pub fn reconciler() -> Reconciler {
-    Reconciler::new(ClusterName { namespace: "shop".into(), name: "demo".into() }, None)
+    Reconciler::new(ClusterName { namespace: "shop".into(), name: "demo".into() }, Namespaces::default())
 }
 
 /// One object of each kind, in an order in which nearly each comes before what it needs.

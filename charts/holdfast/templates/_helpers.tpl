@@ -28,6 +28,11 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version }}
 {{- end -}}
 {{- end -}}
 
+{{/* The watched namespaces, with commas between them. Empty for all. */}}
+{{- define "holdfast.watched" -}}
+{{- append (.Values.watchNamespaces | default list) (.Values.watchNamespace | default "") | join "," | nospace | splitList "," | compact | uniq | join "," -}}
+{{- end -}}
+
 {{/*
 An image from `given`, which is a whole name or its parts, and `default`. The default is a value of its own, because Helm
 drops a string that is overridden by a map.
@@ -70,9 +75,10 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
 
 {{/* The operator's rights in the namespaces that it watches. It may read Secrets by name, but not list them. */}}
 {{- define "holdfast.rules" -}}
+# Of clusters and schedules, the operator patches only managedFields, which would keep a rollback from working.
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
-  verbs: [get, list, watch, create, delete]
+  verbs: [get, list, watch, create, patch, delete]
 - apiGroups: [holdfast.dev]
   resources:
   - messagequeueclusters/status
@@ -83,7 +89,7 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
   verbs: [get, patch]
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackupschedules]
-  verbs: [get, list, watch]
+  verbs: [get, list, watch, patch]
 # A finalizer keeps a backup of method Archive while it is incomplete, so that the store does not keep it for ever.
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackups]

@@ -30,9 +30,14 @@ metadata:
 spec:
   policyName: {{ $name }}
   validationActions: [Deny]
-  {{- with .Values.watchNamespace }}
+  {{- with include "holdfast.watched" $ }}
   matchResources:
     namespaceSelector:
+      {{- if contains "," . }}
+      matchExpressions:
+      - {key: kubernetes.io/metadata.name, operator: In, values: {{ splitList "," . | toJson }}}
+      {{- else }}
       matchLabels: {kubernetes.io/metadata.name: {{ . | quote }}}
+      {{- end }}
   {{- end }}
 {{- end }}

@@ -49,7 +49,7 @@ spec:
           value: {{ include "holdfast.image" (dict "given" (.Values.broker).image "default" (.Values.defaultImages).broker) | quote }}
         - name: CONTROLLER_NAME
           value: {{ .Values.controllerName | quote }}
-        {{- with .Values.watchNamespace }}
+        {{- with include "holdfast.watched" $ }}
         - name: WATCH_NAMESPACE
           value: {{ . | quote }}
         {{- end }}

@@ -15,7 +15,7 @@ The listed namespaces that an upgrade finds missing or terminating, with spaces 
 without an API server, and whoever installs for one namespace may be unable to read others.
 */}}
 {{- define "holdfast.deletedNamespaces" -}}
-{{- if and (.Values.networkPolicy).enabled .Release.IsUpgrade (not .Values.watchNamespace) (lookup "v1" "Namespace" "" .Release.Namespace) -}}
+{{- if and (.Values.networkPolicy).enabled .Release.IsUpgrade (not (include "holdfast.watched" $)) (lookup "v1" "Namespace" "" .Release.Namespace) -}}
 {{- range .Values.networkPolicy.namespaces -}}
 {{- if ne (dig "status" "phase" "" (lookup "v1" "Namespace" "" .)) "Active" }} {{ . }}{{ end -}}
 {{- end -}}
@@ -24,7 +24,7 @@ without an API server, and whoever installs for one namespace may be unable to r
 
 {{- if (.Values.networkPolicy).enabled }}
 {{- $values := .Values.networkPolicy }}
-{{- $namespaces := $values.namespaces | default (compact (list .Values.watchNamespace)) }}
+{{- $namespaces := $values.namespaces | default (compact (splitList "," (include "holdfast.watched" $))) }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -59,7 +59,7 @@ spec:
 
 {{- /* Without a list of namespaces, the operator gives each cluster a policy. */}}
 {{- define "holdfast.operatorMakesPolicies" }}
-{{- if and (.Values.networkPolicy).enabled (not .Values.networkPolicy.namespaces) (not .Values.watchNamespace) }}true{{ end }}
+{{- if and (.Values.networkPolicy).enabled (not .Values.networkPolicy.namespaces) (not (include "holdfast.watched" $)) }}true{{ end }}
 {{- end }}
 
 {{- define "holdfast.brokerIngress" }}

@@ -9,8 +9,8 @@ metadata:
   labels: {{- $labels | nindent 4 }}
 spec:
   namespaceSelector:
-    {{- with $.Values.watchNamespace }}
-    matchNames: [{{ . | quote }}]
+    {{- with include "holdfast.watched" $ }}
+    matchNames: {{ splitList "," . | toJson }}
     {{- else }}
     any: true
     {{- end }}

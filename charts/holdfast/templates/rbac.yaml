@@ -1,24 +1,26 @@
 {{- if .Values.rbac.create }}
 {{- $name := include "holdfast.fullname" . }}
-{{- $wide := empty .Values.watchNamespace }}
+{{- /* For all namespaces, the list has one empty name. */}}
+{{- range $namespace := splitList "," (include "holdfast.watched" $) }}
+{{- $wide := empty $namespace }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "ClusterRole" "Role" $wide }}
 metadata:
   name: {{ $name }}
   {{- if not $wide }}
-  namespace: {{ .Values.watchNamespace }}
+  namespace: {{ quote $namespace }}
   {{- end }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{- include "holdfast.labels" $ | nindent 4 }}
 rules:
-{{ include "holdfast.rules" . }}
-{{- if include "holdfast.operatorMakesPolicies" . }}
+{{ include "holdfast.rules" $ }}
+{{- if include "holdfast.operatorMakesPolicies" $ }}
 - apiGroups: [networking.k8s.io]
   resources: [networkpolicies]
   verbs: [get, list, watch, create, patch, delete]
 {{- end }}
-{{- if .Values.rbac.namespaces }}
+{{- if $.Values.rbac.namespaces }}
 {{- if not $wide }}
-{{- fail "rbac.namespaces is for teams, which need an operator that watches all namespaces: remove it or watchNamespace" }}
+{{- fail "rbac.namespaces is for teams, which need an operator that watches all namespaces: remove it or watchNamespaces" }}
 {{- end }}
 - apiGroups: [""]
   resources: [namespaces]
@@ -30,18 +32,19 @@ kind: {{ ternary "ClusterRoleBinding" "RoleBinding" $wide }}
 metadata:
   name: {{ $name }}
   {{- if not $wide }}
-  namespace: {{ .Values.watchNamespace }}
+  namespace: {{ quote $namespace }}
   {{- end }}
-  labels: {{- include "holdfast.labels" . | nindent 4 }}
+  labels: {{- include "holdfast.labels" $ | nindent 4 }}
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: {{ ternary "ClusterRole" "Role" $wide }}
   name: {{ $name }}
 subjects:
 - kind: ServiceAccount
-  name: {{ include "holdfast.serviceAccount" . }}
-  namespace: {{ .Release.Namespace }}
+  name: {{ include "holdfast.serviceAccount" $ }}
+  namespace: {{ $.Release.Namespace }}
 ---
+{{- end }}
 # For the leader election.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

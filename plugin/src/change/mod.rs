@@ -10,6 +10,7 @@ pub mod demote;
 mod follow;
 mod git_ops;
 pub mod hand_over;
+pub mod maintain;
 mod peer;
 pub mod promote;
 pub mod recover;

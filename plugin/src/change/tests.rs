@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::{
     backup,
     follow::{Stage, ending},
-    git_ops, hand_over, promote, recover, restore,
+    git_ops, hand_over, maintain, promote, recover, restore,
 };
 use crate::{Command, Program, output::Exit};
 
@@ -424,4 +424,21 @@ fn argo_cd_and_flux_are_known_by_their_fields_and_their_marks() {
             git_ops::warning(&serde_json::from_value(metadata).expect("metadata"), &["spec", "standby", "promote"]);
         assert_eq!(warning.as_ref().and_then(|text| text.split(',').next()), expected);
     }
+}
+
+#[test]
+fn maintain_follows_only_the_work_that_it_has_started() {
+    let stage = |ticket: &str, conditions: &[&str]| {
+        let mut cluster: MessageQueueCluster = object("orders", json!({}), seen(json!({}), conditions));
+        cluster.metadata.annotations = Some([("holdfast.dev/start-maintenance".into(), ticket.into())].into());
+        maintain::stage(&cluster)
+    };
+    let (ticket, ready) = ("2/2026-12-24T09:00:00Z", "Ready=True AllMembersReady");
+    let waiting = [ready, "MaintenancePending=True WaitingForMaintenance"];
+    is(stage(ticket, &waiting), "Unseen", "");
+    is(stage("1/2026-12-24T09:00:00Z", &waiting), "Ended(Unfinished", "again");
+    is(stage(ticket, &[ready, "MaintenancePending=True MaintenanceStarted"]), "Going", "");
+    is(stage(ticket, &["Ready=False RollingOut", "Progressing=True RollingOut"]), "Going", "RollingOut");
+    is(stage(ticket, &["Stalled=True RolledBack"]), "Stuck(Bad", "RolledBack");
+    is(stage(ticket, &[ready]), "Ended(Done", "");
 }

@@ -24,6 +24,7 @@ pub struct Manifest {
     api_version: String,
     kind: String,
     metadata: Value,
+    #[serde(skip_serializing_if = "Value::is_null")]
     pub spec: Value,
 }
 
@@ -101,22 +102,36 @@ impl Writer<'_> {
 
     /// Merges these fields into the object's spec. Returns None after a dry run.
     pub async fn set<K: Kind>(self, object: &K, spec: Value) -> Result<Option<K>> {
+        let done = format!("Changed the spec of the {} '{}': {spec}", K::kind(&()), object.name_any());
+        self.merge(object, Manifest::of::<K>(&self.connection.namespace, &object.name_any(), spec), &done).await
+    }
+
+    /// The same for an annotation.
+    pub async fn annotate<K: Kind>(self, object: &K, key: &str, value: &str) -> Result<Option<K>> {
+        let mut part = Manifest::of::<K>(&self.connection.namespace, &object.name_any(), Value::Null);
+        part.metadata["annotations"] = json!({ key: value });
+        self.merge(object, part, &format!("Annotated the {} '{}': {key}={value}", K::kind(&()), object.name_any()))
+            .await
+    }
+
+    async fn merge<K: Kind>(self, object: &K, part: Manifest, done: &str) -> Result<Option<K>> {
         let (name, kind) = (object.name_any(), K::kind(&()));
         if self.manner.dry_run != Some(DryRun::Client) {
             let how =
                 PatchParams { dry_run: self.is_dry(), field_manager: Some(FIELD_MANAGER.into()), ..Default::default() };
             // The UID keeps the change from an object that has taken the name since the user was asked.
-            let patch = Patch::Merge(json!({ "metadata": { "uid": object.uid() }, "spec": spec }));
-            let changed = self.connection.api::<K>().patch(&name, &how, &patch).await.map_err(of_write);
+            let mut patch = json!(part);
+            patch["metadata"]["uid"] = json!(object.uid());
+            let changed = self.connection.api::<K>().patch(&name, &how, &Patch::Merge(patch)).await.map_err(of_write);
             let changed = changed.with_context(|| format!("cannot change the {kind} '{name}'"))?;
             if !self.is_dry() {
-                note(&format!("Changed the spec of the {kind} '{name}': {spec}"));
+                note(done);
                 self.disown(changed.clone()).await;
                 return Ok(Some(changed));
             }
         }
         note(&format!("Merge this into the manifest of '{name}':"));
-        self.print(&Manifest::of::<K>(&self.connection.namespace, &name, spec)).map(|()| None)
+        self.print(&part).map(|()| None)
     }
 
     /// Gives up the fields that were set. Otherwise a server-side apply could neither change them, nor remove the

@@ -200,7 +200,9 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
         (BackupVerified, "False"),
     ];
     let moving = healthy_move(status, members);
-    let bad = bad.into_iter().filter(|(type_, _)| *type_ != Ready || moving.is_none());
+    let bad = bad
+        .into_iter()
+        .filter(|(type_, _)| *type_ != Ready || (moving.is_none() && !status.only_waits_for_maintenance()));
     let conditions = bad.filter_map(|(type_, bad)| status.condition(type_).filter(|it| it.status == bad));
     found.extend(conditions.map(|it| Finding::new(&it.reason, &it.message)));
     let rests = |member: &Member| facts.cluster.spec.hibernate || member.status.state.as_deref() == Some(STANDING_BY);
@@ -208,7 +210,7 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
     let unready: Vec<&str> = unready.map(|member| member.status.name.as_str()).collect();
     let answers = || facts.answers.iter().flat_map(|answers| answers.members.values());
     // The operator says more about them, unless its status is out of date.
-    if !unready.is_empty() && status.is(Ready) {
+    if !unready.is_empty() && (status.is(Ready) || status.only_waits_for_maintenance()) {
         found.push(Finding::new("MembersNotReady", format!("not ready: {}", unready.join(", "))));
     }
     let asked = facts.answers.iter().flat_map(|answers| &answers.members);
@@ -229,7 +231,14 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
 }
 
 fn waits_for(facts: &Facts, status: &MessageQueueClusterStatus) -> Vec<Finding> {
-    let going = [ConditionType::Paused, ConditionType::Progressing, ConditionType::LinksPaused];
+    let going = [
+        ConditionType::Paused,
+        ConditionType::Progressing,
+        ConditionType::LinksPaused,
+        ConditionType::MaintenancePending,
+        ConditionType::FieldsIgnored,
+        ConditionType::CRDsOutdated,
+    ];
     let conditions = going.into_iter().filter_map(|type_| status.condition(type_).filter(|it| it.status == "True"));
     let mut found: Vec<Finding> = conditions.map(|it| Finding::new(&it.reason, &it.message)).collect();
     let held = status.decisions.iter().filter(|decision| decision.outcome == DecisionOutcome::Held);

@@ -18,7 +18,7 @@ use super::{
     MessageQueueClusterStatus, ServiceSpec, ShovelsSpec, StandbySpec, TopologySpec, schema,
 };
 
-/// A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own.
+/// A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[kube(
     group = "holdfast.dev",
@@ -28,7 +28,7 @@ use super::{
     shortname = "mqc",
     category = "messagequeue",
     namespaced,
-    doc = "A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own.",
+    doc = "A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own.",
     status = "MessageQueueClusterStatus",
     derive = "PartialEq",
     scale(
@@ -169,6 +169,11 @@ pub struct MessageQueueClusterSpec {
     /// Rolling restarts after a template change, always one member at a time.
     #[serde(default)]
     pub rollout: RolloutSpec,
+
+    /// Maintenance windows. Rolling restarts, changes of the storage class and moves between zones begin only in one.
+    /// Repairs and rollbacks do not wait. A change restarts no pod. Default: nothing waits.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<super::MaintenanceSpec>,
 
     /// How a new cluster is bootstrapped.
     #[serde(default, skip_serializing_if = "Option::is_none")]

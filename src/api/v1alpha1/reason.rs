@@ -23,6 +23,12 @@ pub enum ConditionType {
     ZoneFaultTolerant,
     /// `spec.paused` is set. Present only while true.
     Paused,
+    /// Work waits for a window of `spec.maintenance`. Present only while true.
+    MaintenancePending,
+    /// A part of the spec has no effect, and is probably a mistake. Present only while true.
+    FieldsIgnored,
+    /// CRDs are missing or older than the operator. Present only while true.
+    CRDsOutdated,
     /// Topology whose cluster is meant not to serve. Present only while true, and then the only condition.
     Dormant,
     /// The links of a Shovel or Federation move messages. Present only while the object is Ready.
@@ -93,6 +99,17 @@ pub enum Reason {
     // Chosen by the user.
     Hibernated,
     Paused,
+    /// Work waits for a maintenance window; the message says what, and until when.
+    WaitingForMaintenance,
+    /// `kubectl holdfast maintain` has ended the wait.
+    MaintenanceStarted,
+
+    // Warnings, which hold up nothing.
+    /// A listener has settings, but not `enabled: true`.
+    ListenerNotEnabled,
+    /// `spec.pod` has a field that pod templates do not have.
+    UnknownPodField,
+    CRDsOutdated,
 
     // A person has to act.
     InvalidSpec,
@@ -341,7 +358,7 @@ pub enum Reason {
     ExchangeMissing,
     /// A Secret lacks a key, or has a value that cannot be used.
     SecretUnusable,
-    /// The cluster is in another namespace than the one that the operator watches.
+    /// The cluster is in a namespace that the operator does not watch.
     NamespaceNotWatched,
     /// The object's namespace may not have the broker object.
     NotAllowed,

@@ -21,6 +21,7 @@ use super::{
     auto_grow::AutoGrowth,
     broker_settings::{self, BrokerSettings},
     certificate_login::CertificateLogin,
+    deferred::Deferred,
     drained_zones,
     members::{self, Members},
     metadata::Metadata,
@@ -99,6 +100,7 @@ pub struct ValidatedCluster {
     /// `shovels.resumeAfterRestore`. A cluster that verifies a backup never resumes its links.
     pub resumes_links: bool,
     pub has_team_limits: bool,
+    pub deferred: Deferred,
     pub places: Places,
     pub archives: Archives,
 }
@@ -286,6 +288,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
             authority_name: authority_name(mqc),
             owner: mqc.owner(),
             unknown_drained_zone: drained_zones::unknown(mqc, &places, observed),
+            deferred: Deferred::default(),
             places,
             archives,
             replication_factor: recorded_factor(mqc).unwrap_or(wanted_factor).min(greatest_factor(members.len())),
@@ -533,7 +536,7 @@ fn resources(spec: &ResourcesSpec) -> ResourceRequirements {
 }
 
 /// A copy without `null` fields, which mean "remove".
-fn without_nulls(value: &Value) -> Value {
+pub fn without_nulls(value: &Value) -> Value {
     match value {
         Value::Object(map) => {
             map.iter().filter(|(_, v)| !v.is_null()).map(|(k, v)| (k.clone(), without_nulls(v))).collect()

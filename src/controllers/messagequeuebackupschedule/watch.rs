@@ -4,12 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use kube::{
     ResourceExt,
-    runtime::{Controller, controller::Action, reflector::ObjectRef, watcher},
+    runtime::{Controller, WatchStreamExt, controller::Action, reflector::ObjectRef, watcher},
 };
 
 use super::{
     super::{
-        Context, Error,
+        Context, Error, Namespaces,
         runner::{Kind, PAGE},
     },
     metrics::BackupMetrics,
@@ -18,14 +18,17 @@ use super::{
 use crate::api::v1alpha1::{MessageQueueBackup, MessageQueueBackupSchedule, SCHEDULE_LABEL};
 
 impl Kind for MessageQueueBackupSchedule {
-    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {
         ctx.telemetry.add(BackupMetrics::new(controller.store()));
         ctx.memory.caches.schedules.get_or_init(|| controller.store());
         let of_a_schedule = watcher::Config::default().labels(SCHEDULE_LABEL).page_size(PAGE);
-        controller.watches(ctx.watched(namespace), of_a_schedule, |backup: MessageQueueBackup| {
-            let name = backup.labels().get(SCHEDULE_LABEL)?;
-            Some(ObjectRef::new(name).within(backup.metadata.namespace.as_deref()?))
-        })
+        controller.watches_stream(
+            ctx.watch(namespaces, of_a_schedule).touched_objects(),
+            |backup: MessageQueueBackup| {
+                let name = backup.labels().get(SCHEDULE_LABEL)?;
+                Some(ObjectRef::new(name).within(backup.metadata.namespace.as_deref()?))
+            },
+        )
     }
 
     async fn reconcile(schedule: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {

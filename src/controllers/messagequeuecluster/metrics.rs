@@ -13,12 +13,14 @@ use prometheus_client::{
 use crate::api::v1alpha1::{ConditionType, MessageQueueCluster, Reason};
 
 /// The conditions that have a series. Those of backups have series of their schedules.
-const EXPORTED: [ConditionType; 10] = [
+const EXPORTED: [ConditionType; 12] = [
     ConditionType::Ready,
     ConditionType::Available,
     ConditionType::Progressing,
     ConditionType::Degraded,
     ConditionType::Stalled,
+    ConditionType::MaintenancePending,
+    ConditionType::CRDsOutdated,
     ConditionType::ZoneFaultTolerant,
     ConditionType::ArchiveHealthy,
     ConditionType::CanaryHealthy,

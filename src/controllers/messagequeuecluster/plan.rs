@@ -360,7 +360,7 @@ fn staying_volumes<'a>(
 }
 
 /// Keeps the brokers' certificate until it is due for renewal, or its names or authority change.
-fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> LeafPlan {
+pub(super) fn leaf(cluster: &ValidatedCluster, observed: &ObservedCluster, now: Timestamp) -> LeafPlan {
     let annotations = observed.secrets.tls.as_ref().and_then(|s| s.metadata.annotations.clone()).unwrap_or_default();
     let id = annotations.get(LEAF_ANNOTATION).filter(|id| !id.is_empty());
     let in_time = annotations

@@ -31,6 +31,7 @@ use crate::api::v1alpha1::{
 mod archives;
 pub mod conditions;
 mod definitions;
+mod ignored_fields;
 mod planned;
 mod progress;
 mod skipped_recovery;
@@ -77,7 +78,9 @@ pub async fn report(
         (memory.unwritten.clone(), memory.status_written)
     });
     let before = mqc.status_or_default();
-    let after = next(mqc, validation, observed, plan, outcome, &done, now);
+    let mut after = next(mqc, validation, observed, plan, outcome, &done, now);
+    let of_crds = ctx.memory.outdated_crds.warning().map(|warning| (ConditionType::CRDsOutdated, warning));
+    after.conditions.extend(merged(&before.conditions, Vec::from_iter(of_crds), mqc.metadata.generation, now));
     if before == after {
         return Ok(None);
     }
@@ -119,6 +122,7 @@ fn is_urgent(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStat
             != after.restore.as_ref().map(|r| (&r.barrier, &r.completed_at, &r.damaged))
         || before.observed_generation != after.observed_generation
         || archives::is_urgent(before, after)
+        || before.condition(ConditionType::MaintenancePending) != after.condition(ConditionType::MaintenancePending)
         || differs(ConditionType::Ready)
         || differs(ConditionType::Available)
         || differs(ConditionType::Stalled)
@@ -253,6 +257,7 @@ pub fn next(
     }
     status.applied_spec = if conditions::is_in_effect(&picture) { Some(asked_for) } else { in_effect };
     let mut verdicts = conditions::all(&picture);
+    verdicts.extend(ignored_fields::condition(&mqc.spec));
     verdicts.extend(cluster.and_then(|cluster| links::paused(mqc, cluster, observed, outcome)));
     verdicts.extend(skipped_recovery::condition(mqc, &status));
     status.conditions = merged(&status.conditions, verdicts, mqc.metadata.generation, now);
@@ -497,9 +502,14 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
         }
         _ => {}
     }
-    for type_ in
-        [ConditionType::Degraded, ConditionType::Stalled, ConditionType::LinksPaused, ConditionType::RecoverySkipped]
-    {
+    for type_ in [
+        ConditionType::Degraded,
+        ConditionType::Stalled,
+        ConditionType::LinksPaused,
+        ConditionType::RecoverySkipped,
+        ConditionType::FieldsIgnored,
+        ConditionType::CRDsOutdated,
+    ] {
         let Some(now) = after.condition(type_).filter(|c| c.status == "True") else { continue };
         let said =
             events.iter().any(|e: &Event| e.reason == now.reason) || now.reason == Reason::MemberLost.to_string();

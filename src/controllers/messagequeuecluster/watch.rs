@@ -19,14 +19,14 @@ use kube::{
         Controller, WatchStreamExt,
         controller::{self, Action},
         reflector::ObjectRef,
-        watcher::{self, Event, watcher},
+        watcher::{self, Event},
     },
 };
 use serde::de::DeserializeOwned;
 
 use super::{
     super::{
-        Context, Error,
+        Context, Error, Namespaces,
         cache::{Coverage, cached_first},
         runner::{Kind, PAGE},
     },
@@ -41,9 +41,9 @@ const DEBOUNCE: Duration = Duration::from_millis(150);
 type Triggers = SelectAll<futures::stream::BoxStream<'static, ObjectRef<MessageQueueCluster>>>;
 
 impl Kind for MessageQueueCluster {
-    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {
         ctx.telemetry.add(ClusterMetrics::new(controller.store()));
-        controller.with_config(controller::Config::default().debounce(DEBOUNCE)).reconcile_on(children(ctx, namespace))
+        controller.with_config(controller::Config::default().debounce(DEBOUNCE)).reconcile_on(children(ctx, namespaces))
     }
 
     async fn reconcile(mqc: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {
@@ -56,22 +56,22 @@ impl Kind for MessageQueueCluster {
     }
 }
 
-fn children(ctx: &Arc<Context>, namespace: Option<&str>) -> Triggers {
+fn children(ctx: &Arc<Context>, namespaces: &Namespaces) -> Triggers {
     let mut triggers = SelectAll::new();
-    triggers.push(child::<StatefulSet>(ctx, namespace).boxed());
-    triggers.push(child::<Pod>(ctx, namespace).boxed());
-    triggers.push(child::<Service>(ctx, namespace).boxed());
-    triggers.push(child::<ServiceAccount>(ctx, namespace).boxed());
-    triggers.push(child::<ConfigMap>(ctx, namespace).boxed());
-    triggers.push(child::<PersistentVolumeClaim>(ctx, namespace).boxed());
-    triggers.push(child::<PodDisruptionBudget>(ctx, namespace).boxed());
-    triggers.extend(ctx.settings.ingress.as_ref().map(|_| child::<NetworkPolicy>(ctx, namespace).boxed()));
+    triggers.push(child::<StatefulSet>(ctx, namespaces).boxed());
+    triggers.push(child::<Pod>(ctx, namespaces).boxed());
+    triggers.push(child::<Service>(ctx, namespaces).boxed());
+    triggers.push(child::<ServiceAccount>(ctx, namespaces).boxed());
+    triggers.push(child::<ConfigMap>(ctx, namespaces).boxed());
+    triggers.push(child::<PersistentVolumeClaim>(ctx, namespaces).boxed());
+    triggers.push(child::<PodDisruptionBudget>(ctx, namespaces).boxed());
+    triggers.extend(ctx.settings.ingress.as_ref().map(|_| child::<NetworkPolicy>(ctx, namespaces).boxed()));
     triggers
 }
 
 /// Watches objects of kind `K`, and yields the clusters that they belong to. [`Context::applied`] sees each change
 /// first, and drops outdated entries.
-fn child<K>(ctx: &Arc<Context>, namespace: Option<&str>) -> impl Stream<Item = ObjectRef<MessageQueueCluster>> + use<K>
+fn child<K>(ctx: &Arc<Context>, namespaces: &Namespaces) -> impl Stream<Item = ObjectRef<MessageQueueCluster>> + use<K>
 where
     K: Resource<DynamicType = (), Scope = kube::core::NamespaceResourceScope>
         + Clone
@@ -88,7 +88,7 @@ where
     };
     let ours = watcher::Config::default().labels(&label).page_size(PAGE);
     let ctx = ctx.clone();
-    watcher(ctx.watched::<PartialObjectMeta<K>>(namespace), ours).default_backoff().filter_map(move |event| {
+    ctx.watch::<PartialObjectMeta<K>>(namespaces, ours).default_backoff().filter_map(move |event| {
         ctx.memory.caches.responses.saw(&event, Coverage::Children);
         let seen = match event {
             Ok(Event::Apply(object) | Event::InitApply(object)) => Some((object, false)),

@@ -4,18 +4,18 @@
 use std::sync::Arc;
 
 use k8s_openapi::api::batch::v1::Job;
-use kube::runtime::{Controller, controller::Action, watcher};
+use kube::runtime::{Controller, WatchStreamExt, controller::Action, watcher};
 
 use super::{
-    super::{Context, Error, runner::Kind},
+    super::{Context, Error, Namespaces, runner::Kind},
     reconcile,
 };
 use crate::api::v1alpha1::{MessageQueueRestore, RESTORE_UID_LABEL};
 
 impl Kind for MessageQueueRestore {
-    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespace: Option<&str>) -> Controller<Self> {
+    fn watch(controller: Controller<Self>, ctx: &Arc<Context>, namespaces: &Namespaces) -> Controller<Self> {
         let of_a_restore = watcher::Config::default().labels(RESTORE_UID_LABEL).any_semantic();
-        controller.owns(ctx.watched::<Job>(namespace), of_a_restore)
+        controller.owns_stream(ctx.watch::<Job>(namespaces, of_a_restore).touched_objects())
     }
 
     async fn reconcile(restore: Arc<Self>, ctx: Arc<Context>) -> Result<Action, Error> {

@@ -146,7 +146,8 @@ impl Operator {
             clock: Box::new(jiff::Timestamp::now),
         });
         let (stop, stopped) = oneshot::channel();
-        let running = tokio::spawn(kinds(Runner::new(ctx.clone(), Some("shop".into()), stopped.map(drop))).run());
+        let running =
+            tokio::spawn(kinds(Runner::new(ctx.clone(), Namespaces::listed("shop"), stopped.map(drop))).run());
         Self { ctx, server, changes, log, stop, running, _subscriber }
     }
 

@@ -19,7 +19,7 @@ use crate::{
     api::v1alpha1::{ConditionType, MessageQueueCluster, Reason},
     broker_admin::{AdminError, Credentials, Endpoint, Managing},
     controllers::{
-        Context, Doing, Error,
+        Context, Doing, Error, Namespaces,
         archive_writer::stands_aside,
         blocker::Blocker,
         cluster_view::{observe::brokers_of, shovels},
@@ -76,11 +76,11 @@ impl Reach {
         }
     }
 
-    pub async fn of(ctx: &Context, named: &ClusterName, watched: Option<&str>, now: Timestamp) -> Result<Self, Error> {
+    pub async fn of(ctx: &Context, named: &ClusterName, watched: &Namespaces, now: Timestamp) -> Result<Self, Error> {
         let ClusterName { namespace, name } = named;
-        if let Some(watched) = watched.filter(|watched| watched != namespace) {
+        if !watched.has(namespace) {
             let message = format!(
-                "the cluster is in namespace {namespace}, and the operator watches only {watched}: let it watch all namespaces"
+                "the cluster is in namespace {namespace}, and the operator watches only {watched}: add it to the chart's watchNamespaces"
             );
             return Ok(Self::Unwatched(Blocker { reason: Reason::NamespaceNotWatched, message }));
         }

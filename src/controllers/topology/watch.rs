@@ -18,7 +18,7 @@ use kube::{
     core::PartialObjectMeta,
     runtime::{
         WatchStreamExt,
-        watcher::{self, Event, watcher},
+        watcher::{self, Event},
     },
 };
 use tokio::time::{Instant, sleep_until};
@@ -29,7 +29,10 @@ use super::{
     declared::{ClusterName, Declared, KINDS},
     locked,
 };
-use crate::{api::v1alpha1::MessageQueueCluster, controllers::Context};
+use crate::{
+    api::v1alpha1::MessageQueueCluster,
+    controllers::{Context, Namespaces, namespaces::status_of},
+};
 
 /// Changes within this time start one pass, such as those of one `kubectl apply`.
 const DEBOUNCE: Duration = Duration::from_secs(1);
@@ -37,6 +40,10 @@ const DEBOUNCE: Duration = Duration::from_secs(1);
 const CONCURRENCY: usize = 4;
 /// Objects in one answer of the API server. They take many times their size until they are read.
 const PAGE: u32 = 100;
+/// The kinds that the previous release lacks. Their CRD, and the permission for them, may come after the operator.
+const NEW_KINDS: [&str; 1] = ["Topic"];
+/// Time between two looks for such a kind.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
 
 /// The place of its kind in [`KINDS`], its namespace and its name.
 type ObjectKey = (usize, String, String);
@@ -137,21 +144,16 @@ fn next_of(all: &BTreeMap<ClusterName, Turns>) -> Option<(Instant, ClusterName)>
 }
 
 /// Ends after the shutdown, once the passes in progress have ended.
-pub async fn run(
-    ctx: Arc<Context>,
-    namespace: Option<String>,
-    objects: Arc<Objects>,
-    shutdown: impl Future<Output = ()>,
-) {
+pub async fn run(ctx: Arc<Context>, namespaces: Namespaces, objects: Arc<Objects>, shutdown: impl Future<Output = ()>) {
     ctx.telemetry.add_kind(LABEL);
     let watched = objects.clone();
     ctx.telemetry.add(TopologyMetrics(Box::new(move || locked(&watched.0).values().cloned().collect())));
     let mut of_objects = SelectAll::new();
     for kind in 0..KINDS.len() {
-        of_objects.push(events(&ctx, namespace.as_deref(), kind));
+        of_objects.push(events(&ctx, &namespaces, kind));
     }
-    let clusters = ctx.watched::<PartialObjectMeta<MessageQueueCluster>>(namespace.as_deref());
-    let mut of_clusters = watcher(clusters, watcher::Config::default().any_semantic()).default_backoff().boxed();
+    let clusters = ctx.watch(&namespaces, watcher::Config::default().any_semantic());
+    let mut of_clusters = clusters.default_backoff().boxed();
     let mut seen = Seen { objects, ..Seen::default() };
     let mut all: BTreeMap<ClusterName, Turns> = BTreeMap::new();
     let mut running = FuturesUnordered::new();
@@ -185,7 +187,7 @@ pub async fn run(
         }
         for name in changed {
             let new = |name: &ClusterName| Turns {
-                reconciler: Arc::new(Reconciler::new(name.clone(), namespace.clone())),
+                reconciler: Arc::new(Reconciler::new(name.clone(), namespaces.clone())),
                 due: None,
                 is_running: false,
                 failures: 0,
@@ -225,20 +227,46 @@ async fn pass(ctx: Arc<Context>, reconciler: Arc<Reconciler>, objects: Vec<Arc<D
 }
 
 /// The objects are read one by one, so that one that cannot be read does not end the watch of its kind.
-fn events(ctx: &Context, namespace: Option<&str>, kind: usize) -> BoxStream<'static, (usize, Event<DynamicObject>)> {
-    let resource = (KINDS[kind].resource)();
-    ctx.telemetry.add_kind(&resource.kind);
-    let api = match namespace {
+fn events(ctx: &Context, namespaces: &Namespaces, kind: usize) -> BoxStream<'static, (usize, Event<DynamicObject>)> {
+    let (resource, memory) = ((KINDS[kind].resource)(), ctx.memory.clone());
+    let name = resource.kind.clone();
+    ctx.telemetry.add_kind(&name);
+    let api = |scope: Option<&str>| match scope {
         Some(namespace) => Api::<DynamicObject>::namespaced_with(ctx.watches.clone(), namespace, &resource),
         None => Api::all_with(ctx.watches.clone(), &resource),
     };
-    watcher(api, watcher::Config::default().page_size(PAGE))
+    let (mut may_be_absent, mut was_absent) = (NEW_KINDS.contains(&name.as_str()), false);
+    namespaces
+        .watch(api, watcher::Config::default().page_size(PAGE))
         .default_backoff()
+        .modify(move |object| memory.beta_entries.saw(&resource, object))
         .filter_map(move |event| {
-            let advice = "if its CRD is missing, install it (crds/topology/), or run without --topology";
-            let event =
-                event.inspect_err(|error| tracing::warn!(kind = resource.kind, %error, "cannot watch: {advice}"));
-            std::future::ready(event.ok().map(|event| (kind, event)))
+            let mut pause = None;
+            let event = match event {
+                Ok(event) => {
+                    may_be_absent &= matches!(event, Event::Init);
+                    Some(event)
+                }
+                // Its list counts as empty, so that the other kinds are reconciled.
+                Err(error) if may_be_absent && matches!(status_of(&error), Some(403 | 404)) => {
+                    match std::mem::replace(&mut was_absent, true) {
+                        true => pause = Some(LOOK_AGAIN),
+                        false => tracing::warn!(kind = name, %error, "the kind is skipped until its CRD (crds/topology/) and RBAC rules are installed"),
+                    }
+                    Some(Event::InitDone)
+                }
+                Err(error) => {
+                    let advice = "if its CRD is missing, install it (crds/topology/), or run without --topology";
+                    tracing::warn!(kind = name, %error, "cannot watch: {advice}");
+                    None
+                }
+            };
+            async move {
+                if let Some(pause) = pause {
+                    tokio::time::sleep(pause).await;
+                }
+                event.map(|event| (kind, event))
+            }
         })
         .boxed()
 }

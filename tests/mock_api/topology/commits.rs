@@ -90,7 +90,8 @@ async fn objects_of_a_hibernated_cluster_are_pruned_at_once_and_deleted_when_it_
 async fn an_object_with_a_mistyped_cluster_stalls_and_records_none() {
     let mut site = Site::new().await;
     site.apply("Queue shop/q", json!({ "name": "q" }));
-    site.reconciler = Reconciler::new(ClusterName { namespace: "shop".into(), name: "dmeo".into() }, None);
+    site.reconciler =
+        Reconciler::new(ClusterName { namespace: "shop".into(), name: "dmeo".into() }, Namespaces::default());
     for state in ["Reconciling ClusterMissing", "Stalled ClusterMissing"] {
         site.follow().await;
         site.expect("Queue shop/q", state, "dmeo");

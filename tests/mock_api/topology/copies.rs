@@ -30,7 +30,7 @@ async fn a_copied_secret_stops_pointing_at_the_original() {
         let mut site = start.restarted();
         copy(&site, "test", cluster_namespace, by_released_operator);
         let cluster = ClusterName { namespace: cluster_namespace.into(), name: "demo".into() };
-        site.reconciler = Reconciler::new(cluster.clone(), None);
+        site.reconciler = Reconciler::new(cluster.clone(), Namespaces::default());
         for _ in 0..4 {
             let objects = Vec::from_iter(site.objects().into_iter().filter(|it| it.cluster() == cluster));
             site.follow_with(&objects).await.expect("a pass");

@@ -85,7 +85,7 @@ async fn objects_of_other_operators_are_left_alone() {
     site.set_spec("controllerName", json!("another"));
     site.assert_rests().await;
     site.reconciler =
-        Reconciler::new(ClusterName { namespace: "shop".into(), name: "demo".into() }, Some("blue".into()));
+        Reconciler::new(ClusterName { namespace: "shop".into(), name: "demo".into() }, Namespaces::listed("blue"));
     site.follow().await;
     site.expect("Queue blue/q", "Stalled NamespaceNotWatched", "only blue");
 }

@@ -16,7 +16,9 @@ fn candidates<'a>(cluster: &'a ValidatedCluster, observed: &'a ObservedCluster) 
 /// first, because the others would wait for it.
 pub fn next(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Option<u32> {
     let is_ready = |number: &u32| observed.members.get(number).is_some_and(MemberFacts::is_ready);
-    candidates(cluster, observed).min_by_key(is_ready).filter(|_| cluster.surplus == 0)
+    candidates(cluster, observed)
+        .min_by_key(is_ready)
+        .filter(|_| cluster.surplus == 0 && !cluster.deferred.class_change)
 }
 
 /// Is the member of another class, and has it never joined? That class may provide no volume, so nothing waits for such

@@ -38,7 +38,7 @@ pub fn begin(
     observed: &ObservedCluster,
     roll: &Roll,
 ) -> Option<(Leave, Blocker)> {
-    let ZoneMove { member, zone } = observed.rebalance.due.clone()?;
+    let ZoneMove { member, zone } = observed.rebalance.due.clone().filter(|_| !cluster.deferred.rebalancing)?;
     let is_healthy = status.is(ConditionType::Ready)
         && !status.is(ConditionType::Degraded)
         && cluster.members.iter().all(|number| is_ready(observed, *number))

@@ -70,7 +70,7 @@ pub fn plan(
     };
     let not_updated = numbers(&|member| member.stage != Stage::Updated);
     let mut gate = Gate::default();
-    let is_good = rollout.is_proven() || rollout.failure().is_some();
+    let is_good = rollout.is_proven() || rollout.failure().is_some() || cluster.deferred.restart;
     if rollout.canary.is_some() {
         gate.failed = numbers(&|member| member.has_failed_template());
     }
@@ -108,8 +108,14 @@ pub fn plan(
         // Nothing holds the machine version during this update, so the earlier template is forgotten at once.
         _ => {
             let is_done = not_updated.is_empty() && members.iter().all(Member::is_ready);
-            status.last_good_spec = is_done.then(|| pinned(mqc, cluster));
-            roll(&gate)
+            let roll = roll(&gate);
+            // If the window ends before any member has had its turn, the update waits for the next one.
+            let is_untouched =
+                |it: &Member<'_>| it.stage == Stage::LastGood && !it.set_is_current && !roll.write.contains(&it.number);
+            if mqc.spec.maintenance.is_none() || !members.iter().all(is_untouched) {
+                status.last_good_spec = is_done.then(|| pinned(mqc, cluster));
+            }
+            roll
         }
     };
     plan.status = Some(status).filter(|it| it.last_good_spec.is_some() || it.update.is_some());

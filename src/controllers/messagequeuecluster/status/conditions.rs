@@ -78,6 +78,7 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
         (ConditionType::Reconciling, reconciling(picture)),
         (ConditionType::Stalled, stalled(picture)),
         (ConditionType::Paused, paused(picture)),
+        (ConditionType::MaintenancePending, picture.cluster.and_then(|it| it.deferred.condition.clone())),
         (ConditionType::CanaryHealthy, picture.cluster.and_then(|it| canary::healthy(it, picture.observed))),
         (ConditionType::AuthenticationHealthy, authentication::healthy(picture)),
         (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
@@ -89,7 +90,7 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
 
 /// Is the whole spec in effect? Unless the cluster is hibernated, a standby or handed over, it then also serves clients.
 pub fn ready(p: &Picture<'_>) -> Verdict {
-    match not_ready(p).or_else(|| publishers_wait(p.observed)) {
+    match not_ready(p).or_else(|| publishers_wait(p.observed)).or_else(|| deferred(p)) {
         Some((reason, message)) => Verdict::new(Truth::False, reason, message),
         None if p.cluster.is_some_and(|c| c.hibernate) => {
             Verdict::new(Truth::True, Reason::Hibernated, "no broker runs; the volumes are kept")
@@ -108,6 +109,11 @@ pub fn ready(p: &Picture<'_>) -> Verdict {
             Verdict::new(Truth::True, Reason::AllMembersReady, message)
         }
     }
+}
+
+/// A change that waits for a maintenance window. It is as intended, so it is neither `Reconciling` nor ever stuck.
+fn deferred(p: &Picture<'_>) -> Option<(Reason, String)> {
+    p.cluster?.deferred.of_spec().map(|waiting| (waiting.reason, waiting.message.clone()))
 }
 
 /// Says that queues get fewer replicas than `replication.factor` asks for.
@@ -222,7 +228,9 @@ pub fn is_being_changed(p: &Picture<'_>) -> bool {
 
 /// Is the whole spec in effect?
 pub fn is_in_effect(p: &Picture<'_>) -> bool {
-    p.cluster.is_some_and(|c| !c.paused && !c.frozen) && p.failure.is_none() && not_ready(p).is_none()
+    p.cluster.is_some_and(|c| !c.paused && !c.frozen)
+        && p.failure.is_none()
+        && not_ready(p).or_else(|| deferred(p)).is_none()
 }
 
 fn still_running(p: &Picture<'_>) -> Option<(Reason, String)> {

@@ -1,0 +1,56 @@
+//! Finds CRDs that are missing or older than the operator. It asks the API's discovery, which needs no permission.
+
+use std::{sync::Mutex, time::Duration};
+
+use super::{
+    Context,
+    conditions::{Truth, Verdict},
+    memory::locked,
+};
+use crate::api::{
+    v1alpha1::{CrdSet, Reason},
+    v1beta1,
+};
+
+const WHILE_OUTDATED: Duration = Duration::from_secs(10);
+const WHILE_CURRENT: Duration = Duration::from_secs(300);
+
+/// The plurals of the kinds that are not served as `v1beta1`.
+#[derive(Default)]
+pub struct OutdatedCrds(Mutex<Vec<String>>);
+
+impl OutdatedCrds {
+    pub fn warning(&self) -> Option<Verdict> {
+        let plurals = locked(&self.0).join(", ");
+        let message = format!(
+            "CRDs are missing or older than the operator, so {} and the newest kinds and fields cannot be used ({plurals}): apply the crds/ of version {}, as in docs/upgrade.md",
+            v1beta1::API_VERSION,
+            env!("CARGO_PKG_VERSION"),
+        );
+        (!plurals.is_empty()).then(|| Verdict::new(Truth::True, Reason::CRDsOutdated, message))
+    }
+}
+
+/// Never ends.
+pub async fn watch(ctx: &Context, sets: &[CrdSet]) {
+    let (needed, known) = (Vec::from_iter(sets.iter().flat_map(|set| set.plurals())), &ctx.memory.outdated_crds);
+    loop {
+        let served = match ctx.client.list_api_group_resources(v1beta1::API_VERSION).await {
+            Ok(list) => list.resources,
+            Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
+            Err(error) => {
+                tracing::debug!(%error, "cannot find out which CRDs are installed");
+                tokio::time::sleep(WHILE_OUTDATED).await;
+                continue;
+            }
+        };
+        let outdated = Vec::from_iter(needed.iter().filter(|name| served.iter().all(|it| it.name != **name)).cloned());
+        let before = std::mem::replace(&mut *locked(&known.0), outdated.clone());
+        match known.warning() {
+            _ if before == outdated => {}
+            Some(warning) => tracing::warn!("{}", warning.message),
+            None => tracing::info!("the CRDs are up to date now"),
+        }
+        tokio::time::sleep(if outdated.is_empty() { WHILE_CURRENT } else { WHILE_OUTDATED }).await;
+    }
+}
