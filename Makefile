@@ -93,9 +93,10 @@ install-clients: ## make install, and the Python clients of Kafka, MQTT, STOMP a
 lint: lint-console ## format, lints and types of Rust, shell, Python and JavaScript
 	@command -v shellcheck $(CACHE)/python/bin/ruff | wc -l | grep -qx 2 || { echo "shellcheck or ruff is missing: run make install"; exit 2; }
 	shellcheck --external-sources --source-path=SCRIPTDIR $(SHELL_SCRIPTS)
-	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/authentication tests/clients tests/compat tests/console benches
+	$(CACHE)/python/bin/ruff check --no-cache $(PYTHON_SCRIPTS) docs/site docs/examples tests/api tests/authentication tests/clients tests/compat tests/console benches
 	MYPYPATH=$(BENCH_PATH) $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --disable-error-code import-untyped --no-incremental benches/measure
 	cd tests/authentication && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
+	cd tests/api && $(CACHE)/python/bin/mypy --strict --disable-error-code import-untyped --no-incremental .
 	cd tests/console && $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental .
 	cd tests/clients && MYPYPATH=../compat $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental run harness cases
 	cd tests/monitoring && MYPYPATH=../console $(CACHE)/python/bin/mypy --strict --ignore-missing-imports --no-incremental rabbitmq-dashboards
@@ -126,7 +127,7 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 test: ## what CI runs
 	@echo "make test takes 25 to 60 minutes on two cores the first time."
 	@tests/stages install-console install-clients compile "cluster-programs&" "sim SEEDS=50&" test-rust test-chart test-compat \
-	  test-clients "test-promises CASE=main" "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
+	  test-clients "test-promises CASE=main" "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" test-api cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
@@ -233,6 +234,19 @@ test-chart: ## helm lint, charts/install.yaml against what the chart renders, th
 	$(CACHE)/python/bin/python tests/chart $(CACHE)/bin/helm
 	$(CACHE)/python/bin/python docs/site/reference
 
+.PHONY: test-api
+test-api: ## the CRDs' rules and sizes, several namespaces and late CRDs, in a real API server; API_SERVER=program for another version
+	$(COMPILE) --bin holdfast-operator
+	tests/cluster/build etcd kubernetes helm
+	cd tests/api && HOLDFAST_OPERATOR=$(CURDIR)/$(BIN)/holdfast-operator $(CACHE)/python/bin/python -B -m unittest -v $(CASE)
+
+.PHONY: test-olm
+test-olm: ## the OLM bundle against the Operator Framework's validators
+	tests/cluster/build helm olm
+	rm -rf target/olm-bundle
+	.ci/olm-bundle $(CACHE)/bin/helm charts/holdfast target/olm-bundle
+	$(CACHE)/bin/olm target/olm-bundle
+
 .PHONY: docs
 docs: ## the manual as a site in target/site; fails on a broken link or anchor, also in code and alerts
 	tests/manual/references
@@ -335,7 +349,7 @@ plugin: ## kubectl holdfast for this machine, as an archive in target/dist
 	.ci/archive $(VERSION) $(BIN)/kubectl-holdfast target/dist kubectl_complete-holdfast
 
 .PHONY: release
-release: ## images, chart, manifest, programs, kubectl plugin and checksums in target/dist, for REGISTRY=registry.example/holdfast
+release: ## images, chart, manifest, OLM bundle, programs, kubectl plugin and checksums in target/dist, for REGISTRY=registry.example/holdfast
 	@grep -qxE '[a-z0-9][a-z0-9.-]*(:[0-9]+)?(/[a-z0-9][a-z0-9._-]*)*/?' <<<"$$REGISTRY" || { echo "make release needs the place that you will push the images to, in lower case and without https://, such as REGISTRY=registry.example/holdfast"; exit 2; }
 	@command -v busybox >/dev/null || { echo "the image with a shell needs BusyBox: install the package busybox"; exit 2; }
 	$(MAKE) shell-image BUILD=$(BUILD) PROGRAMS="holdfast-broker holdfast-operator kubectl-holdfast" IMAGES=target/dist/images IMAGE_PREFIX=$(REGISTRY:/=) TAG=$(VERSION)
@@ -355,7 +369,7 @@ publish: ## push the images and the chart of these FOLDERS=… to the registry t
 	.ci/publish $(VERSION) $(or $(FOLDERS),$(RELEASE))
 
 .PHONY: test-release
-test-release: ## make a release, and install from its folder with Helm and with kubectl (as root)
+test-release: test-olm ## make a release, and install from its folder with Helm and with kubectl (as root)
 	$(MAKE) release BUILD=$(BUILD) REGISTRY=registry.example/holdfast
 	tests/release $(RELEASE) $(VERSION) registry.example/holdfast
 
@@ -415,7 +429,7 @@ e2e-again: ## make e2e with the cluster and the images that are there, without c
 	$(RUN_CASES)
 
 .PHONY: e2e-upgrade
-e2e-upgrade: cluster-images ## an operator that `make previous` built is upgraded to the present one: no pod restarts
+e2e-upgrade: cluster-images ## an operator that `make previous` built is upgraded to the present one, with late CRDs, and rolled back: no pod restarts
 	for name in broker operator; do \
 	  tests/cluster/image $(OTHER)/holdfast-$$name -o $(IMAGES)/previous-$$name.tar -t holdfast/$$name:previous; \
 	  $(CLUSTER_TOOL) load-image $(IMAGES)/previous-$$name.tar; \

@@ -11,7 +11,7 @@ pub const OPERATOR_NAMESPACE: &str = "holdfast-system";
 /// The operator's Helm release.
 pub const RELEASE: &str = "holdfast";
 
-const CHART: &str = "charts/holdfast";
+pub const CHART: &str = "charts/holdfast";
 
 /// Target for the time from `kubectl apply` to `Ready=True` if the image is present, as in docs/measurements.md.
 pub const READY_WITHIN: Duration = Duration::from_secs(20);
@@ -55,24 +55,22 @@ impl Release {
     /// # Errors
     /// The error output of Helm.
     pub async fn install(&self, images: &Images) -> Result<()> {
-        self.install_chart(CHART, images).await
+        let options = self.controller.is_none().then_some("topology.enabled=true,deletionProtection.enabled=true");
+        self.install_chart(CHART, images, options.as_slice()).await
     }
 
-    /// As [`Release::install`], with the chart in another folder.
+    /// As [`Release::install`], with the chart in another folder, and these values.
     ///
     /// # Errors
     /// The error output of Helm.
-    pub async fn install_chart(&self, chart: &str, images: &Images) -> Result<()> {
+    pub async fn install_chart(&self, chart: &str, images: &Images, values: &[&str]) -> Result<()> {
         let mut args = ["upgrade", "--install", self.name, chart, "--create-namespace"].map(str::to_owned).to_vec();
         args.extend(["--wait", "--timeout=90s"].map(str::to_owned));
         args.push(format!("--namespace={}", self.namespace));
         for (key, image) in [("image", &images.operator), ("broker.image", &images.broker)] {
             args.extend(image.iter().map(|image| format!("--set={key}={image}")));
         }
-        // The charts of earlier releases refuse these values.
-        if self.controller.is_none() && chart == CHART {
-            args.push("--set=topology.enabled=true,deletionProtection.enabled=true".to_owned());
-        }
+        args.extend(values.iter().map(|value| format!("--set={value}")));
         if let Some(controller) = self.controller {
             args.push(format!("--set=watchNamespace={}", self.namespace));
             args.push(format!("--set=controllerName={controller}"));

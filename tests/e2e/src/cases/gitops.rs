@@ -60,6 +60,7 @@ async fn commits(context: &Context, git: &mut Repository) -> Result<()> {
     renames_in_steps(git).await?;
     mistyped_references(git).await?;
     revocation_after_a_failed_backup(git).await?;
+    waiting_change(git).await?;
     mistakes(context, git).await?;
     deletions(git).await?;
     if git.tool == Tool::Flux {
@@ -155,6 +156,15 @@ async fn pruned(kubernetes: &Kubernetes) -> Result<()> {
         Ok(())
     })
     .await
+}
+
+async fn waiting_change(git: &mut Repository) -> Result<()> {
+    let rarely = json!({ "windows": [{ "schedule": "0 3 29 2 *", "duration": "1m" }] });
+    set_cluster(git, json!({ "maintenance": rarely, "logLevel": "debug" }));
+    git.commit("a change that waits for its maintenance window", &[]).await?;
+    git.kubernetes.wait_for_condition(CLUSTER, "MaintenancePending", "True", STEP).await?;
+    set_cluster(git, json!({}));
+    git.commit("revert it", &[]).await
 }
 
 async fn mistakes(context: &Context, git: &mut Repository) -> Result<()> {

@@ -41,7 +41,7 @@ impl Repository {
             spec["cluster"] = json!({ "name": "mq" });
         }
         *self.object(name) =
-            json!({ "apiVersion": "holdfast.dev/v1alpha1", "kind": kind, "metadata": { "name": name }, "spec": spec });
+            json!({ "apiVersion": "holdfast.dev/v1beta1", "kind": kind, "metadata": { "name": name }, "spec": spec });
     }
 
     pub fn object(&mut self, name: &'static str) -> &mut Value {
