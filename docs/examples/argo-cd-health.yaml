@@ -19,6 +19,7 @@ data:
       {"Dormant", "True", nil, "Healthy"},
       {"Ready", "True", nil, "Healthy"},
       {"Ready", "False", "WaitingForHandOver", "Healthy"},
+      {"Ready", "False", "WaitingForMaintenance", "Healthy"},
       {"Ready", "False", "NothingToRecover", "Degraded"},
       {"Ready", "False", nil, obj.kind == "MessageQueueBackupSchedule" and "Degraded" or "Progressing"},
     }

@@ -58,7 +58,7 @@ spec:
       && !status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')
     current: >-
       status.conditions.exists(c, c.type in ['Ready', 'Paused'] && c.status == 'True')
-      || status.conditions.exists(c, c.type == 'Ready' && c.reason == 'WaitingForHandOver')
+      || status.conditions.exists(c, c.type == 'Ready' && c.reason in ['WaitingForHandOver', 'WaitingForMaintenance'])
   - apiVersion: holdfast.dev/v1alpha1
     kind: MessageQueueBackupSchedule
     failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False')
