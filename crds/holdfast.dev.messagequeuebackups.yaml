@@ -55,6 +55,529 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "One consistent copy of a MessageQueueCluster. Its spec is immutable: create another backup instead. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              allowPartial:
+                default: false
+                type: boolean
+              cluster:
+                properties:
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+              deadlineSeconds:
+                default: 3600
+                format: int32
+                maximum: 86400.0
+                minimum: 10.0
+                type: integer
+              method:
+                default: VolumeSnapshot
+                enum:
+                - VolumeSnapshot
+                - Archive
+                type: string
+              retries:
+                default: 2
+                format: int32
+                maximum: 10.0
+                minimum: 0.0
+                type: integer
+              verification:
+                nullable: true
+                properties:
+                  deadlineSeconds:
+                    default: 3600
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 10.0
+                    type: integer
+                  storageClassName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  storageSize:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: storageSize must be a quantity such as 10Gi or 500Mi
+                      rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                type: object
+              volumeSnapshot:
+                default:
+                  holdUntil: Cut
+                  members: Covering
+                  owner: Backup
+                properties:
+                  className:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  errorTimeoutSeconds:
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 10.0
+                    nullable: true
+                    type: integer
+                  holdUntil:
+                    default: Cut
+                    enum:
+                    - Cut
+                    - ReadyToUse
+                    type: string
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    maxProperties: 50
+                    type: object
+                  members:
+                    default: Covering
+                    enum:
+                    - Covering
+                    - All
+                    type: string
+                  owner:
+                    default: Backup
+                    enum:
+                    - Backup
+                    - Cluster
+                    - None
+                    type: string
+                type: object
+            required:
+            - cluster
+            type: object
+            x-kubernetes-validations:
+            - message: "volumeSnapshot has no effect with method Archive: remove it"
+              rule: >-
+                self.method != 'Archive' || !(has(self.volumeSnapshot.className) ||
+                has(self.volumeSnapshot.labels) || has(self.volumeSnapshot.errorTimeoutSeconds) ||
+                self.volumeSnapshot.members != 'Covering' || self.volumeSnapshot.holdUntil != 'Cut' ||
+                self.volumeSnapshot.owner != 'Backup')
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              archive:
+                nullable: true
+                properties:
+                  bytes:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  encryption:
+                    nullable: true
+                    properties:
+                      activeKey:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  name:
+                    type: string
+                  point:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    nullable: true
+                    type: string
+                  store:
+                    properties:
+                      addressingStyle:
+                        enum:
+                        - Path
+                        - VirtualHosted
+                        - null
+                        nullable: true
+                        type: string
+                      caSecretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      proxy:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: proxy must be http://HOST[:PORT], without credentials
+                          rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                            az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                            of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                            endpoint
+                          rule: >-
+                            self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; any other
+                        url has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: "region and addressingStyle are only for S3: remove them"
+                      rule: >-
+                        has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                        has(self.addressingStyle))
+                    - message: set region, or endpoint for object storage other than Amazon S3
+                      rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                    - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                    - message: proxy needs an endpoint with https
+                      rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                      rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                required:
+                - name
+                - store
+                type: object
+              attempt:
+                default: 0
+                format: int32
+                type: integer
+              barrier:
+                nullable: true
+                properties:
+                  asked:
+                    items:
+                      type: string
+                    type: array
+                  at:
+                    nullable: true
+                    type: string
+                  holders:
+                    items:
+                      items:
+                        type: string
+                      type: array
+                    type: array
+                  id:
+                    type: string
+                  manifestSha256:
+                    nullable: true
+                    type: string
+                  pauseMs:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  releasedAt:
+                    nullable: true
+                    type: string
+                  silentSince:
+                    nullable: true
+                    type: string
+                required:
+                - id
+                type: object
+              cluster:
+                nullable: true
+                properties:
+                  clusterID:
+                    type: string
+                  image:
+                    nullable: true
+                    type: string
+                  members:
+                    format: int32
+                    type: integer
+                  replicationFactor:
+                    format: int32
+                    nullable: true
+                    type: integer
+                  storageClassName:
+                    nullable: true
+                    type: string
+                  storageSize:
+                    type: string
+                required:
+                - clusterID
+                - members
+                - storageSize
+                type: object
+              completedAt:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              copyOf:
+                nullable: true
+                type: string
+              failedMembers:
+                items:
+                  type: string
+                type: array
+              failures:
+                items:
+                  type: string
+                type: array
+              leftOut:
+                items:
+                  type: string
+                type: array
+              leftOutCount:
+                default: 0
+                format: int64
+                type: integer
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              phase:
+                default: Pending
+                enum:
+                - Completed
+                - Failed
+                - Pending
+                - Barrier
+                - Cutting
+                - Finishing
+                - Archiving
+                type: string
+              retryAt:
+                nullable: true
+                type: string
+              snapshots:
+                items:
+                  properties:
+                    creationTime:
+                      nullable: true
+                      type: string
+                    error:
+                      nullable: true
+                      type: string
+                    errorSince:
+                      nullable: true
+                      type: string
+                    member:
+                      type: string
+                    name:
+                      type: string
+                    readyToUse:
+                      default: false
+                      type: boolean
+                    restoreSize:
+                      nullable: true
+                      type: string
+                    zone:
+                      nullable: true
+                      type: string
+                  required:
+                  - member
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              startedAt:
+                nullable: true
+                type: string
+              totals:
+                nullable: true
+                properties:
+                  bytes:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  messages:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  queues:
+                    default: 0
+                    format: int64
+                    type: integer
+                type: object
+              verification:
+                nullable: true
+                properties:
+                  cluster:
+                    type: string
+                  endedAt:
+                    nullable: true
+                    type: string
+                  message:
+                    nullable: true
+                    type: string
+                  messages:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  result:
+                    default: Running
+                    enum:
+                    - Running
+                    - Verified
+                    - Damaged
+                    - Failed
+                    type: string
+                  seconds:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  startedAt:
+                    type: string
+                required:
+                - cluster
+                - startedAt
+                type: object
+            type: object
+        required:
+        - spec
+        title: MessageQueueBackup
+        type: object
+        x-kubernetes-validations:
+        - message: "metadata.name has more than 60 characters: names of snapshots are made from it; use a shorter one"
+          rule: size(self.metadata.name) <= 60
+        - message: "a backup's spec cannot change: make another MessageQueueBackup"
+          rule: self.spec == oldSelf.spec
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.totals.messages
+      name: Messages
+      type: integer
+    - jsonPath: .status.totals.queues
+      name: Queues
+      type: integer
+    - jsonPath: .status.completedAt
+      name: Completed
+      type: date
+    - jsonPath: .status.verification.result
+      name: Verified
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .spec.method
+      name: Method
+      priority: 1
+      type: string
+    - jsonPath: .status.archive.pointTime
+      name: Point-Time
+      priority: 1
+      type: string
+    - jsonPath: .status.barrier.pauseMs
+      name: Pause-Ms
+      priority: 1
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "One consistent copy of a MessageQueueCluster. Its spec is immutable: create another backup instead."
         properties:
           spec:
@@ -73,6 +596,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                 required:
                 - name
                 type: object
@@ -116,6 +642,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   storageSize:
                     description: |-
                       Size of the volume. Default: twice the size of all snapshotted volumes, since the received files and the
@@ -128,6 +658,8 @@ spec:
                     x-kubernetes-validations:
                     - message: storageSize must be a quantity such as 10Gi or 500Mi
                       rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                    - message: must be more than zero, such as 10Gi
+                      rule: self.matches('[1-9]')
                 type: object
               volumeSnapshot:
                 default:
@@ -142,6 +674,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   errorTimeoutSeconds:
                     description: |-
                       Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
@@ -162,9 +698,19 @@ spec:
                     additionalProperties:
                       maxLength: 63
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                        rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
                     description: Labels for the snapshots, besides the operator's own.
                     maxProperties: 50
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        write each key as team or example.com/team, with at most 63 letters, digits,
+                        '-', '_' and '.' after the slash
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                   members:
                     default: Covering
                     description: Which members' volumes are snapshotted.
@@ -667,6 +1213,6 @@ spec:
         - message: "a backup's spec cannot change: make another MessageQueueBackup"
           rule: self.spec == oldSelf.spec
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

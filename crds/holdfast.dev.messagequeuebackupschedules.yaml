@@ -52,6 +52,345 @@ spec:
       openAPIV3Schema:
         description: >-
           Creates a MessageQueueBackup at the times of a cron expression, and deletes
+          those that are not kept. holdfast.dev/v1beta1 has the same fields, and describes
+          them.
+        properties:
+          spec:
+            properties:
+              backup:
+                default:
+                  allowPartial: false
+                  deadlineSeconds: 3600
+                  method: VolumeSnapshot
+                  retries: 2
+                  volumeSnapshot:
+                    holdUntil: Cut
+                    members: Covering
+                    owner: Backup
+                properties:
+                  allowPartial:
+                    default: false
+                    type: boolean
+                  deadlineSeconds:
+                    default: 3600
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 10.0
+                    type: integer
+                  method:
+                    default: VolumeSnapshot
+                    enum:
+                    - VolumeSnapshot
+                    - Archive
+                    type: string
+                  retries:
+                    default: 2
+                    format: int32
+                    maximum: 10.0
+                    minimum: 0.0
+                    type: integer
+                  volumeSnapshot:
+                    default:
+                      holdUntil: Cut
+                      members: Covering
+                      owner: Backup
+                    properties:
+                      className:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      errorTimeoutSeconds:
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 10.0
+                        nullable: true
+                        type: integer
+                      holdUntil:
+                        default: Cut
+                        enum:
+                        - Cut
+                        - ReadyToUse
+                        type: string
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        maxProperties: 50
+                        type: object
+                      members:
+                        default: Covering
+                        enum:
+                        - Covering
+                        - All
+                        type: string
+                      owner:
+                        default: Backup
+                        enum:
+                        - Backup
+                        - Cluster
+                        - None
+                        type: string
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: "volumeSnapshot has no effect with method Archive: remove it"
+                  rule: >-
+                    self.method != 'Archive' || !(has(self.volumeSnapshot.className) ||
+                    has(self.volumeSnapshot.labels) || has(self.volumeSnapshot.errorTimeoutSeconds) ||
+                    self.volumeSnapshot.members != 'Covering' || self.volumeSnapshot.holdUntil != 'Cut' ||
+                    self.volumeSnapshot.owner != 'Backup')
+              cluster:
+                properties:
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+              concurrencyPolicy:
+                default: Forbid
+                enum:
+                - Forbid
+                - Replace
+                type: string
+              failedHistoryLimit:
+                default: 3
+                format: int32
+                maximum: 100.0
+                minimum: 0.0
+                type: integer
+              immediate:
+                default: false
+                type: boolean
+              retention:
+                default: {}
+                properties:
+                  count:
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  daily:
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  days:
+                    format: int32
+                    maximum: 36500.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  monthly:
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  weekly:
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
+              schedule:
+                maxLength: 100
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    schedule has five fields with one space between them, such as '0 3 * * *'
+                    (minute, hour, day of month, month, day of week)
+                  rule: >-
+                    self.matches('^@(yearly|annually|monthly|weekly|daily|hourly)$') ||
+                    self.matches('^([^ ]+ ){4}[^ ]+$')
+              suspend:
+                default: false
+                type: boolean
+              timeZone:
+                default: Etc/UTC
+                maxLength: 64
+                minLength: 1
+                type: string
+              verification:
+                nullable: true
+                properties:
+                  deadlineSeconds:
+                    default: 3600
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 10.0
+                    type: integer
+                  every:
+                    default: 1
+                    format: int32
+                    maximum: 1000.0
+                    minimum: 1.0
+                    type: integer
+                  storageClassName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  storageSize:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: storageSize must be a quantity such as 10Gi or 500Mi
+                      rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                type: object
+            required:
+            - cluster
+            - schedule
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              active:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              kept:
+                default: 0
+                format: int32
+                type: integer
+              lastCompleted:
+                nullable: true
+                properties:
+                  at:
+                    type: string
+                  name:
+                    type: string
+                required:
+                - at
+                - name
+                type: object
+              lastFailed:
+                nullable: true
+                properties:
+                  at:
+                    type: string
+                  name:
+                    type: string
+                required:
+                - at
+                - name
+                type: object
+              lastScheduleTime:
+                nullable: true
+                type: string
+              lastVerified:
+                nullable: true
+                properties:
+                  at:
+                    type: string
+                  name:
+                    type: string
+                required:
+                - at
+                - name
+                type: object
+              nextScheduleTime:
+                nullable: true
+                type: string
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              resumedAt:
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        title: MessageQueueBackupSchedule
+        type: object
+        x-kubernetes-validations:
+        - message: "metadata.name has more than 40 characters: names of backups and snapshots are made from it; use a shorter one"
+          rule: size(self.metadata.name) <= 40
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.schedule
+      name: Schedule
+      type: string
+    - jsonPath: .spec.suspend
+      name: Suspend
+      type: boolean
+    - jsonPath: .status.lastScheduleTime
+      name: Last
+      type: date
+    - jsonPath: .status.lastCompleted.name
+      name: Last-Completed
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="BackupHealthy")].status
+      name: Healthy
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="BackupVerified")].status
+      name: Verified
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .spec.timeZone
+      name: Zone
+      priority: 1
+      type: string
+    - jsonPath: .status.nextScheduleTime
+      name: Next
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Creates a MessageQueueBackup at the times of a cron expression, and deletes
           those that are not kept.
         properties:
           spec:
@@ -113,6 +452,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       errorTimeoutSeconds:
                         description: |-
                           Seconds for which the storage may report errors or timeouts without taking a snapshot, before the attempt fails.
@@ -133,9 +476,19 @@ spec:
                         additionalProperties:
                           maxLength: 63
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                            rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
                         description: Labels for the snapshots, besides the operator's own.
                         maxProperties: 50
                         type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            write each key as team or example.com/team, with at most 63 letters, digits,
+                            '-', '_' and '.' after the slash
+                          rule: >-
+                            self.all(key,
+                            key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                       members:
                         default: Covering
                         description: Which members' volumes are snapshotted.
@@ -167,6 +520,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                 required:
                 - name
                 type: object
@@ -249,6 +605,13 @@ spec:
                   rule: >-
                     self.matches('^@(yearly|annually|monthly|weekly|daily|hourly)$') ||
                     self.matches('^([^ ]+ ){4}[^ ]+$')
+                - message: >-
+                    must be minute (0-59), hour (0-23), day of month (1-31), month (1-12) and day
+                    of week (0-7), such as '0 3 * * SUN'
+                  rule: >-
+                    self.matches('^(@(yearly|annually|monthly|weekly|daily|hourly)|(?i)([*?]|[0-5]?[0-9])(/0?[1-9][0-9]*)?([-,]([*?]|[0-5]?[0-9])(/0?[1-9][0-9]*)?)* ([*?]|[01]?[0-9]|2[0-3])(/0?[1-9][0-9]*)?([-,]([*?]|[01]?[0-9]|2[0-3])(/0?[1-9][0-9]*)?)* ([*?]|(0?[1-9]|[12][0-9]|3[01]|L)W?)(/0?[1-9][0-9]*)?([-,]([*?]|(0?[1-9]|[12][0-9]|3[01]|L)W?)(/0?[1-9][0-9]*)?)* ([*?]|0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/0?[1-9][0-9]*)?([-,]([*?]|0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/0?[1-9][0-9]*)?)* ([*?]|[+]?(0?[0-7]|sun|mon|tue|wed|thu|fri|sat)(#[1-5L]|L)?)(/0?[1-9][0-9]*)?([-,]([*?]|[+]?(0?[0-7]|sun|mon|tue|wed|thu|fri|sat)(#[1-5L]|L)?)(/0?[1-9][0-9]*)?)*)$')
+                - message: "names a day that never comes: write L for the last day of the month"
+                  rule: "!self.matches('(?i) (3[01] (0?2|feb)|31 (0?[469]|11|apr|jun|sep|nov)) [*?]$')"
               suspend:
                 default: false
                 description: While true, no backup is created and none is deleted.
@@ -261,6 +624,16 @@ spec:
                 maxLength: 64
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: must be an IANA time zone, such as Europe/Berlin or Etc/UTC
+                  optionalOldSelf: true
+                  rule: >-
+                    oldSelf.hasValue() || (self.matches('^[A-Za-z]') && self != 'Local' &&
+                    timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0)
+                - message: must be an IANA time zone, such as Europe/Berlin or Etc/UTC
+                  rule: >-
+                    (self.matches('^[A-Za-z]') && self != 'Local' &&
+                    timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0) || self == oldSelf
               verification:
                 description: Verifies backups by test restores.
                 nullable: true
@@ -285,6 +658,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   storageSize:
                     description: |-
                       Size of the volume. Default: twice the size of all snapshotted volumes, since the received files and the
@@ -297,6 +674,8 @@ spec:
                     x-kubernetes-validations:
                     - message: storageSize must be a quantity such as 10Gi or 500Mi
                       rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                    - message: must be more than zero, such as 10Gi
+                      rule: self.matches('[1-9]')
                 type: object
             required:
             - cluster
@@ -439,6 +818,6 @@ spec:
         - message: "metadata.name has more than 40 characters: names of backups and snapshots are made from it; use a shorter one"
           rule: size(self.metadata.name) <= 40
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

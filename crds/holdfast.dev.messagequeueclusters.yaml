@@ -61,10 +61,2460 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own."
+        description: "A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own. holdfast.dev/v1beta1 has the same fields, and describes them."
         properties:
           spec:
-            description: "A replicated AMQP 0-9-1 message-queue cluster: members spread over zones, each on a volume of its own."
+            properties:
+              archive:
+                nullable: true
+                properties:
+                  continuous:
+                    nullable: true
+                    type: boolean
+                  encryption:
+                    nullable: true
+                    properties:
+                      activeKey:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  handOver:
+                    type: boolean
+                  intervalSeconds:
+                    format: int32
+                    maximum: 30.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  maxBacklog:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        maxBacklog must be a part of the volume from 1% to 99%, or a quantity such as
+                        2Gi
+                      rule: self.matches('^([1-9][0-9]?%|[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?)$')
+                  retentionDays:
+                    format: int32
+                    maximum: 3650.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  store:
+                    properties:
+                      addressingStyle:
+                        enum:
+                        - Path
+                        - VirtualHosted
+                        - null
+                        nullable: true
+                        type: string
+                      caSecretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      proxy:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: proxy must be http://HOST[:PORT], without credentials
+                          rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                            az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                            of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                            endpoint
+                          rule: >-
+                            self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; any other
+                        url has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: "region and addressingStyle are only for S3: remove them"
+                      rule: >-
+                        has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                        has(self.addressingStyle))
+                    - message: set region, or endpoint for object storage other than Amazon S3
+                      rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                    - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                    - message: proxy needs an endpoint with https
+                      rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                      rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                required:
+                - store
+                type: object
+                x-kubernetes-validations:
+                - message: handOver needs a continuous archive, which a standby follows
+                  rule: "!has(self.handOver) || !self.handOver || !has(self.continuous) || self.continuous"
+              audit:
+                nullable: true
+                properties:
+                  level:
+                    enum:
+                    - "Off"
+                    - Changes
+                    - All
+                    type: string
+                required:
+                - level
+                type: object
+              authentication:
+                nullable: true
+                properties:
+                  issuers:
+                    items:
+                      properties:
+                        audience:
+                          maxLength: 2048
+                          type: string
+                        caSecretName:
+                          maxLength: 253
+                          nullable: true
+                          type: string
+                        console:
+                          nullable: true
+                          properties:
+                            clientId:
+                              maxLength: 2048
+                              type: string
+                            clientSecretName:
+                              maxLength: 253
+                              nullable: true
+                              type: string
+                            label:
+                              maxLength: 2048
+                              nullable: true
+                              type: string
+                            parameters:
+                              additionalProperties:
+                                maxLength: 4096
+                                type: string
+                              maxProperties: 50
+                              type: object
+                            scopes:
+                              items:
+                                maxLength: 1024
+                                type: string
+                              maxItems: 50
+                              type: array
+                          required:
+                          - clientId
+                          type: object
+                        jwksUrl:
+                          maxLength: 2048
+                          nullable: true
+                          type: string
+                        keysSecretName:
+                          maxLength: 253
+                          nullable: true
+                          type: string
+                        onExpiry:
+                          enum:
+                          - Close
+                          - Keep
+                          - null
+                          nullable: true
+                          type: string
+                        rights:
+                          enum:
+                          - Scopes
+                          - Stored
+                          - null
+                          nullable: true
+                          type: string
+                        scopeAliases:
+                          additionalProperties:
+                            items:
+                              maxLength: 1024
+                              type: string
+                            maxItems: 200
+                            type: array
+                          maxProperties: 1000
+                          type: object
+                        scopeClaims:
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 50
+                          type: array
+                        scopePrefix:
+                          maxLength: 2048
+                          nullable: true
+                          type: string
+                        url:
+                          maxLength: 2048
+                          type: string
+                        usernameClaims:
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 50
+                          type: array
+                      required:
+                      - audience
+                      - url
+                      type: object
+                    maxItems: 10
+                    type: array
+                  ldap:
+                    nullable: true
+                    properties:
+                      bindSecretName:
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      caSecretName:
+                        maxLength: 253
+                        nullable: true
+                        type: string
+                      groupSearch:
+                        nullable: true
+                        properties:
+                          attribute:
+                            maxLength: 2048
+                            type: string
+                          base:
+                            maxLength: 2048
+                            type: string
+                        required:
+                        - attribute
+                        - base
+                        type: object
+                      groups:
+                        additionalProperties:
+                          items:
+                            maxLength: 1024
+                            type: string
+                          maxItems: 200
+                          type: array
+                        maxProperties: 1000
+                        type: object
+                      insecure:
+                        type: boolean
+                      urls:
+                        items:
+                          maxLength: 2048
+                          type: string
+                        maxItems: 10
+                        minItems: 1
+                        type: array
+                      userDnPattern:
+                        maxLength: 2048
+                        nullable: true
+                        type: string
+                      userSearch:
+                        nullable: true
+                        properties:
+                          attribute:
+                            maxLength: 2048
+                            type: string
+                          base:
+                            maxLength: 2048
+                            type: string
+                        required:
+                        - attribute
+                        - base
+                        type: object
+                    required:
+                    - urls
+                    type: object
+                  serviceAccounts:
+                    nullable: true
+                    properties:
+                      enabled:
+                        type: boolean
+                    required:
+                    - enabled
+                    type: object
+                type: object
+              bootstrap:
+                nullable: true
+                properties:
+                  recovery:
+                    nullable: true
+                    properties:
+                      archive:
+                        nullable: true
+                        properties:
+                          allowPartial:
+                            type: boolean
+                          backup:
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          encryption:
+                            nullable: true
+                            properties:
+                              activeKey:
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                pattern: ^[-A-Za-z0-9._]+$
+                                type: string
+                              secretName:
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                            required:
+                            - secretName
+                            type: object
+                          point:
+                            format: int64
+                            maximum: 9007199254740991.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          store:
+                            properties:
+                              addressingStyle:
+                                enum:
+                                - Path
+                                - VirtualHosted
+                                - null
+                                nullable: true
+                                type: string
+                              caSecretName:
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              claimName:
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              credentials:
+                                enum:
+                                - Keys
+                                - Ambient
+                                - null
+                                nullable: true
+                                type: string
+                              endpoint:
+                                maxLength: 300
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: >-
+                                    endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                                    credentials, bucket or path
+                                  rule: >-
+                                    self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                              proxy:
+                                maxLength: 300
+                                minLength: 1
+                                nullable: true
+                                type: string
+                                x-kubernetes-validations:
+                                - message: proxy must be http://HOST[:PORT], without credentials
+                                  rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                              region:
+                                maxLength: 63
+                                minLength: 1
+                                nullable: true
+                                pattern: ^[-A-Za-z0-9_]+$
+                                type: string
+                              secretName:
+                                maxLength: 253
+                                minLength: 1
+                                nullable: true
+                                type: string
+                              url:
+                                maxLength: 500
+                                minLength: 1
+                                type: string
+                                x-kubernetes-validations:
+                                - message: >-
+                                    url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                                    az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                                    of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                                    endpoint
+                                  rule: >-
+                                    self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                            required:
+                            - url
+                            type: object
+                            x-kubernetes-validations:
+                            - message: >-
+                                a url with file:/// needs claimName, the volume that has the folder; any other
+                                url has no claimName
+                              rule: has(self.claimName) == self.url.startsWith('file:')
+                            - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                              rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                            - message: "region and addressingStyle are only for S3: remove them"
+                              rule: >-
+                                has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                                has(self.addressingStyle))
+                            - message: set region, or endpoint for object storage other than Amazon S3
+                              rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                            - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                              rule: >-
+                                has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                                self.credentials == 'Ambient')
+                            - message: caSecretName needs an endpoint with https
+                              rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                            - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                              rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                            - message: proxy needs an endpoint with https
+                              rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                            - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                              rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                          time:
+                            format: date-time
+                            maxLength: 40
+                            minLength: 1
+                            nullable: true
+                            type: string
+                        required:
+                        - store
+                        type: object
+                        x-kubernetes-validations:
+                        - message: name only one of time, point and backup
+                          rule: "(has(self.time) ? 1 : 0) + (has(self.point) ? 1 : 0) + (has(self.backup) ? 1 : 0) <= 1"
+                      backup:
+                        nullable: true
+                        properties:
+                          name:
+                            maxLength: 60
+                            minLength: 1
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      storageClassName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      volumeSnapshots:
+                        items:
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        maxItems: 9
+                        type: array
+                    type: object
+                    x-kubernetes-validations:
+                    - message: name either a backup or volumeSnapshots or an archive, not several
+                      rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
+                type: object
+              controllerName:
+                maxLength: 100
+                minLength: 1
+                nullable: true
+                type: string
+              defaultUser:
+                nullable: true
+                properties:
+                  passwordKey:
+                    default: password
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  secretName:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  usernameKey:
+                    default: username
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
+              definitions:
+                nullable: true
+                properties:
+                  configMapName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  key:
+                    default: definitions.json
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  secretName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: name either secretName or configMapName, not both
+                  rule: has(self.secretName) != has(self.configMapName)
+              demote:
+                nullable: true
+                properties:
+                  acceptLossAfter:
+                    maxLength: 41
+                    nullable: true
+                    pattern: ^[0-9]+-[0-9]+$
+                    type: string
+                  fencingRecord:
+                    maxLength: 41
+                    pattern: ^[0-9]+-[0-9]+$
+                    type: string
+                required:
+                - fencingRecord
+                type: object
+              enablePDB:
+                nullable: true
+                type: boolean
+              health:
+                default:
+                  failureThreshold: 3
+                  intervalSeconds: 5
+                  recoverAfterSeconds: 600
+                  replaceAfterSeconds: 300
+                  successThreshold: 1
+                properties:
+                  failureThreshold:
+                    default: 3
+                    format: int32
+                    maximum: 60.0
+                    minimum: 1.0
+                    type: integer
+                  intervalSeconds:
+                    default: 5
+                    format: int32
+                    maximum: 300.0
+                    minimum: 1.0
+                    type: integer
+                  recoverAfterSeconds:
+                    default: 600
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 60.0
+                    type: integer
+                  replaceAfterSeconds:
+                    default: 300
+                    format: int32
+                    maximum: 86400.0
+                    minimum: 60.0
+                    type: integer
+                  replaceMembers:
+                    type: boolean
+                  successThreshold:
+                    default: 1
+                    format: int32
+                    maximum: 60.0
+                    minimum: 1.0
+                    type: integer
+                type: object
+              hibernate:
+                type: boolean
+              image:
+                maxLength: 500
+                minLength: 1
+                nullable: true
+                type: string
+              imagePullPolicy:
+                enum:
+                - Always
+                - IfNotPresent
+                - Never
+                - null
+                nullable: true
+                type: string
+              imagePullSecrets:
+                items:
+                  properties:
+                    name:
+                      type: string
+                  required:
+                  - name
+                  type: object
+                maxItems: 10
+                type: array
+              inheritedMetadata:
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    maxProperties: 50
+                    type: object
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    maxProperties: 50
+                    type: object
+                type: object
+              limits:
+                nullable: true
+                properties:
+                  connections:
+                    format: int32
+                    maximum: 10000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  copyMibPerSecond:
+                    format: int32
+                    maximum: 1048576.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  diskFreeLimit:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: diskFreeLimit must be a quantity such as 2Gi or 500Mi
+                      rule: self.matches('^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$')
+                  journalSegmentMib:
+                    format: int32
+                    maximum: 1024.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  memoryHighWatermark:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        memoryHighWatermark must be a quantity such as 3Gi or 500Mi, not a share of the
+                        memory
+                      rule: self.matches('^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$')
+                  queues:
+                    format: int32
+                    maximum: 10000000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  scrubIntervalSeconds:
+                    format: int32
+                    maximum: 31536000.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  workers:
+                    format: int32
+                    maximum: 64.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                type: object
+              listeners:
+                default:
+                  amqp:
+                    enabled: true
+                  amqps:
+                    enabled: true
+                  service:
+                    type: ClusterIP
+                properties:
+                  advertisedAddress:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  amqp:
+                    default:
+                      enabled: true
+                    properties:
+                      enabled:
+                        default: true
+                        type: boolean
+                    type: object
+                  amqps:
+                    default:
+                      enabled: true
+                    properties:
+                      enabled:
+                        default: true
+                        type: boolean
+                    type: object
+                  certificateLogin:
+                    nullable: true
+                    properties:
+                      mode:
+                        enum:
+                        - "Off"
+                        - Optional
+                        - Required
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - mode
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "certificateLogin needs secretName: a Secret whose ca.crt has the CAs of the clients' certificates"
+                      rule: self.mode == 'Off' || has(self.secretName)
+                  clientTLS:
+                    nullable: true
+                    properties:
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  extraSans:
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 20
+                    type: array
+                  kafka:
+                    nullable: true
+                    properties:
+                      advertisedAddress:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      advertisedPort:
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  kafkaTLS:
+                    nullable: true
+                    properties:
+                      advertisedAddress:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      advertisedPort:
+                        format: int32
+                        maximum: 65535.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  management:
+                    properties:
+                      enabled:
+                        default: true
+                        type: boolean
+                    type: object
+                  mqtt:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                      keepOfflineQos0:
+                        nullable: true
+                        type: boolean
+                      maxCleanSessionBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxSessionExpirySeconds:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  mqtts:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                      keepOfflineQos0:
+                        nullable: true
+                        type: boolean
+                      maxCleanSessionBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxSessionExpirySeconds:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  proxyProtocol:
+                    nullable: true
+                    properties:
+                      from:
+                        items:
+                          maxLength: 64
+                          type: string
+                        maxItems: 64
+                        minItems: 1
+                        type: array
+                    required:
+                    - from
+                    type: object
+                  service:
+                    default:
+                      type: ClusterIP
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        maxProperties: 50
+                        type: object
+                      exposeManagement:
+                        nullable: true
+                        type: boolean
+                      externalTrafficPolicy:
+                        enum:
+                        - Cluster
+                        - Local
+                        - null
+                        nullable: true
+                        type: string
+                      labels:
+                        additionalProperties:
+                          maxLength: 63
+                          type: string
+                        maxProperties: 50
+                        type: object
+                      loadBalancerClass:
+                        maxLength: 317
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      loadBalancerSourceRanges:
+                        items:
+                          maxLength: 49
+                          minLength: 1
+                          type: string
+                        maxItems: 100
+                        type: array
+                        x-kubernetes-validations:
+                        - message: "loadBalancerSourceRanges lists networks: write each as 203.0.113.0/24, and a single address as 203.0.113.7/32"
+                          rule: self.all(network, isCIDR(network))
+                      nodePorts:
+                        nullable: true
+                        properties:
+                          amqp:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          amqps:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          kafka:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          kafkaTLS:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          management:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          managementTLS:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          mqtt:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          mqtts:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          stomp:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          stomps:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          webMqtt:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          webMqttTLS:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          webStomp:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                          webStompTLS:
+                            format: int32
+                            maximum: 65535.0
+                            minimum: 1.0
+                            nullable: true
+                            type: integer
+                        type: object
+                      type:
+                        default: ClusterIP
+                        enum:
+                        - ClusterIP
+                        - NodePort
+                        - LoadBalancer
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "a ClusterIP has no node ports: set type to NodePort or LoadBalancer, or remove nodePorts"
+                      rule: >-
+                        self.type != 'ClusterIP' || !has(self.nodePorts) || !(has(self.nodePorts.amqp)
+                        || has(self.nodePorts.amqps) || has(self.nodePorts.kafka) ||
+                        has(self.nodePorts.kafkaTLS) || has(self.nodePorts.stomp) || has(self.nodePorts.stomps) ||
+                        has(self.nodePorts.webStomp) || has(self.nodePorts.webStompTLS) || has(self.nodePorts.mqtt)
+                        || has(self.nodePorts.mqtts) || has(self.nodePorts.webMqtt) ||
+                        has(self.nodePorts.webMqttTLS) || has(self.nodePorts.management) ||
+                        has(self.nodePorts.managementTLS))
+                    - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove externalTrafficPolicy"
+                      rule: self.type != 'ClusterIP' || !has(self.externalTrafficPolicy)
+                    - message: "only a load balancer has source ranges: set type to LoadBalancer, or remove loadBalancerSourceRanges"
+                      rule: >-
+                        self.type == 'LoadBalancer' || !has(self.loadBalancerSourceRanges) ||
+                        size(self.loadBalancerSourceRanges) == 0
+                    - message: "only a load balancer has a class: set type to LoadBalancer, or remove loadBalancerClass"
+                      rule: self.type == 'LoadBalancer' || !has(self.loadBalancerClass)
+                    - message: "exposeManagement is false, so the Service has no management ports: remove them from nodePorts"
+                      rule: "!has(self.exposeManagement) || self.exposeManagement || !has(self.nodePorts) || !(has(self.nodePorts.management) || has(self.nodePorts.managementTLS))"
+                  stomp:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  stomps:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  webMqtt:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                      keepOfflineQos0:
+                        nullable: true
+                        type: boolean
+                      maxCleanSessionBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxSessionExpirySeconds:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  webMqttTLS:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                      keepOfflineQos0:
+                        nullable: true
+                        type: boolean
+                      maxCleanSessionBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1048576.0
+                        nullable: true
+                        type: integer
+                      maxOfflineBytes:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxOfflineMessages:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      maxSessionExpirySeconds:
+                        format: int32
+                        maximum: 2147483647.0
+                        minimum: 0.0
+                        nullable: true
+                        type: integer
+                    type: object
+                  webStomp:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                  webStompTLS:
+                    nullable: true
+                    properties:
+                      allowedOrigins:
+                        items:
+                          maxLength: 300
+                          minLength: 1
+                          type: string
+                        maxItems: 64
+                        type: array
+                      anonymousUser:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      defaultVhost:
+                        maxLength: 255
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      enabled:
+                        default: false
+                        type: boolean
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: "no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"
+                  rule: self.amqp.enabled || self.amqps.enabled
+                - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
+                  rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+              logLevel:
+                enum:
+                - error
+                - warning
+                - info
+                - debug
+                - null
+                nullable: true
+                type: string
+              maintenance:
+                nullable: true
+                properties:
+                  timeZone:
+                    default: Etc/UTC
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                  windows:
+                    items:
+                      properties:
+                        duration:
+                          maxLength: 8
+                          pattern: ^([1-9][0-9]{0,2}h([0-9]{1,2}m)?|[1-9][0-9]{0,3}m)$
+                          type: string
+                        schedule:
+                          maxLength: 100
+                          minLength: 1
+                          type: string
+                      required:
+                      - duration
+                      - schedule
+                      type: object
+                    maxItems: 20
+                    minItems: 1
+                    type: array
+                required:
+                - windows
+                type: object
+              members:
+                default: 3
+                format: int32
+                maximum: 9.0
+                type: integer
+                x-kubernetes-validations:
+                - message: "members must be at least 1; to stop every broker and keep the data, set hibernate: true"
+                  rule: self >= 1
+              paused:
+                type: boolean
+              placement:
+                default:
+                  topologyKey: topology.kubernetes.io/zone
+                  whenUnsatisfiable: DoNotSchedule
+                properties:
+                  drainZones:
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 9
+                    type: array
+                  minDomains:
+                    format: int32
+                    maximum: 9.0
+                    minimum: 1.0
+                    nullable: true
+                    type: integer
+                  rebalanceAfterSeconds:
+                    format: int32
+                    maximum: 604800.0
+                    minimum: 10.0
+                    nullable: true
+                    type: integer
+                  topologyKey:
+                    default: topology.kubernetes.io/zone
+                    maxLength: 317
+                    minLength: 1
+                    type: string
+                  whenUnsatisfiable:
+                    default: DoNotSchedule
+                    enum:
+                    - DoNotSchedule
+                    - ScheduleAnyway
+                    type: string
+                  zones:
+                    items:
+                      maxLength: 63
+                      minLength: 1
+                      type: string
+                    maxItems: 9
+                    type: array
+                    x-kubernetes-validations:
+                    - message: "zones lists a zone twice: name each zone once"
+                      rule: self.all(z, self.exists_one(other, other == z))
+                type: object
+              pod:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              podIDs:
+                enum:
+                - Image
+                - Platform
+                type: string
+              replication:
+                nullable: true
+                properties:
+                  factor:
+                    format: int32
+                    maximum: 9.0
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: "factor must be odd (1, 3, 5 or 7): an even number of replicas outlives no more losses than one less"
+                      rule: self >= 1 && self % 2 == 1
+                  minInSyncReplicas:
+                    format: int32
+                    maximum: 7.0
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: minInSyncReplicas must be at least 1; leave it out for a majority
+                      rule: self >= 1
+                type: object
+                x-kubernetes-validations:
+                - message: "minInSyncReplicas is above factor, so nothing could ever be confirmed: lower it to factor or less"
+                  rule: "!has(self.minInSyncReplicas) || !has(self.factor) || self.minInSyncReplicas <= self.factor"
+              resources:
+                default: {}
+                properties:
+                  limits:
+                    additionalProperties:
+                      pattern: >-
+                        ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                      x-kubernetes-int-or-string: true
+                    maxProperties: 20
+                    type: object
+                  requests:
+                    additionalProperties:
+                      pattern: >-
+                        ^(\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))(([KMGTPE]i)|[numkMGTPE]|([eE](\+|-)?(([0-9]+(\.[0-9]*)?)|(\.[0-9]+))))?$
+                      x-kubernetes-int-or-string: true
+                    maxProperties: 20
+                    type: object
+                type: object
+              rollout:
+                default:
+                  drainSeconds: 5
+                  smallQueueWaitSeconds: 60
+                properties:
+                  canary:
+                    nullable: true
+                    properties:
+                      failureThreshold:
+                        default: 3
+                        format: int32
+                        maximum: 100.0
+                        minimum: 1.0
+                        type: integer
+                      intervalSeconds:
+                        default: 5
+                        format: int32
+                        maximum: 60.0
+                        minimum: 1.0
+                        type: integer
+                      progressDeadlineSeconds:
+                        default: 600
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 30.0
+                        type: integer
+                      stableSeconds:
+                        default: 60
+                        format: int32
+                        maximum: 86400.0
+                        minimum: 1.0
+                        type: integer
+                      timeoutSeconds:
+                        default: 5
+                        format: int32
+                        maximum: 60.0
+                        minimum: 1.0
+                        type: integer
+                    type: object
+                  drainSeconds:
+                    default: 5
+                    format: int32
+                    maximum: 20.0
+                    minimum: 1.0
+                    type: integer
+                  smallQueueWaitSeconds:
+                    default: 60
+                    format: int32
+                    maximum: 3600.0
+                    minimum: 0.0
+                    type: integer
+                type: object
+              shovels:
+                nullable: true
+                properties:
+                  allow:
+                    items:
+                      maxLength: 270
+                      minLength: 1
+                      type: string
+                    maxItems: 200
+                    type: array
+                  resumeAfterRestore:
+                    type: boolean
+                  secretNames:
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 20
+                    type: array
+                type: object
+              standby:
+                nullable: true
+                properties:
+                  allowPartial:
+                    type: boolean
+                  encryption:
+                    nullable: true
+                    properties:
+                      activeKey:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  promote:
+                    default: Never
+                    enum:
+                    - Never
+                    - Switchover
+                    - Failover
+                    - ForcedFailover
+                    type: string
+                  store:
+                    properties:
+                      addressingStyle:
+                        enum:
+                        - Path
+                        - VirtualHosted
+                        - null
+                        nullable: true
+                        type: string
+                      caSecretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      proxy:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: proxy must be http://HOST[:PORT], without credentials
+                          rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                            az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                            of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                            endpoint
+                          rule: >-
+                            self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; any other
+                        url has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: "region and addressingStyle are only for S3: remove them"
+                      rule: >-
+                        has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                        has(self.addressingStyle))
+                    - message: set region, or endpoint for object storage other than Amazon S3
+                      rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                    - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                    - message: proxy needs an endpoint with https
+                      rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                      rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                required:
+                - store
+                type: object
+              storage:
+                default:
+                  deletionPolicy: Retain
+                  size: 10Gi
+                properties:
+                  autoGrow:
+                    nullable: true
+                    properties:
+                      limit:
+                        maxLength: 20
+                        pattern: ^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)$
+                        type: string
+                      step:
+                        default: 50%
+                        maxLength: 20
+                        pattern: ^[1-9][0-9]*(%|Mi|Gi|Ti|M|G|T)$
+                        type: string
+                      thresholdPercent:
+                        default: 80
+                        format: int32
+                        maximum: 95.0
+                        minimum: 10.0
+                        type: integer
+                    required:
+                    - limit
+                    type: object
+                  deletionPolicy:
+                    default: Retain
+                    enum:
+                    - Retain
+                    - Delete
+                    type: string
+                  size:
+                    default: 10Gi
+                    maxLength: 20
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: size must be a quantity such as 10Gi or 500Mi
+                      rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  storageClassName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+              topology:
+                nullable: true
+                properties:
+                  argoCDGraceSeconds:
+                    format: int32
+                    maximum: 3600.0
+                    minimum: 10.0
+                    nullable: true
+                    type: integer
+                  namespaces:
+                    items:
+                      properties:
+                        limits:
+                          nullable: true
+                          properties:
+                            connections:
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            publishBytesPerSecond:
+                              maxLength: 20
+                              minLength: 1
+                              nullable: true
+                              pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                              type: string
+                            publishMessagesPerSecond:
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            queues:
+                              format: int32
+                              maximum: 2147483647.0
+                              nullable: true
+                              type: integer
+                            storedBytes:
+                              maxLength: 20
+                              minLength: 1
+                              nullable: true
+                              pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                              type: string
+                          type: object
+                        name:
+                          maxLength: 63
+                          minLength: 1
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        vhosts:
+                          items:
+                            maxLength: 255
+                            minLength: 1
+                            type: string
+                          maxItems: 100
+                          minItems: 1
+                          type: array
+                      required:
+                      - name
+                      - vhosts
+                      type: object
+                    maxItems: 500
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  prefixedUserNames:
+                    type: boolean
+                  selectedNamespaces:
+                    nullable: true
+                    properties:
+                      limits:
+                        nullable: true
+                        properties:
+                          connections:
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          publishBytesPerSecond:
+                            maxLength: 20
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                            type: string
+                          publishMessagesPerSecond:
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          queues:
+                            format: int32
+                            maximum: 2147483647.0
+                            nullable: true
+                            type: integer
+                          storedBytes:
+                            maxLength: 20
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                            type: string
+                        type: object
+                      selector:
+                        properties:
+                          matchExpressions:
+                            items:
+                              properties:
+                                key:
+                                  type: string
+                                operator:
+                                  type: string
+                                values:
+                                  items:
+                                    type: string
+                                  type: array
+                              required:
+                              - key
+                              - operator
+                              type: object
+                            type: array
+                          matchLabels:
+                            additionalProperties:
+                              type: string
+                            type: object
+                        type: object
+                      vhostPrefix:
+                        maxLength: 190
+                        minLength: 1
+                        type: string
+                    required:
+                    - selector
+                    - vhostPrefix
+                    type: object
+                type: object
+              version:
+                maxLength: 128
+                minLength: 1
+                nullable: true
+                pattern: ^[A-Za-z0-9_][A-Za-z0-9._-]*$
+                type: string
+            type: object
+            x-kubernetes-validations:
+            - message: >-
+                set either image (a full reference) or version (a tag of the operator's default
+                image), not both
+              rule: "!(has(self.image) && has(self.version))"
+            - message: "set either standby or bootstrap.recovery, not both: a standby begins with its primary's archive"
+              rule: "!(has(self.standby) && has(self.bootstrap) && has(self.bootstrap.recovery))"
+            - message: demote needs archive, which holds the fencing record
+              rule: "!has(self.demote) || has(self.archive)"
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              appliedSpec:
+                nullable: true
+                type: string
+              archive:
+                nullable: true
+                properties:
+                  armed:
+                    nullable: true
+                    type: string
+                  backlogBytes:
+                    default: 0
+                    format: int64
+                    type: integer
+                  backups:
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        point:
+                          format: int64
+                          type: integer
+                        pointTime:
+                          type: string
+                      required:
+                      - name
+                      - point
+                      - pointTime
+                      type: object
+                    type: array
+                  demotionArmed:
+                    nullable: true
+                    type: string
+                  firstPoint:
+                    nullable: true
+                    type: string
+                  gaps:
+                    items:
+                      properties:
+                        from:
+                          type: string
+                        to:
+                          nullable: true
+                          type: string
+                      required:
+                      - from
+                      type: object
+                    type: array
+                  handOver:
+                    nullable: true
+                    properties:
+                      id:
+                        type: string
+                      stage:
+                        type: string
+                    required:
+                    - id
+                    - stage
+                    type: object
+                  lastExactPoint:
+                    nullable: true
+                    type: string
+                  lastPoint:
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    items:
+                      type: string
+                    type: array
+                  store:
+                    nullable: true
+                    type: string
+                type: object
+              binding:
+                nullable: true
+                properties:
+                  formerUsernames:
+                    items:
+                      type: string
+                    type: array
+                  name:
+                    type: string
+                  resourceVersion:
+                    nullable: true
+                    type: string
+                  username:
+                    nullable: true
+                    type: string
+                required:
+                - name
+                type: object
+              clusterID:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              decisions:
+                items:
+                  properties:
+                    message:
+                      type: string
+                    outcome:
+                      enum:
+                      - Done
+                      - Held
+                      type: string
+                    reason:
+                      type: string
+                    since:
+                      type: string
+                  required:
+                  - message
+                  - outcome
+                  - reason
+                  - since
+                  type: object
+                type: array
+              definitions:
+                nullable: true
+                properties:
+                  digest:
+                    type: string
+                  refused:
+                    nullable: true
+                    type: string
+                required:
+                - digest
+                type: object
+              divergedMembers:
+                items:
+                  type: string
+                type: array
+              drainedZones:
+                items:
+                  type: string
+                type: array
+              earlierArchives:
+                items:
+                  properties:
+                    clusterID:
+                      type: string
+                    fencingRecord:
+                      type: string
+                    url:
+                      type: string
+                  required:
+                  - clusterID
+                  - fencingRecord
+                  - url
+                  type: object
+                type: array
+              failovers:
+                nullable: true
+                properties:
+                  count:
+                    default: 0
+                    format: int64
+                    type: integer
+                  lastAt:
+                    nullable: true
+                    type: string
+                  lastDurationMs:
+                    format: int64
+                    nullable: true
+                    type: integer
+                type: object
+              founder:
+                nullable: true
+                properties:
+                  member:
+                    type: string
+                  uuid:
+                    type: string
+                required:
+                - member
+                - uuid
+                type: object
+              image:
+                nullable: true
+                type: string
+              leaving:
+                nullable: true
+                properties:
+                  avoidedZones:
+                    items:
+                      type: string
+                    type: array
+                  bytesAtFirst:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  bytesLeft:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  left:
+                    default: false
+                    type: boolean
+                  name:
+                    type: string
+                  replacedBecause:
+                    nullable: true
+                    type: string
+                  replicas:
+                    default: 0
+                    format: int64
+                    type: integer
+                  secondsLeft:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  since:
+                    type: string
+                  successor:
+                    nullable: true
+                    type: string
+                  targetZone:
+                    nullable: true
+                    type: string
+                required:
+                - name
+                - since
+                type: object
+              memberCount:
+                default: 0
+                format: int32
+                type: integer
+              members:
+                items:
+                  properties:
+                    diskUsedPercent:
+                      format: int32
+                      nullable: true
+                      type: integer
+                    lagging:
+                      default: 0
+                      format: int64
+                      type: integer
+                    leaders:
+                      default: 0
+                      format: int64
+                      type: integer
+                    name:
+                      type: string
+                    node:
+                      nullable: true
+                      type: string
+                    ready:
+                      default: false
+                      type: boolean
+                    replicas:
+                      default: 0
+                      format: int64
+                      type: integer
+                    state:
+                      nullable: true
+                      type: string
+                    uuid:
+                      nullable: true
+                      type: string
+                    version:
+                      nullable: true
+                      type: string
+                    zone:
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              progress:
+                nullable: true
+                properties:
+                  behind:
+                    default: 0
+                    format: int64
+                    type: integer
+                  generation:
+                    default: 0
+                    format: int64
+                    type: integer
+                  outdated:
+                    default: 0
+                    format: int64
+                    type: integer
+                  since:
+                    default: ""
+                    type: string
+                  unready:
+                    default: 0
+                    format: int64
+                    type: integer
+                type: object
+              quorum:
+                nullable: true
+                properties:
+                  live:
+                    default: 0
+                    format: int32
+                    type: integer
+                  metadataLeader:
+                    nullable: true
+                    type: string
+                  present:
+                    default: false
+                    type: boolean
+                type: object
+              readyImage:
+                nullable: true
+                type: string
+              readyMembers:
+                nullable: true
+                type: string
+              rebalanceFailures:
+                additionalProperties:
+                  properties:
+                    count:
+                      format: int32
+                      type: integer
+                    message:
+                      type: string
+                    retryAt:
+                      type: string
+                  required:
+                  - count
+                  - message
+                  - retryAt
+                  type: object
+                type: object
+              replication:
+                nullable: true
+                properties:
+                  factor:
+                    format: int32
+                    nullable: true
+                    type: integer
+                  minInSyncReplicas:
+                    format: int32
+                    nullable: true
+                    type: integer
+                type: object
+              restore:
+                nullable: true
+                properties:
+                  archive:
+                    nullable: true
+                    type: string
+                  barrier:
+                    type: string
+                  bytesNeeded:
+                    default: 0
+                    format: int64
+                    type: integer
+                  bytesPresent:
+                    default: 0
+                    format: int64
+                    type: integer
+                  completedAt:
+                    nullable: true
+                    type: string
+                  damaged:
+                    items:
+                      type: string
+                    type: array
+                  leftOut:
+                    items:
+                      type: string
+                    type: array
+                  leftOutCount:
+                    default: 0
+                    format: int64
+                    type: integer
+                  manifestSha256:
+                    type: string
+                  messages:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  point:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    nullable: true
+                    type: string
+                  queues:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  queuesBehind:
+                    items:
+                      type: string
+                    type: array
+                  startedAt:
+                    nullable: true
+                    type: string
+                type: object
+              rollout:
+                nullable: true
+                properties:
+                  clusterID:
+                    nullable: true
+                    type: string
+                  lastGoodSpec:
+                    nullable: true
+                    type: string
+                  update:
+                    nullable: true
+                    properties:
+                      checking:
+                        nullable: true
+                        properties:
+                          name:
+                            type: string
+                          since:
+                            type: string
+                        required:
+                        - name
+                        - since
+                        type: object
+                      failingBefore:
+                        items:
+                          type: string
+                        type: array
+                      failure:
+                        nullable: true
+                        type: string
+                      since:
+                        type: string
+                      template:
+                        type: string
+                    required:
+                    - since
+                    - template
+                    type: object
+                type: object
+              selector:
+                nullable: true
+                type: string
+              smallQueueWait:
+                nullable: true
+                properties:
+                  podUID:
+                    type: string
+                  since:
+                    type: string
+                required:
+                - podUID
+                - since
+                type: object
+              standby:
+                nullable: true
+                properties:
+                  armed:
+                    nullable: true
+                    type: string
+                  fencingRecord:
+                    nullable: true
+                    type: string
+                  lagSeconds:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  point:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    nullable: true
+                    type: string
+                  promotedAt:
+                    nullable: true
+                    type: string
+                  promotion:
+                    enum:
+                    - Never
+                    - Switchover
+                    - Failover
+                    - ForcedFailover
+                    - null
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    items:
+                      type: string
+                    type: array
+                  unfenced:
+                    type: boolean
+                type: object
+            type: object
+        required:
+        - spec
+        title: MessageQueueCluster
+        type: object
+        x-kubernetes-validations:
+        - message: "metadata.name has more than 40 characters: names of pods, Services and Secrets are made from it; use a shorter one"
+          rule: size(self.metadata.name) <= 40
+        - message: "metadata.name names Services: start with a letter, then lower-case letters, digits and '-', such as 'orders-1'"
+          rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      scale:
+        labelSelectorPath: .status.selector
+        specReplicasPath: .spec.members
+        statusReplicasPath: .status.memberCount
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Status
+      type: string
+    - jsonPath: .status.readyMembers
+      name: Members
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="ZoneFaultTolerant")].status
+      name: Zone-Fault-Tolerant
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.quorum.metadataLeader
+      name: Leader
+      priority: 1
+      type: string
+    - jsonPath: .status.failovers.count
+      name: Failovers
+      priority: 1
+      type: integer
+    - jsonPath: .status.failovers.lastDurationMs
+      name: Last-Failover-Ms
+      priority: 1
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="BackupHealthy")].status
+      name: Backups-Healthy
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="ArchiveHealthy")].status
+      name: Archive-Healthy
+      priority: 1
+      type: string
+    - jsonPath: .status.image
+      name: Image
+      priority: 1
+      type: string
+    - jsonPath: .status.clusterID
+      name: Cluster-ID
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: "A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own."
+        properties:
+          spec:
+            description: "A replicated message broker for AMQP, Kafka, MQTT and STOMP: members spread over zones, each on a volume of its own."
             properties:
               archive:
                 description: |-
@@ -96,6 +2546,10 @@ spec:
                         maxLength: 253
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     required:
                     - secretName
                     type: object
@@ -151,12 +2605,20 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       claimName:
                         description: A PersistentVolumeClaim that all members can mount, instead of object storage.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       credentials:
                         description: |-
                           `Keys`, the default: those of `secretName`. `Ambient`: the workload identity of the pods' service account, or else
@@ -206,6 +2668,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       url:
                         description: |-
                           `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://ACCOUNT/CONTAINER/PREFIX`, or with `claimName` `file:///FOLDER`.
@@ -291,11 +2757,18 @@ spec:
                             `resource_server_id`.
                           maxLength: 2048
                           type: string
+                          x-kubernetes-validations:
+                          - message: must not be empty
+                            rule: self != ''
                         caSecretName:
                           description: "A Secret with the CA of the issuer's certificate in the key `ca.crt`. Default: the public CAs."
                           maxLength: 253
                           nullable: true
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                            rule: >-
+                              self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                         console:
                           description: Enables single sign-on in the console.
                           nullable: true
@@ -306,11 +2779,18 @@ spec:
                                 with a slash at the end.
                               maxLength: 2048
                               type: string
+                              x-kubernetes-validations:
+                              - message: must not be empty
+                                rule: self != ''
                             clientSecretName:
                               description: "For a confidential client: a Secret with the key `clientSecret`. Browsers never get it."
                               maxLength: 253
                               nullable: true
                               type: string
+                              x-kubernetes-validations:
+                              - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                                rule: >-
+                                  self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                             label:
                               description: "The issuer's name on the login page. Default: its URL."
                               maxLength: 2048
@@ -325,6 +2805,11 @@ spec:
                                 `resource`.
                               maxProperties: 50
                               type: object
+                              x-kubernetes-validations:
+                              - message: "the console sets client_id, code_challenge*, redirect_uri, response_*, scope and state: remove them"
+                                rule: >-
+                                  self.all(name,
+                                  !name.matches('^(client_id|code_challenge(_method)?|redirect_uri|response_(mode|type)|scope|state)$'))
                             scopes:
                               description: "The scopes to request. Default: `openid` and `profile`."
                               items:
@@ -340,11 +2825,18 @@ spec:
                           maxLength: 2048
                           nullable: true
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be an HTTPS URL
+                            rule: self.matches('^((?i)https://[^/?# ]+[^ ]*)$')
                         keysSecretName:
                           description: A Secret with fixed keys, as a JSON Web Key Set in the key `jwks.json`.
                           maxLength: 253
                           nullable: true
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                            rule: >-
+                              self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                         onExpiry:
                           description: "Whether a connection is closed when its token expires. Default: `Close`."
                           enum:
@@ -404,8 +2896,24 @@ spec:
                       - audience
                       - url
                       type: object
+                      x-kubernetes-validations:
+                      - message: >-
+                          url must be the tokens' claim iss, an HTTPS URL such as
+                          https://id.example.com/realms/shop
+                        rule: >-
+                          self.url.matches('^(?i)https://[^/?# ]+[^ ]*$') || (!has(self.console) &&
+                          (has(self.jwksUrl) || has(self.keysSecretName)) && !(self.url in ['', 'ldap']))
+                      - message: set either jwksUrl or keysSecretName
+                        rule: "!has(self.jwksUrl) || !has(self.keysSecretName)"
+                      - message: "'rights: Stored' ignores scopes: remove scopePrefix, scopeClaims and scopeAliases"
+                        rule: >-
+                          self.?rights.orValue('') != 'Stored' || (!has(self.scopePrefix) &&
+                          size(self.?scopeClaims.orValue([])) == 0 && size(self.?scopeAliases.orValue({})) == 0)
                     maxItems: 10
                     type: array
+                    x-kubernetes-validations:
+                    - message: "a url is listed twice: keep one entry for each issuer"
+                      rule: self.all(one, self.exists_one(other, other.url == one.url))
                   ldap:
                     description: >-
                       An LDAP directory that checks the passwords of users who have none in the
@@ -419,11 +2927,19 @@ spec:
                         maxLength: 253
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       caSecretName:
                         description: "A Secret with the CA of the servers' certificates in the key `ca.crt`. Default: the public CAs."
                         maxLength: 253
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       groupSearch:
                         description: "Finds the groups whose attribute, such as `member`, names the user. Default: the user's `memberOf`."
                         nullable: true
@@ -432,10 +2948,16 @@ spec:
                             description: The attribute to compare.
                             maxLength: 2048
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one attribute, such as uid, and no filter
+                              rule: self.matches('^([-A-Za-z0-9.:]+)$')
                           base:
                             description: The DN of the subtree to search.
                             maxLength: 2048
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be a DN, such as ou=people,dc=example,dc=com
+                              rule: self.contains('=')
                         required:
                         - attribute
                         - base
@@ -452,6 +2974,9 @@ spec:
                           and needs the tag `auth:ldap`.
                         maxProperties: 1000
                         type: object
+                        x-kubernetes-validations:
+                        - message: each key must be a group's whole DN, such as cn=mq,ou=groups,dc=example,dc=com
+                          rule: self.all(group, group.contains('='))
                       insecure:
                         description: Use `ldap://` without StartTLS, so that passwords travel in clear text.
                         type: boolean
@@ -460,6 +2985,9 @@ spec:
                         items:
                           maxLength: 2048
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be ldaps://HOST[:PORT], or ldap://HOST[:PORT] for StartTLS
+                            rule: self.matches('^((?i)ldaps?://[^/?# ]+/?)$')
                         maxItems: 10
                         minItems: 1
                         type: array
@@ -470,6 +2998,11 @@ spec:
                         maxLength: 2048
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a DN that begins with the user's name, such as
+                            uid=${username},ou=people,dc=example,dc=com
+                          rule: self.matches('^[-A-Za-z0-9.:]+=[$][{]username[}],')
                       userSearch:
                         description: >-
                           Finds the one entry whose attribute, such as `sAMAccountName`, has the user's
@@ -480,10 +3013,16 @@ spec:
                             description: The attribute to compare.
                             maxLength: 2048
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one attribute, such as uid, and no filter
+                              rule: self.matches('^([-A-Za-z0-9.:]+)$')
                           base:
                             description: The DN of the subtree to search.
                             maxLength: 2048
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be a DN, such as ou=people,dc=example,dc=com
+                              rule: self.contains('=')
                         required:
                         - attribute
                         - base
@@ -491,6 +3030,33 @@ spec:
                     required:
                     - urls
                     type: object
+                    x-kubernetes-validations:
+                    - message: set either userSearch or userDnPattern
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() || (has(self.userDnPattern) != has(self.userSearch))
+                    - message: set either userSearch or userDnPattern
+                      rule: >-
+                        (has(self.userDnPattern) != has(self.userSearch)) ||
+                        !(has(oldSelf.userDnPattern) != has(oldSelf.userSearch))
+                    - message: "insecure has no effect on ldaps://: remove it, and name the server's CA in caSecretName"
+                      optionalOldSelf: true
+                      rule: >-
+                        oldSelf.hasValue() || (!self.?insecure.orValue(false) || self.urls.exists(it,
+                        it.matches('^(?i)ldap:')))
+                    - message: "insecure has no effect on ldaps://: remove it, and name the server's CA in caSecretName"
+                      rule: >-
+                        (!self.?insecure.orValue(false) || self.urls.exists(it,
+                        it.matches('^(?i)ldap:'))) || !(!oldSelf.?insecure.orValue(false) || oldSelf.urls.exists(it,
+                        it.matches('^(?i)ldap:')))
+                    - message: "groupSearch has no effect without groups: add groups, or remove it"
+                      optionalOldSelf: true
+                      rule: >-
+                        oldSelf.hasValue() || (!has(self.groupSearch) || size(self.?groups.orValue({}))
+                        > 0)
+                    - message: "groupSearch has no effect without groups: add groups, or remove it"
+                      rule: >-
+                        (!has(self.groupSearch) || size(self.?groups.orValue({})) > 0) ||
+                        !(!has(oldSelf.groupSearch) || size(oldSelf.?groups.orValue({})) > 0)
                   serviceAccounts:
                     description: >-
                       Lets pods log in with a projected ServiceAccount token for the audience
@@ -552,6 +3118,10 @@ spec:
                                 maxLength: 253
                                 minLength: 1
                                 type: string
+                                x-kubernetes-validations:
+                                - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                                  rule: >-
+                                    self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                             required:
                             - secretName
                             type: object
@@ -581,12 +3151,20 @@ spec:
                                 minLength: 1
                                 nullable: true
                                 type: string
+                                x-kubernetes-validations:
+                                - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                                  rule: >-
+                                    self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                               claimName:
                                 description: A PersistentVolumeClaim that all members can mount, instead of object storage.
                                 maxLength: 253
                                 minLength: 1
                                 nullable: true
                                 type: string
+                                x-kubernetes-validations:
+                                - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                                  rule: >-
+                                    self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                               credentials:
                                 description: |-
                                   `Keys`, the default: those of `secretName`. `Ambient`: the workload identity of the pods' service account, or else
@@ -636,6 +3214,10 @@ spec:
                                 minLength: 1
                                 nullable: true
                                 type: string
+                                x-kubernetes-validations:
+                                - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                                  rule: >-
+                                    self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                               url:
                                 description: |-
                                   `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://ACCOUNT/CONTAINER/PREFIX`, or with `claimName` `file:///FOLDER`.
@@ -688,6 +3270,9 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                            x-kubernetes-validations:
+                            - message: must be a time after 1970
+                              rule: self >= timestamp('1970-01-01T00:00:00Z')
                         required:
                         - store
                         type: object
@@ -702,6 +3287,10 @@ spec:
                             maxLength: 60
                             minLength: 1
                             type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                              rule: >-
+                                self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                         required:
                         - name
                         type: object
@@ -713,6 +3302,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       volumeSnapshots:
                         description: |-
                           The VolumeSnapshots of one backup that together hold all queues. For a backup whose MessageQueueBackup is gone,
@@ -721,6 +3314,10 @@ spec:
                           maxLength: 253
                           minLength: 1
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                            rule: >-
+                              self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                         maxItems: 9
                         type: array
                     type: object
@@ -746,6 +3343,9 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a key of a Secret or ConfigMap: letters, digits, '-', '_' and '.'"
+                      rule: self.matches('^([-A-Za-z0-9_.]+)$')
                   secretName:
                     description: |-
                       A Secret in the cluster's namespace, which the operator only reads. Its changes reach the brokers and the
@@ -755,12 +3355,19 @@ spec:
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   usernameKey:
                     default: username
                     description: The key of the user's name in the Secret.
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a key of a Secret or ConfigMap: letters, digits, '-', '_' and '.'"
+                      rule: self.matches('^([-A-Za-z0-9_.]+)$')
                 required:
                 - secretName
                 type: object
@@ -777,18 +3384,29 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   key:
                     default: definitions.json
                     description: The file's key in the Secret or ConfigMap.
                     maxLength: 253
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a key of a Secret or ConfigMap: letters, digits, '-', '_' and '.'"
+                      rule: self.matches('^([-A-Za-z0-9_.]+)$')
                   secretName:
                     description: The Secret with the file. Definitions with users belong in a Secret.
                     maxLength: 253
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: name either secretName or configMapName, not both
@@ -898,6 +3516,13 @@ spec:
                 minLength: 1
                 nullable: true
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be an image reference without a scheme, such as
+                    registry.example/holdfast/broker:1.2.3
+                  rule: >-
+                    self.matches('^(([^/
+                    ]+/)?[a-z0-9][-a-z0-9._/]*(:[A-Za-z0-9_][-A-Za-z0-9_.]*)?(@[a-z0-9]+:[0-9a-f]{32,})?)$')
               imagePullPolicy:
                 description: When the image is pulled.
                 enum:
@@ -935,15 +3560,36 @@ spec:
                     description: The same rules apply as for `labels`.
                     maxProperties: 50
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        write each key as team or example.com/team, with at most 63 letters, digits,
+                        '-', '_' and '.' after the slash
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
                   labels:
                     additionalProperties:
                       maxLength: 63
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                        rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
                     description: |-
                       The operator's own labels, and those of `pod` and `listeners.service`, take precedence. Keys that begin with
                       `holdfast.dev/` are rejected.
                     maxProperties: 50
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        write each key as team or example.com/team, with at most 63 letters, digits,
+                        '-', '_' and '.' after the slash
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
                 type: object
               limits:
                 description: Limits of each broker. A change causes a rolling restart.
@@ -994,6 +3640,8 @@ spec:
                         memoryHighWatermark must be a quantity such as 3Gi or 500Mi, not a share of the
                         memory
                       rule: self.matches('^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$')
+                    - message: must be at least 16Mi, or nobody could ever publish
+                      rule: "!quantity(self).isLessThan(quantity('16Mi'))"
                   queues:
                     description: "Durable queues in the whole cluster. Clients cannot declare more. Default: what the members' memory allows."
                     format: int32
@@ -1034,6 +3682,11 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: >-
+                        must be a host name in ASCII or an IP address, without scheme, brackets or
+                        port; a Kafka listener has advertisedPort
+                      rule: isIP(self) || self.matches('^[-A-Za-z0-9_]+([.][-A-Za-z0-9_]+)*[.]?$')
                   amqp:
                     default:
                       enabled: true
@@ -1075,6 +3728,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     required:
                     - mode
                     type: object
@@ -1094,6 +3751,10 @@ spec:
                         maxLength: 253
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     required:
                     - secretName
                     type: object
@@ -1103,6 +3764,11 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be an IP address or a host name in ASCII, such as mq.example.com or
+                          *.example.com
+                        rule: isIP(self) || self.matches('^([*][.])?[-A-Za-z0-9_]+([.][-A-Za-z0-9_]+)*[.]?$')
                     maxItems: 20
                     type: array
                   kafka:
@@ -1117,6 +3783,11 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a host name in ASCII or an IP address, without scheme, brackets or
+                            port; a Kafka listener has advertisedPort
+                          rule: isIP(self) || self.matches('^[-A-Za-z0-9_]+([.][-A-Za-z0-9_]+)*[.]?$')
                       advertisedPort:
                         description: "The port at that address, such as a node port. Default: the listener's port."
                         format: int32
@@ -1152,6 +3823,11 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            must be a host name in ASCII or an IP address, without scheme, brackets or
+                            port; a Kafka listener has advertisedPort
+                          rule: isIP(self) || self.matches('^[-A-Za-z0-9_]+([.][-A-Za-z0-9_]+)*[.]?$')
                       advertisedPort:
                         description: "The port at that address, such as a node port. Default: the listener's port."
                         format: int32
@@ -1315,6 +3991,9 @@ spec:
                         items:
                           maxLength: 64
                           type: string
+                          x-kubernetes-validations:
+                          - message: must be a network, such as 10.0.8.0/24 or 10.0.8.1/32
+                            rule: isCIDR(self)
                         maxItems: 64
                         minItems: 1
                         type: array
@@ -1332,6 +4011,13 @@ spec:
                         description: Annotations for the Service, such as those for a cloud's load balancer.
                         maxProperties: 50
                         type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            write each key as team or example.com/team, with at most 63 letters, digits,
+                            '-', '_' and '.' after the slash
+                          rule: >-
+                            self.all(key,
+                            key.matches('(?i)^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                       exposeManagement:
                         description: |-
                           If false, the console and the management API are not in this Service, but in the Service `<cluster>-management`,
@@ -1352,11 +4038,23 @@ spec:
                         additionalProperties:
                           maxLength: 63
                           type: string
+                          x-kubernetes-validations:
+                          - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                            rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
                         description: |-
                           Labels for the Service. The operator's own take precedence, and keys that begin with `holdfast.dev/` are
                           rejected.
                         maxProperties: 50
                         type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            write each key as team or example.com/team, with at most 63 letters, digits,
+                            '-', '_' and '.' after the slash
+                          rule: >-
+                            self.all(key,
+                            key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                          rule: self.all(key, !key.startsWith('holdfast.dev/'))
                       loadBalancerClass:
                         description: |-
                           The implementation of the load balancer. Kubernetes does not allow changing it: after a change, delete the
@@ -1365,6 +4063,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: must have the form of a label key, such as example.com/name
+                          rule: >-
+                            self.matches('^(([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)$')
                       loadBalancerSourceRanges:
                         description: "The networks whose clients the load balancer lets in, such as `203.0.113.0/24`. Default: all."
                         items:
@@ -1758,6 +4460,61 @@ spec:
                 - null
                 nullable: true
                 type: string
+              maintenance:
+                description: |-
+                  Maintenance windows. Rolling restarts, changes of the storage class and moves between zones begin only in one.
+                  Repairs and rollbacks do not wait. A change restarts no pod. Default: nothing waits.
+                nullable: true
+                properties:
+                  timeZone:
+                    default: Etc/UTC
+                    description: The time zone of the schedules, by its IANA name.
+                    maxLength: 64
+                    minLength: 1
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be an IANA time zone, such as Europe/Berlin or Etc/UTC
+                      optionalOldSelf: true
+                      rule: >-
+                        oldSelf.hasValue() || (self.matches('^[A-Za-z]') && self != 'Local' &&
+                        timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0)
+                    - message: must be an IANA time zone, such as Europe/Berlin or Etc/UTC
+                      rule: >-
+                        (self.matches('^[A-Za-z]') && self != 'Local' &&
+                        timestamp('2000-01-01T00:00:00Z').getHours(self) >= 0) || self == oldSelf
+                  windows:
+                    description: The windows. Work that has begun in one is finished, even after its end.
+                    items:
+                      description: A recurring time for maintenance.
+                      properties:
+                        duration:
+                          description: How long it stays open, in hours and minutes, such as `4h`, `90m` or `1h30m`.
+                          maxLength: 8
+                          pattern: ^([1-9][0-9]{0,2}h([0-9]{1,2}m)?|[1-9][0-9]{0,3}m)$
+                          type: string
+                        schedule:
+                          description: "When it opens: minute, hour, day of month, month, day of week, as in cron(5), such as `0 2 * * SUN`."
+                          maxLength: 100
+                          minLength: 1
+                          type: string
+                          x-kubernetes-validations:
+                          - message: >-
+                              must be minute (0-59), hour (0-23), day of month (1-31), month (1-12) and day
+                              of week (0-7), such as '0 3 * * SUN'
+                            rule: >-
+                              self.matches('^(@(yearly|annually|monthly|weekly|daily|hourly)|(?i)([*?]|[0-5]?[0-9])(/0?[1-9][0-9]*)?([-,]([*?]|[0-5]?[0-9])(/0?[1-9][0-9]*)?)* ([*?]|[01]?[0-9]|2[0-3])(/0?[1-9][0-9]*)?([-,]([*?]|[01]?[0-9]|2[0-3])(/0?[1-9][0-9]*)?)* ([*?]|(0?[1-9]|[12][0-9]|3[01]|L)W?)(/0?[1-9][0-9]*)?([-,]([*?]|(0?[1-9]|[12][0-9]|3[01]|L)W?)(/0?[1-9][0-9]*)?)* ([*?]|0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/0?[1-9][0-9]*)?([-,]([*?]|0?[1-9]|1[0-2]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec)(/0?[1-9][0-9]*)?)* ([*?]|[+]?(0?[0-7]|sun|mon|tue|wed|thu|fri|sat)(#[1-5L]|L)?)(/0?[1-9][0-9]*)?([-,]([*?]|[+]?(0?[0-7]|sun|mon|tue|wed|thu|fri|sat)(#[1-5L]|L)?)(/0?[1-9][0-9]*)?)*)$')
+                          - message: "names a day that never comes: write L for the last day of the month"
+                            rule: "!self.matches('(?i) (3[01] (0?2|feb)|31 (0?[469]|11|apr|jun|sep|nov)) [*?]$')"
+                      required:
+                      - duration
+                      - schedule
+                      type: object
+                    maxItems: 20
+                    minItems: 1
+                    type: array
+                required:
+                - windows
+                type: object
               members:
                 default: 3
                 description: |-
@@ -1817,6 +4574,10 @@ spec:
                     maxLength: 317
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: must have the form of a label key, such as example.com/name
+                      rule: >-
+                        self.matches('^(([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)$')
                   whenUnsatisfiable:
                     default: DoNotSchedule
                     description: |-
@@ -1836,12 +4597,27 @@ spec:
                       maxLength: 63
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                        rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
                     maxItems: 9
                     type: array
                     x-kubernetes-validations:
                     - message: "zones lists a zone twice: name each zone once"
                       rule: self.all(z, self.exists_one(other, other == z))
                 type: object
+                x-kubernetes-validations:
+                - message: "drainZones lists every zone of zones: add another zone there, or drain fewer"
+                  optionalOldSelf: true
+                  rule: >-
+                    oldSelf.hasValue() || (!has(self.zones) || !has(self.drainZones) ||
+                    size(self.zones) == 0 || self.zones.exists(zone, !(zone in self.drainZones)))
+                - message: "drainZones lists every zone of zones: add another zone there, or drain fewer"
+                  rule: >-
+                    (!has(self.zones) || !has(self.drainZones) || size(self.zones) == 0 ||
+                    self.zones.exists(zone, !(zone in self.drainZones))) || !(!has(oldSelf.zones) ||
+                    !has(oldSelf.drainZones) || size(oldSelf.zones) == 0 || oldSelf.zones.exists(zone, !(zone
+                    in oldSelf.drainZones)))
               pod:
                 description: |-
                   A partial pod template (`metadata` and `spec`), merged over the operator's: objects by key, lists whose items
@@ -1905,6 +4681,13 @@ spec:
                       x-kubernetes-int-or-string: true
                     maxProperties: 20
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a container has cpu, memory, ephemeral-storage, huge pages and extended
+                        resources; the volume has storage.size
+                      rule: >-
+                        self.all(name,
+                        name.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                   requests:
                     additionalProperties:
                       pattern: >-
@@ -1912,7 +4695,25 @@ spec:
                       x-kubernetes-int-or-string: true
                     maxProperties: 20
                     type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a container has cpu, memory, ephemeral-storage, huge pages and extended
+                        resources; the volume has storage.size
+                      rule: >-
+                        self.all(name,
+                        name.matches('^(cpu|memory|ephemeral-storage|hugepages-.+|.+/.+)$'))
                 type: object
+                x-kubernetes-validations:
+                - message: requests.cpu must not be above limits.cpu
+                  optionalOldSelf: true
+                  rule: "oldSelf.hasValue() || (!self.?requests.?cpu.hasValue() || !self.?limits.?cpu.hasValue() || (type(self.requests['cpu']) == int ? double(self.requests['cpu']) : quantity(self.requests['cpu']).asApproximateFloat()) <= (type(self.limits['cpu']) == int ? double(self.limits['cpu']) : quantity(self.limits['cpu']).asApproximateFloat()) * 1.000001)"
+                - message: requests.cpu must not be above limits.cpu
+                  rule: "(!self.?requests.?cpu.hasValue() || !self.?limits.?cpu.hasValue() || (type(self.requests['cpu']) == int ? double(self.requests['cpu']) : quantity(self.requests['cpu']).asApproximateFloat()) <= (type(self.limits['cpu']) == int ? double(self.limits['cpu']) : quantity(self.limits['cpu']).asApproximateFloat()) * 1.000001) || !(!oldSelf.?requests.?cpu.hasValue() || !oldSelf.?limits.?cpu.hasValue() || (type(oldSelf.requests['cpu']) == int ? double(oldSelf.requests['cpu']) : quantity(oldSelf.requests['cpu']).asApproximateFloat()) <= (type(oldSelf.limits['cpu']) == int ? double(oldSelf.limits['cpu']) : quantity(oldSelf.limits['cpu']).asApproximateFloat()) * 1.000001)"
+                - message: requests.memory must not be above limits.memory
+                  optionalOldSelf: true
+                  rule: "oldSelf.hasValue() || (!self.?requests.?memory.hasValue() || !self.?limits.?memory.hasValue() || (type(self.requests['memory']) == int ? double(self.requests['memory']) : quantity(self.requests['memory']).asApproximateFloat()) <= (type(self.limits['memory']) == int ? double(self.limits['memory']) : quantity(self.limits['memory']).asApproximateFloat()) * 1.000001)"
+                - message: requests.memory must not be above limits.memory
+                  rule: "(!self.?requests.?memory.hasValue() || !self.?limits.?memory.hasValue() || (type(self.requests['memory']) == int ? double(self.requests['memory']) : quantity(self.requests['memory']).asApproximateFloat()) <= (type(self.limits['memory']) == int ? double(self.limits['memory']) : quantity(self.limits['memory']).asApproximateFloat()) * 1.000001) || !(!oldSelf.?requests.?memory.hasValue() || !oldSelf.?limits.?memory.hasValue() || (type(oldSelf.requests['memory']) == int ? double(oldSelf.requests['memory']) : quantity(oldSelf.requests['memory']).asApproximateFloat()) <= (type(oldSelf.limits['memory']) == int ? double(oldSelf.limits['memory']) : quantity(oldSelf.limits['memory']).asApproximateFloat()) * 1.000001)"
               rollout:
                 default:
                   drainSeconds: 5
@@ -1997,6 +4798,12 @@ spec:
                       maxLength: 270
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: >-
+                          must be a name, an address or a network with its ports, such as
+                          *.mq.example.com:5671, 10.8.0.0/16:5672-5675 or [fd00::/8]:*
+                        rule: >-
+                          self.matches('^(([*]|([*][.])?[-A-Za-z0-9_]+([.][-A-Za-z0-9_]+)*[.]?|[0-9]{1,3}([.][0-9]{1,3}){3}/([12]?[0-9]|3[0-2])|[[][0-9A-Fa-f:./]+[]])(:([*]|0*([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])(-0*([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?))?)$')
                     maxItems: 200
                     type: array
                   resumeAfterRestore:
@@ -2013,6 +4820,10 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                        rule: >-
+                          self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     maxItems: 20
                     type: array
                 type: object
@@ -2045,6 +4856,10 @@ spec:
                         maxLength: 253
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     required:
                     - secretName
                     type: object
@@ -2081,12 +4896,20 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       claimName:
                         description: A PersistentVolumeClaim that all members can mount, instead of object storage.
                         maxLength: 253
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       credentials:
                         description: |-
                           `Keys`, the default: those of `secretName`. `Ambient`: the workload identity of the pods' service account, or else
@@ -2136,6 +4959,10 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                       url:
                         description: |-
                           `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://ACCOUNT/CONTAINER/PREFIX`, or with `claimName` `file:///FOLDER`.
@@ -2239,6 +5066,8 @@ spec:
                     x-kubernetes-validations:
                     - message: size must be a quantity such as 10Gi or 500Mi
                       rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                    - message: must be more than zero, such as 10Gi
+                      rule: self.matches('[1-9]')
                   storageClassName:
                     description: |-
                       Storage class. Default: the Kubernetes cluster's default class. If it is changed, the members are replaced one
@@ -2248,7 +5077,22 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
+                x-kubernetes-validations:
+                - message: "autoGrow.limit is below size: set it to size or more"
+                  optionalOldSelf: true
+                  rule: >-
+                    oldSelf.hasValue() || (!has(self.autoGrow) ||
+                    !quantity(self.autoGrow.limit).isLessThan(quantity(self.size)))
+                - message: "autoGrow.limit is below size: set it to size or more"
+                  rule: >-
+                    (!has(self.autoGrow) ||
+                    !quantity(self.autoGrow.limit).isLessThan(quantity(self.size))) || !(!has(oldSelf.autoGrow) ||
+                    !quantity(oldSelf.autoGrow.limit).isLessThan(quantity(oldSelf.size)))
               topology:
                 description: |-
                   Other namespaces that may manage queues, users and other topology in this cluster. Its own namespace always may.
@@ -2427,6 +5271,9 @@ spec:
                               - operator
                               type: object
                             type: array
+                            x-kubernetes-validations:
+                            - message: each operator must be In or NotIn with values, or Exists or DoesNotExist without
+                              rule: "self.all(it, size(it.?values.orValue([])) > 0 ? it.operator in ['In', 'NotIn'] : it.operator in ['Exists', 'DoesNotExist'])"
                           matchLabels:
                             additionalProperties:
                               type: string
@@ -2468,6 +5315,66 @@ spec:
               rule: "!(has(self.standby) && has(self.bootstrap) && has(self.bootstrap.recovery))"
             - message: demote needs archive, which holds the fencing record
               rule: "!has(self.demote) || has(self.archive)"
+            - message: "replication.minInSyncReplicas is above the odd number of replicas that the members allow: lower it, or add members"
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || (self.?replication.?minInSyncReplicas.orValue(0) <=
+                self.members - (self.members + 1) % 2 || self.members < 1)
+            - message: "replication.minInSyncReplicas is above the odd number of replicas that the members allow: lower it, or add members"
+              rule: >-
+                (self.?replication.?minInSyncReplicas.orValue(0) <= self.members -
+                (self.members + 1) % 2 || self.members < 1) ||
+                !(oldSelf.?replication.?minInSyncReplicas.orValue(0) <= oldSelf.members - (oldSelf.members + 1) % 2 || oldSelf.members < 1)
+            - message: >-
+                limits.memoryHighWatermark must be below resources.limits.memory, or brokers
+                are killed before they block publishers
+              optionalOldSelf: true
+              rule: "oldSelf.hasValue() || (!self.?limits.?memoryHighWatermark.hasValue() || !self.resources.?limits.?memory.hasValue() || quantity(self.limits.memoryHighWatermark).asApproximateFloat() < (type(self.resources.limits['memory']) == int ? double(self.resources.limits['memory']) : quantity(self.resources.limits['memory']).asApproximateFloat()))"
+            - message: >-
+                limits.memoryHighWatermark must be below resources.limits.memory, or brokers
+                are killed before they block publishers
+              rule: "(!self.?limits.?memoryHighWatermark.hasValue() || !self.resources.?limits.?memory.hasValue() || quantity(self.limits.memoryHighWatermark).asApproximateFloat() < (type(self.resources.limits['memory']) == int ? double(self.resources.limits['memory']) : quantity(self.resources.limits['memory']).asApproximateFloat())) || !(!oldSelf.?limits.?memoryHighWatermark.hasValue() || !oldSelf.resources.?limits.?memory.hasValue() || quantity(oldSelf.limits.memoryHighWatermark).asApproximateFloat() < (type(oldSelf.resources.limits['memory']) == int ? double(oldSelf.resources.limits['memory']) : quantity(oldSelf.resources.limits['memory']).asApproximateFloat()))"
+            - message: "an empty volume would raise the disk alarm: lower limits.diskFreeLimit or limits.journalSegmentMib, or raise storage.size"
+              optionalOldSelf: true
+              rule: "oldSelf.hasValue() || (!has(self.limits) || (has(self.limits.diskFreeLimit) ? quantity(self.limits.diskFreeLimit).asApproximateFloat() + 3.0 * double(self.limits.?journalSegmentMib.orValue(64) * 1048576) : has(self.limits.journalSegmentMib) ? 7.0 * double(self.limits.?journalSegmentMib.orValue(64) * 1048576) : -1.0) < quantity(self.storage.size).asApproximateFloat())"
+            - message: "an empty volume would raise the disk alarm: lower limits.diskFreeLimit or limits.journalSegmentMib, or raise storage.size"
+              rule: "(!has(self.limits) || (has(self.limits.diskFreeLimit) ? quantity(self.limits.diskFreeLimit).asApproximateFloat() + 3.0 * double(self.limits.?journalSegmentMib.orValue(64) * 1048576) : has(self.limits.journalSegmentMib) ? 7.0 * double(self.limits.?journalSegmentMib.orValue(64) * 1048576) : -1.0) < quantity(self.storage.size).asApproximateFloat()) || !(!has(oldSelf.limits) || (has(oldSelf.limits.diskFreeLimit) ? quantity(oldSelf.limits.diskFreeLimit).asApproximateFloat() + 3.0 * double(oldSelf.limits.?journalSegmentMib.orValue(64) * 1048576) : has(oldSelf.limits.journalSegmentMib) ? 7.0 * double(oldSelf.limits.?journalSegmentMib.orValue(64) * 1048576) : -1.0) < quantity(oldSelf.storage.size).asApproximateFloat())"
+            - message: >-
+                demote needs standby, with the successor's archive as its store; keep both
+                after a later promotion
+              optionalOldSelf: true
+              rule: oldSelf.hasValue() || (!has(self.demote) || has(self.standby))
+            - message: >-
+                demote needs standby, with the successor's archive as its store; keep both
+                after a later promotion
+              rule: >-
+                (!has(self.demote) || has(self.standby)) || !(!has(oldSelf.demote) ||
+                has(oldSelf.standby))
+            - message: "archive.store is the archive that standby reads, but each cluster needs its own: set archive.store.url to a new prefix"
+              optionalOldSelf: true
+              rule: "oldSelf.hasValue() || (!has(self.archive) || !has(self.standby) || (has(self.archive.store.url) ? !has(self.standby.store.url) || self.archive.store.url != self.standby.store.url : has(self.standby.store.url)) || (has(self.archive.store.endpoint) ? !has(self.standby.store.endpoint) || self.archive.store.endpoint != self.standby.store.endpoint : has(self.standby.store.endpoint)) || (has(self.archive.store.claimName) ? !has(self.standby.store.claimName) || self.archive.store.claimName != self.standby.store.claimName : has(self.standby.store.claimName)))"
+            - message: "archive.store is the archive that standby reads, but each cluster needs its own: set archive.store.url to a new prefix"
+              rule: "(!has(self.archive) || !has(self.standby) || (has(self.archive.store.url) ? !has(self.standby.store.url) || self.archive.store.url != self.standby.store.url : has(self.standby.store.url)) || (has(self.archive.store.endpoint) ? !has(self.standby.store.endpoint) || self.archive.store.endpoint != self.standby.store.endpoint : has(self.standby.store.endpoint)) || (has(self.archive.store.claimName) ? !has(self.standby.store.claimName) || self.archive.store.claimName != self.standby.store.claimName : has(self.standby.store.claimName))) || !(!has(oldSelf.archive) || !has(oldSelf.standby) || (has(oldSelf.archive.store.url) ? !has(oldSelf.standby.store.url) || oldSelf.archive.store.url != oldSelf.standby.store.url : has(oldSelf.standby.store.url)) || (has(oldSelf.archive.store.endpoint) ? !has(oldSelf.standby.store.endpoint) || oldSelf.archive.store.endpoint != oldSelf.standby.store.endpoint : has(oldSelf.standby.store.endpoint)) || (has(oldSelf.archive.store.claimName) ? !has(oldSelf.standby.store.claimName) || oldSelf.archive.store.claimName != oldSelf.standby.store.claimName : has(oldSelf.standby.store.claimName)))"
+            - message: >-
+                archive.maxBacklog must be at least 1Mi and less than storage.size, or a part
+                such as 20%
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || (!self.?archive.?maxBacklog.hasValue() ||
+                !isQuantity(self.archive.maxBacklog) || (quantity(self.archive.maxBacklog).asApproximateFloat()
+                >= 1048576.0 && quantity(self.archive.maxBacklog).asApproximateFloat() <
+                quantity(self.storage.size).asApproximateFloat()))
+            - message: >-
+                archive.maxBacklog must be at least 1Mi and less than storage.size, or a part
+                such as 20%
+              rule: >-
+                (!self.?archive.?maxBacklog.hasValue() || !isQuantity(self.archive.maxBacklog)
+                || (quantity(self.archive.maxBacklog).asApproximateFloat() >= 1048576.0 &&
+                quantity(self.archive.maxBacklog).asApproximateFloat() <
+                quantity(self.storage.size).asApproximateFloat())) || !(!oldSelf.?archive.?maxBacklog.hasValue() ||
+                !isQuantity(oldSelf.archive.maxBacklog) ||
+                (quantity(oldSelf.archive.maxBacklog).asApproximateFloat() >= 1048576.0 &&
+                quantity(oldSelf.archive.maxBacklog).asApproximateFloat() < quantity(oldSelf.storage.size).asApproximateFloat()))
           status:
             default:
               conditions:
@@ -3205,8 +6112,34 @@ spec:
           rule: size(self.metadata.name) <= 40
         - message: "metadata.name names Services: start with a letter, then lower-case letters, digits and '-', such as 'orders-1'"
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: "spec.replication.minInSyncReplicas is above the default number of replicas: lower it, or set replication.factor"
+          optionalOldSelf: true
+          rule: >-
+            oldSelf.hasValue() || (self.spec.?replication.?factor.hasValue() ||
+            self.spec.?replication.?minInSyncReplicas.orValue(0) <= [3,
+            self.?status.?replication.?factor.orValue(0)].max())
+        - message: "spec.replication.minInSyncReplicas is above the default number of replicas: lower it, or set replication.factor"
+          rule: >-
+            (self.spec.?replication.?factor.hasValue() ||
+            self.spec.?replication.?minInSyncReplicas.orValue(0) <= [3, self.?status.?replication.?factor.orValue(0)].max())
+            || !(oldSelf.spec.?replication.?factor.hasValue() ||
+            oldSelf.spec.?replication.?minInSyncReplicas.orValue(0) <= [3,
+            oldSelf.?status.?replication.?factor.orValue(0)].max())
+        - message: "spec.shovels.secretNames has a Secret whose key opens this cluster's admin API: give the link a Secret of its own"
+          optionalOldSelf: true
+          rule: >-
+            oldSelf.hasValue() || (!self.spec.?shovels.?secretNames.hasValue() ||
+            !(self.metadata.name + '-ca' in self.spec.shovels.secretNames || self.metadata.name +
+            '-tls' in self.spec.shovels.secretNames))
+        - message: "spec.shovels.secretNames has a Secret whose key opens this cluster's admin API: give the link a Secret of its own"
+          rule: >-
+            (!self.spec.?shovels.?secretNames.hasValue() || !(self.metadata.name + '-ca' in
+            self.spec.shovels.secretNames || self.metadata.name + '-tls' in
+            self.spec.shovels.secretNames)) || !(!oldSelf.spec.?shovels.?secretNames.hasValue() ||
+            !(oldSelf.metadata.name + '-ca' in oldSelf.spec.shovels.secretNames ||
+            oldSelf.metadata.name + '-tls' in oldSelf.spec.shovels.secretNames))
     served: true
-    storage: true
+    storage: false
     subresources:
       scale:
         labelSelectorPath: .status.selector

@@ -39,6 +39,159 @@ spec:
         description: >-
           Lets a MessageQueueCluster that has lost a majority of its disks for good
           continue from those that are left. The status says what would be lost; nothing is
+          changed before spec.approve names that plan. holdfast.dev/v1beta1 has the same
+          fields, and describes them.
+        properties:
+          spec:
+            properties:
+              approve:
+                maxLength: 128
+                minLength: 1
+                nullable: true
+                type: string
+              cluster:
+                properties:
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+            required:
+            - cluster
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              endedAt:
+                nullable: true
+                type: string
+              forecast:
+                nullable: true
+                properties:
+                  from:
+                    items:
+                      type: string
+                    type: array
+                  losesMetadata:
+                    default: false
+                    type: boolean
+                  losing:
+                    format: int64
+                    type: integer
+                  losses:
+                    items:
+                      type: string
+                    type: array
+                  missing:
+                    items:
+                      type: string
+                    type: array
+                  queues:
+                    format: int64
+                    type: integer
+                  unharmed:
+                    items:
+                      type: string
+                    type: array
+                  unlisted:
+                    format: int64
+                    type: integer
+                required:
+                - from
+                - losing
+                - missing
+                - queues
+                type: object
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              phase:
+                default: Pending
+                enum:
+                - Completed
+                - Pending
+                - WaitingForApproval
+                - Recovering
+                - Failed
+                type: string
+              planHash:
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        title: MessageQueueRecovery
+        type: object
+        x-kubernetes-validations:
+        - message: "a recovery's cluster cannot change: make another MessageQueueRecovery"
+          rule: self.spec.cluster == oldSelf.spec.cluster
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.forecast.queues
+      name: Queues
+      type: integer
+    - jsonPath: .status.forecast.losing
+      name: Losing
+      type: integer
+    - jsonPath: .status.planHash
+      name: Plan
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          Lets a MessageQueueCluster that has lost a majority of its disks for good
+          continue from those that are left. The status says what would be lost; nothing is
           changed before spec.approve names that plan.
         properties:
           spec:
@@ -61,6 +214,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                 required:
                 - name
                 type: object
@@ -212,6 +368,6 @@ spec:
         - message: "a recovery's cluster cannot change: make another MessageQueueRecovery"
           rule: self.spec.cluster == oldSelf.spec.cluster
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

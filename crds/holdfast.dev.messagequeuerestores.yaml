@@ -48,6 +48,619 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It runs once, so the object can stay. Its spec is immutable: create another restore instead. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                type: object
+              deadlineSeconds:
+                default: 1800
+                format: int32
+                maximum: 86400.0
+                minimum: 10.0
+                type: integer
+              from:
+                properties:
+                  archive:
+                    nullable: true
+                    properties:
+                      afterFailover:
+                        type: boolean
+                      allowPartial:
+                        type: boolean
+                      backup:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      encryption:
+                        nullable: true
+                        properties:
+                          activeKey:
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[-A-Za-z0-9._]+$
+                            type: string
+                          secretName:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                        required:
+                        - secretName
+                        type: object
+                      point:
+                        format: int64
+                        maximum: 9007199254740991.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
+                      store:
+                        nullable: true
+                        properties:
+                          addressingStyle:
+                            enum:
+                            - Path
+                            - VirtualHosted
+                            - null
+                            nullable: true
+                            type: string
+                          caSecretName:
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          claimName:
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          credentials:
+                            enum:
+                            - Keys
+                            - Ambient
+                            - null
+                            nullable: true
+                            type: string
+                          endpoint:
+                            maxLength: 300
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                                credentials, bucket or path
+                              rule: >-
+                                self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                          proxy:
+                            maxLength: 300
+                            minLength: 1
+                            nullable: true
+                            type: string
+                            x-kubernetes-validations:
+                            - message: proxy must be http://HOST[:PORT], without credentials
+                              rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                          region:
+                            maxLength: 63
+                            minLength: 1
+                            nullable: true
+                            pattern: ^[-A-Za-z0-9_]+$
+                            type: string
+                          secretName:
+                            maxLength: 253
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          url:
+                            maxLength: 500
+                            minLength: 1
+                            type: string
+                            x-kubernetes-validations:
+                            - message: >-
+                                url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                                az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                                of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                                endpoint
+                              rule: >-
+                                self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                        required:
+                        - url
+                        type: object
+                        x-kubernetes-validations:
+                        - message: >-
+                            a url with file:/// needs claimName, the volume that has the folder; any other
+                            url has no claimName
+                          rule: has(self.claimName) == self.url.startsWith('file:')
+                        - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                          rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                        - message: "region and addressingStyle are only for S3: remove them"
+                          rule: >-
+                            has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                            has(self.addressingStyle))
+                        - message: set region, or endpoint for object storage other than Amazon S3
+                          rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                        - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                          rule: >-
+                            has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                            self.credentials == 'Ambient')
+                        - message: caSecretName needs an endpoint with https
+                          rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                        - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                          rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                        - message: proxy needs an endpoint with https
+                          rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                        - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                          rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                      time:
+                        format: date-time
+                        maxLength: 40
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: name only one of time, point, backup and afterFailover
+                      rule: "(has(self.time) ? 1 : 0) + (has(self.point) ? 1 : 0) + (has(self.backup) ? 1 : 0) + (has(self.afterFailover) && self.afterFailover ? 1 : 0) <= 1"
+                  backup:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 60
+                        minLength: 1
+                        type: string
+                    required:
+                    - name
+                    type: object
+                  scratchSize:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    type: string
+                    x-kubernetes-validations:
+                    - message: scratchSize must be a quantity such as 10Gi or 500Mi
+                      rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                  storageClassName:
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  volumeSnapshots:
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 9
+                    type: array
+                type: object
+                x-kubernetes-validations:
+                - message: name either a backup or volumeSnapshots or an archive, not several
+                  rule: "(has(self.backup) ? 1 : 0) + (has(self.volumeSnapshots) ? 1 : 0) + (has(self.archive) ? 1 : 0) == 1"
+              lostMessages:
+                nullable: true
+                properties:
+                  listOnly:
+                    type: boolean
+                  queue:
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  skipMissing:
+                    type: boolean
+                  vhost:
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+              queue:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  newName:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  newVhost:
+                    maxLength: 255
+                    minLength: 1
+                    nullable: true
+                    type: string
+                  vhost:
+                    default: /
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                - newName
+                type: object
+              vhost:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                  newName:
+                    maxLength: 255
+                    minLength: 1
+                    type: string
+                required:
+                - name
+                - newName
+                type: object
+            required:
+            - cluster
+            - from
+            type: object
+            x-kubernetes-validations:
+            - message: name either a queue or a vhost or lostMessages, not several
+              rule: "(has(self.queue) ? 1 : 0) + (has(self.vhost) ? 1 : 0) + (has(self.lostMessages) ? 1 : 0) == 1"
+            - message: "lostMessages needs from.archive.afterFailover: true"
+              rule: "!has(self.lostMessages) || (has(self.from.archive) && has(self.from.archive.afterFailover) && self.from.archive.afterFailover)"
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              archive:
+                nullable: true
+                properties:
+                  backup:
+                    nullable: true
+                    type: string
+                  encryption:
+                    nullable: true
+                    properties:
+                      activeKey:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9._]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                    required:
+                    - secretName
+                    type: object
+                  point:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  pointTime:
+                    nullable: true
+                    type: string
+                  queuesBehind:
+                    items:
+                      type: string
+                    type: array
+                  queuesBehindCount:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  shortSeconds:
+                    format: int64
+                    nullable: true
+                    type: integer
+                  store:
+                    properties:
+                      addressingStyle:
+                        enum:
+                        - Path
+                        - VirtualHosted
+                        - null
+                        nullable: true
+                        type: string
+                      caSecretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      claimName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      credentials:
+                        enum:
+                        - Keys
+                        - Ambient
+                        - null
+                        nullable: true
+                        type: string
+                      endpoint:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            endpoint must be https://HOST[:PORT] or http://HOST[:PORT], without
+                            credentials, bucket or path
+                          rule: >-
+                            self.matches('^https?://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      proxy:
+                        maxLength: 300
+                        minLength: 1
+                        nullable: true
+                        type: string
+                        x-kubernetes-validations:
+                        - message: proxy must be http://HOST[:PORT], without credentials
+                          rule: self.matches('^http://([-A-Za-z0-9._]+|[[][0-9A-Fa-f:.]+[]])(:[0-9]{1,5})?/?$')
+                      region:
+                        maxLength: 63
+                        minLength: 1
+                        nullable: true
+                        pattern: ^[-A-Za-z0-9_]+$
+                        type: string
+                      secretName:
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      url:
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                        x-kubernetes-validations:
+                        - message: >-
+                            url must be s3://BUCKET/PREFIX, gs://BUCKET/PREFIX,
+                            az://ACCOUNT/CONTAINER/PREFIX or file:///FOLDER, with scheme, account and container in lower case, and names
+                            of letters, digits, '-', '.', '_' and '='; the address of a server goes into
+                            endpoint
+                          rule: >-
+                            self.matches('^((s3|gs)://[A-Za-z0-9][-A-Za-z0-9._]*|az://[a-z0-9]{3,24}/[a-z0-9][-a-z0-9]{2,62}|file:///[-A-Za-z0-9._=]+)(/[-A-Za-z0-9._=]+)*/?$') && !self.matches('/[.][.]?(/|$)')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: >-
+                        a url with file:/// needs claimName, the volume that has the folder; any other
+                        url has no claimName
+                      rule: has(self.claimName) == self.url.startsWith('file:')
+                    - message: "region, endpoint, secretName, caSecretName and credentials are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.region) || has(self.endpoint) || has(self.secretName) || has(self.caSecretName) || has(self.credentials))"
+                    - message: "region and addressingStyle are only for S3: remove them"
+                      rule: >-
+                        has(self.claimName) || self.url.startsWith('s3:') || !(has(self.region) ||
+                        has(self.addressingStyle))
+                    - message: set region, or endpoint for object storage other than Amazon S3
+                      rule: "!self.url.startsWith('s3:') || has(self.region) || has(self.endpoint)"
+                    - message: "set either secretName, a Secret with the keys for object storage, or 'credentials: Ambient' for the pod's own identity"
+                      rule: >-
+                        has(self.claimName) || has(self.secretName) != (has(self.credentials) &&
+                        self.credentials == 'Ambient')
+                    - message: caSecretName needs an endpoint with https
+                      rule: "!has(self.caSecretName) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "addressingStyle and proxy are for object storage: remove them, or claimName"
+                      rule: "!has(self.claimName) || !(has(self.addressingStyle) || has(self.proxy))"
+                    - message: proxy needs an endpoint with https
+                      rule: "!has(self.proxy) || !has(self.endpoint) || self.endpoint.startsWith('https://')"
+                    - message: "'addressingStyle: VirtualHosted' needs an endpoint with a host name, not an IP address"
+                      rule: "!has(self.addressingStyle) || self.addressingStyle == 'Path' || !has(self.endpoint) || !self.endpoint.matches('://([[]|[0-9.]+(:|/|$))')"
+                required:
+                - store
+                type: object
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              endedAt:
+                nullable: true
+                type: string
+              failure:
+                nullable: true
+                properties:
+                  at:
+                    type: string
+                  message:
+                    type: string
+                  reason:
+                    type: string
+                required:
+                - at
+                - message
+                - reason
+                type: object
+              lostMessages:
+                nullable: true
+                properties:
+                  lost:
+                    format: int64
+                    type: integer
+                  pending:
+                    format: int64
+                    type: integer
+                  queueCount:
+                    format: int64
+                    type: integer
+                  queues:
+                    items:
+                      properties:
+                        kind:
+                          type: string
+                        lost:
+                          format: int64
+                          type: integer
+                        missing:
+                          type: boolean
+                        name:
+                          type: string
+                        pending:
+                          format: int64
+                          type: integer
+                        vhost:
+                          type: string
+                      required:
+                      - kind
+                      - lost
+                      - name
+                      - pending
+                      - vhost
+                      type: object
+                    type: array
+                  tailIncomplete:
+                    type: boolean
+                required:
+                - lost
+                - pending
+                - queueCount
+                type: object
+              messages:
+                format: int64
+                nullable: true
+                type: integer
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              phase:
+                default: Pending
+                enum:
+                - Completed
+                - Failed
+                - Pending
+                - Restoring
+                - CleaningUp
+                type: string
+              queues:
+                format: int64
+                nullable: true
+                type: integer
+              snapshots:
+                items:
+                  properties:
+                    error:
+                      nullable: true
+                      type: string
+                    member:
+                      nullable: true
+                      type: string
+                    messages:
+                      format: int64
+                      nullable: true
+                      type: integer
+                    name:
+                      type: string
+                    queues:
+                      format: int64
+                      nullable: true
+                      type: integer
+                    state:
+                      default: Reading
+                      enum:
+                      - Reading
+                      - Done
+                      - Unusable
+                      type: string
+                    streamsLeftOut:
+                      nullable: true
+                      type: string
+                  required:
+                  - name
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - name
+                x-kubernetes-list-type: map
+              startedAt:
+                nullable: true
+                type: string
+              streamsLeftOut:
+                nullable: true
+                type: string
+            type: object
+        required:
+        - spec
+        title: MessageQueueRestore
+        type: object
+        x-kubernetes-validations:
+        - message: "metadata.name has more than 50 characters: names of Jobs are made from it; use a shorter one"
+          rule: size(self.metadata.name) <= 50
+        - message: "a restore's spec cannot change: make another MessageQueueRestore"
+          rule: self.spec == oldSelf.spec
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.queues
+      name: Queues
+      type: integer
+    - jsonPath: .status.messages
+      name: Messages
+      type: integer
+    - jsonPath: .status.endedAt
+      name: Ended
+      type: date
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .spec.from.backup.name
+      name: Backup
+      priority: 1
+      type: string
+    - jsonPath: .status.archive.pointTime
+      name: Point-Time
+      priority: 1
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "Restores one queue, or one virtual host with everything in it, from a backup or an archive into a running MessageQueueCluster, or the messages that a failover has lost. It runs once, so the object can stay. Its spec is immutable: create another restore instead."
         properties:
           spec:
@@ -62,6 +675,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                 required:
                 - name
                 type: object
@@ -121,6 +737,10 @@ spec:
                             maxLength: 253
                             minLength: 1
                             type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                              rule: >-
+                                self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                         required:
                         - secretName
                         type: object
@@ -151,12 +771,20 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                              rule: >-
+                                self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                           claimName:
                             description: A PersistentVolumeClaim that all members can mount, instead of object storage.
                             maxLength: 253
                             minLength: 1
                             nullable: true
                             type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                              rule: >-
+                                self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                           credentials:
                             description: |-
                               `Keys`, the default: those of `secretName`. `Ambient`: the workload identity of the pods' service account, or else
@@ -206,6 +834,10 @@ spec:
                             minLength: 1
                             nullable: true
                             type: string
+                            x-kubernetes-validations:
+                            - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                              rule: >-
+                                self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                           url:
                             description: |-
                               `s3://BUCKET/PREFIX`, `gs://BUCKET/PREFIX`, `az://ACCOUNT/CONTAINER/PREFIX`, or with `claimName` `file:///FOLDER`.
@@ -258,6 +890,9 @@ spec:
                         minLength: 1
                         nullable: true
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be a time after 1970
+                          rule: self >= timestamp('1970-01-01T00:00:00Z')
                     type: object
                     x-kubernetes-validations:
                     - message: name only one of time, point, backup and afterFailover
@@ -270,6 +905,10 @@ spec:
                         maxLength: 60
                         minLength: 1
                         type: string
+                        x-kubernetes-validations:
+                        - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                          rule: >-
+                            self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     required:
                     - name
                     type: object
@@ -284,6 +923,8 @@ spec:
                     x-kubernetes-validations:
                     - message: scratchSize must be a quantity such as 10Gi or 500Mi
                       rule: self.matches('^[0-9]+([.][0-9]+)?(Ki|Mi|Gi|Ti|Pi|k|M|G|T|P)?$')
+                    - message: must be more than zero, such as 10Gi
+                      rule: self.matches('[1-9]')
                   storageClassName:
                     description: |-
                       The storage class for volumes made from the snapshots, or for the scratch volume. Default: the cluster's
@@ -292,6 +933,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                   volumeSnapshots:
                     description: |-
                       The VolumeSnapshots of one backup that together hold all queues. For a backup whose MessageQueueBackup is gone,
@@ -300,6 +945,10 @@ spec:
                       maxLength: 253
                       minLength: 1
                       type: string
+                      x-kubernetes-validations:
+                      - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                        rule: >-
+                          self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                     maxItems: 9
                     type: array
                 type: object
@@ -801,6 +1450,6 @@ spec:
         - message: "a restore's spec cannot change: make another MessageQueueRestore"
           rule: self.spec == oldSelf.spec
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

@@ -37,6 +37,208 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "A policy of a MessageQueueCluster: settings for the queues and exchanges whose names match. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              applyTo:
+                default: all
+                enum:
+                - queues
+                - classic_queues
+                - quorum_queues
+                - streams
+                - exchanges
+                - all
+                type: string
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              definition:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              pattern:
+                maxLength: 8192
+                type: string
+              priority:
+                default: 0
+                format: int32
+                maximum: 2147483647.0
+                type: integer
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - definition
+            - name
+            - pattern
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Policy
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "A policy of a MessageQueueCluster: settings for the queues and exchanges whose names match."
         properties:
           spec:
@@ -77,6 +279,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -85,6 +290,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -115,6 +324,9 @@ spec:
                 description: A regular expression for names.
                 maxLength: 8192
                 type: string
+                x-kubernetes-validations:
+                - message: "must be a regular expression, not a wildcard: write .* for everything"
+                  rule: "!self.matches('^[*+?]')"
               priority:
                 default: 0
                 description: Of several that match, the one with the highest priority applies.
@@ -269,6 +481,6 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

@@ -39,6 +39,344 @@ spec:
       openAPIV3Schema:
         description: >-
           A shovel of a MessageQueueCluster, which moves messages within the cluster or
+          between brokers. holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              ackMode:
+                enum:
+                - on-confirm
+                - on-publish
+                - no-ack
+                - null
+                nullable: true
+                type: string
+              addForwardHeaders:
+                nullable: true
+                type: boolean
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deleteAfter:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "can only be never, since a shovel that has deleted itself would be set again: use rabbitmqctl for it"
+                  rule: self == 'never'
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              destAddForwardHeaders:
+                nullable: true
+                type: boolean
+              destAddTimestampHeader:
+                nullable: true
+                type: boolean
+              destAddress:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destApplicationProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destExchange:
+                maxLength: 255
+                nullable: true
+                type: string
+              destExchangeKey:
+                maxLength: 255
+                nullable: true
+                type: string
+              destMessageAnnotations:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destPredeclared:
+                nullable: true
+                type: boolean
+              destProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destProtocol:
+                enum:
+                - amqp091
+                - null
+                nullable: true
+                type: string
+              destPublishProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              destQueue:
+                maxLength: 255
+                nullable: true
+                type: string
+              destQueueArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              onUnroutable:
+                enum:
+                - hold
+                - drop
+                - null
+                nullable: true
+                type: string
+              prefetchCount:
+                format: int32
+                maximum: 65535.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              reconnectDelay:
+                format: int32
+                maximum: 315360000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              srcAddress:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              srcConsumerArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              srcConsumerName:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcDeleteAfter:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "can only be never, since a shovel that has deleted itself would be set again: use rabbitmqctl for it"
+                  rule: self == 'never'
+              srcExchange:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcExchangeKey:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcPredeclared:
+                nullable: true
+                type: boolean
+              srcPrefetchCount:
+                format: int32
+                maximum: 65535.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              srcProtocol:
+                enum:
+                - amqp091
+                - null
+                nullable: true
+                type: string
+              srcQueue:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcQueueArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              uriSecret:
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            - uriSecret
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Shovel
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A shovel of a MessageQueueCluster, which moves messages within the cluster or
           between brokers.
         properties:
           spec:
@@ -83,6 +421,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -91,6 +432,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -309,6 +654,27 @@ spec:
             - name
             - uriSecret
             type: object
+            x-kubernetes-validations:
+            - message: set either srcQueue or srcExchange
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || ((self.?srcQueue.orValue('') != '') !=
+                (self.?srcExchange.orValue('') != ''))
+            - message: set either srcQueue or srcExchange
+              rule: >-
+                ((self.?srcQueue.orValue('') != '') != (self.?srcExchange.orValue('') != ''))
+                || !((oldSelf.?srcQueue.orValue('') != '') != (oldSelf.?srcExchange.orValue('') !=
+                ''))
+            - message: set destQueue or destExchange, not both
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || (!((self.?destQueue.orValue('') != '') &&
+                (self.?destExchange.orValue('') != '')))
+            - message: set destQueue or destExchange, not both
+              rule: >-
+                (!((self.?destQueue.orValue('') != '') && (self.?destExchange.orValue('') !=
+                ''))) || !(!((oldSelf.?destQueue.orValue('') != '') &&
+                (oldSelf.?destExchange.orValue('') != '')))
           status:
             default:
               conditions:
@@ -441,6 +807,6 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

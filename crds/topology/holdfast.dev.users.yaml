@@ -37,6 +37,223 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          A user of a MessageQueueCluster, with a connection Secret for applications.
+          holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              importCredentialsSecret:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              limits:
+                nullable: true
+                properties:
+                  channels:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  connections:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                type: object
+              serviceAccountName:
+                maxLength: 169
+                nullable: true
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
+              tags:
+                items:
+                  enum:
+                  - management
+                  - policymaker
+                  - monitoring
+                  - administrator
+                  type: string
+                maxItems: 10
+                type: array
+            required:
+            - cluster
+            type: object
+            x-kubernetes-validations:
+            - message: set either serviceAccountName or importCredentialsSecret
+              rule: "!has(self.serviceAccountName) || !has(self.importCredentialsSecret)"
+            - message: "serviceAccountName cannot change: make another object. In Git, commit the change together with a new metadata.name"
+              rule: >-
+                has(self.serviceAccountName) == has(oldSelf.serviceAccountName) &&
+                (!has(self.serviceAccountName) || self.serviceAccountName == oldSelf.serviceAccountName)
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: User
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.username
+      name: User
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: A user of a MessageQueueCluster, with a connection Secret for applications.
         properties:
           spec:
@@ -66,6 +283,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -74,6 +294,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -293,6 +517,6 @@ spec:
         - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

@@ -37,6 +37,227 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          A virtual host of a MessageQueueCluster. holdfast.dev/v1beta1 has the same
+          fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              defaultQueueType:
+                enum:
+                - classic
+                - quorum
+                - stream
+                - null
+                nullable: true
+                type: string
+              deleteIfEmpty:
+                default: true
+                type: boolean
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              limits:
+                nullable: true
+                properties:
+                  connections:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  queues:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  storedBytes:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                type: object
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              tags:
+                items:
+                  maxLength: 255
+                  minLength: 1
+                  type: string
+                maxItems: 50
+                type: array
+              tracing:
+                type: boolean
+            required:
+            - cluster
+            - name
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Vhost
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.name
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: A virtual host of a MessageQueueCluster.
         properties:
           spec:
@@ -66,6 +287,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -74,6 +298,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -154,6 +382,8 @@ spec:
                   rule: self != '.' && self != '..'
                 - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
                   rule: self == oldSelf
+                - message: "is reserved for the canary: choose another name"
+                  rule: self != 'amq.canary'
               tags:
                 description: Labels for people and tools.
                 items:
@@ -299,6 +529,6 @@ spec:
         - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}

@@ -45,6 +45,227 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          A virtual host of a MessageQueueCluster. holdfast.dev/v1beta1 has the same
+          fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              defaultQueueType:
+                enum:
+                - classic
+                - quorum
+                - stream
+                - null
+                nullable: true
+                type: string
+              deleteIfEmpty:
+                default: true
+                type: boolean
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              limits:
+                nullable: true
+                properties:
+                  connections:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  queues:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  storedBytes:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                type: object
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              tags:
+                items:
+                  maxLength: 255
+                  minLength: 1
+                  type: string
+                maxItems: 50
+                type: array
+              tracing:
+                type: boolean
+            required:
+            - cluster
+            - name
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Vhost
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.name
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: A virtual host of a MessageQueueCluster.
         properties:
           spec:
@@ -74,6 +295,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -82,6 +306,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -162,6 +390,8 @@ spec:
                   rule: self != '.' && self != '..'
                 - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
                   rule: self == oldSelf
+                - message: "is reserved for the canary: choose another name"
+                  rule: self != 'amq.canary'
               tags:
                 description: Labels for people and tools.
                 items:
@@ -307,7 +537,7 @@ spec:
         - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -355,6 +585,223 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          A user of a MessageQueueCluster, with a connection Secret for applications.
+          holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              importCredentialsSecret:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              limits:
+                nullable: true
+                properties:
+                  channels:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  connections:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                  publishBytesPerSecond:
+                    maxLength: 20
+                    minLength: 1
+                    nullable: true
+                    pattern: ^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$
+                    type: string
+                  publishMessagesPerSecond:
+                    format: int32
+                    maximum: 2147483647.0
+                    nullable: true
+                    type: integer
+                type: object
+              serviceAccountName:
+                maxLength: 169
+                nullable: true
+                pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
+                type: string
+              tags:
+                items:
+                  enum:
+                  - management
+                  - policymaker
+                  - monitoring
+                  - administrator
+                  type: string
+                maxItems: 10
+                type: array
+            required:
+            - cluster
+            type: object
+            x-kubernetes-validations:
+            - message: set either serviceAccountName or importCredentialsSecret
+              rule: "!has(self.serviceAccountName) || !has(self.importCredentialsSecret)"
+            - message: "serviceAccountName cannot change: make another object. In Git, commit the change together with a new metadata.name"
+              rule: >-
+                has(self.serviceAccountName) == has(oldSelf.serviceAccountName) &&
+                (!has(self.serviceAccountName) || self.serviceAccountName == oldSelf.serviceAccountName)
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: User
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.username
+      name: User
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: A user of a MessageQueueCluster, with a connection Secret for applications.
         properties:
           spec:
@@ -384,6 +831,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -392,6 +842,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -611,7 +1065,7 @@ spec:
         - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -659,6 +1113,219 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          What a user of a MessageQueueCluster may do in one virtual host.
+          holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              permissions:
+                properties:
+                  configure:
+                    default: ""
+                    maxLength: 8192
+                    type: string
+                  read:
+                    default: ""
+                    maxLength: 8192
+                    type: string
+                  write:
+                    default: ""
+                    maxLength: 8192
+                    type: string
+                type: object
+              user:
+                maxLength: 255
+                minLength: 1
+                nullable: true
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+              userReference:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              vhost:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - permissions
+            - vhost
+            type: object
+            x-kubernetes-validations:
+            - message: set either user or userReference
+              rule: has(self.user) != has(self.userReference)
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Permission
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
+        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: What a user of a MessageQueueCluster may do in one virtual host.
         properties:
           spec:
@@ -688,6 +1355,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -696,6 +1366,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -717,16 +1391,25 @@ spec:
                     description: What the user may declare and delete.
                     maxLength: 8192
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a regular expression, not a wildcard: write .* for everything"
+                      rule: "!self.matches('^[*+?]')"
                   read:
                     default: ""
                     description: What the user may consume from, and what may be the source of its bindings.
                     maxLength: 8192
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a regular expression, not a wildcard: write .* for everything"
+                      rule: "!self.matches('^[*+?]')"
                   write:
                     default: ""
                     description: Where the user may publish, and what may be the destination of its bindings.
                     maxLength: 8192
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a regular expression, not a wildcard: write .* for everything"
+                      rule: "!self.matches('^[*+?]')"
                 type: object
               user:
                 description: >-
@@ -908,7 +1591,7 @@ spec:
         - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -958,6 +1641,227 @@ spec:
       openAPIV3Schema:
         description: >-
           The routing keys that a user of a MessageQueueCluster may use with one topic
+          exchange. holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              permissions:
+                properties:
+                  exchange:
+                    maxLength: 255
+                    minLength: 1
+                    pattern: ^[^\r\n]*$
+                    type: string
+                    x-kubernetes-validations:
+                    - message: cannot be . or ..
+                      rule: self != '.' && self != '..'
+                    - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                      rule: self == oldSelf
+                  read:
+                    default: ""
+                    maxLength: 8192
+                    type: string
+                  write:
+                    default: ""
+                    maxLength: 8192
+                    type: string
+                required:
+                - exchange
+                type: object
+              user:
+                maxLength: 255
+                minLength: 1
+                nullable: true
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+              userReference:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              vhost:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - permissions
+            - vhost
+            type: object
+            x-kubernetes-validations:
+            - message: set either user or userReference
+              rule: has(self.user) != has(self.userReference)
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: TopicPermission
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
+        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          The routing keys that a user of a MessageQueueCluster may use with one topic
           exchange.
         properties:
           spec:
@@ -989,6 +1893,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -997,6 +1904,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -1027,11 +1938,17 @@ spec:
                     description: The keys with which the user may bind.
                     maxLength: 8192
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a regular expression, not a wildcard: write .* for everything"
+                      rule: "!self.matches('^[*+?]')"
                   write:
                     default: ""
                     description: The keys with which the user may publish.
                     maxLength: 8192
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be a regular expression, not a wildcard: write .* for everything"
+                      rule: "!self.matches('^[*+?]')"
                 required:
                 - exchange
                 type: object
@@ -1215,7 +2132,7 @@ spec:
         - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -1263,6 +2180,208 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          A queue or stream of a MessageQueueCluster. holdfast.dev/v1beta1 has the same
+          fields, and describes them.
+        properties:
+          spec:
+            properties:
+              arguments:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              autoDelete:
+                type: boolean
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deleteIfEmpty:
+                default: true
+                type: boolean
+              deleteIfUnused:
+                type: boolean
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              durable:
+                default: false
+                type: boolean
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              type:
+                enum:
+                - classic
+                - quorum
+                - stream
+                - null
+                nullable: true
+                type: string
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Queue
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: A queue or stream of a MessageQueueCluster.
         properties:
           spec:
@@ -1301,6 +2420,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -1309,6 +2431,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -1346,6 +2472,8 @@ spec:
                   rule: self != '.' && self != '..'
                 - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
                   rule: self == oldSelf
+                - message: "names that begin with amq. are reserved: choose another"
+                  rule: "!self.startsWith('amq.') || self.startsWith('amq.gen-')"
               type:
                 description: "Default: that of the virtual host for a new queue, and any for one that exists."
                 enum:
@@ -1369,6 +2497,18 @@ spec:
             - cluster
             - name
             type: object
+            x-kubernetes-validations:
+            - message: "a quorum queue or a stream needs 'durable: true', and a stream cannot have autoDelete"
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || (self.?type.orValue('classic') == 'classic' ||
+                (self.durable && (self.type == 'quorum' || !self.?autoDelete.orValue(false))))
+            - message: "a quorum queue or a stream needs 'durable: true', and a stream cannot have autoDelete"
+              rule: >-
+                (self.?type.orValue('classic') == 'classic' || (self.durable && (self.type ==
+                'quorum' || !self.?autoDelete.orValue(false)))) ||
+                !(oldSelf.?type.orValue('classic') == 'classic' || (oldSelf.durable && (oldSelf.type == 'quorum' ||
+                !oldSelf.?autoDelete.orValue(false))))
           status:
             default:
               conditions:
@@ -1501,7 +2641,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -1549,6 +2689,203 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: >-
+          An exchange of a MessageQueueCluster. holdfast.dev/v1beta1 has the same fields,
+          and describes them.
+        properties:
+          spec:
+            properties:
+              arguments:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              autoDelete:
+                type: boolean
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deleteIfEmpty:
+                default: true
+                type: boolean
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              durable:
+                default: false
+                type: boolean
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              type:
+                default: direct
+                maxLength: 255
+                minLength: 1
+                type: string
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Exchange
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: An exchange of a MessageQueueCluster.
         properties:
           spec:
@@ -1587,6 +2924,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -1595,6 +2935,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -1627,12 +2971,19 @@ spec:
                   rule: self != '.' && self != '..'
                 - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
                   rule: self == oldSelf
+                - message: "names that begin with amq. are reserved for the built-in exchanges: choose another"
+                  rule: "!self.startsWith('amq.') || self.matches('^amq[.](direct|fanout|headers|match|topic|rabbitmq[.].+)$')"
               type:
                 default: direct
                 description: "`direct`, `fanout`, `topic`, `headers`, or another type that the cluster has."
                 maxLength: 255
                 minLength: 1
                 type: string
+                x-kubernetes-validations:
+                - message: >-
+                    must be direct, fanout, topic, headers, or a type such as x-consistent-hash or
+                    x-delayed-message
+                  rule: self.matches('^(direct|fanout|topic|headers|x-.+)$')
               vhost:
                 default: /
                 description: Its virtual host. It cannot change once `status.clusterUid` is set.
@@ -1779,7 +3130,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -1829,6 +3180,221 @@ spec:
       openAPIV3Schema:
         description: >-
           A binding from an exchange to a queue or an exchange of a MessageQueueCluster.
+          Once it is declared, only its deletionPolicy can change. holdfast.dev/v1beta1 has
+          the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              arguments:
+                default: {}
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              destination:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+              destinationType:
+                enum:
+                - exchange
+                - queue
+                type: string
+              routingKey:
+                default: ""
+                maxLength: 255
+                type: string
+                x-kubernetes-validations:
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              source:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - destination
+            - destinationType
+            - source
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Binding
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+        - message: "spec.source cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.source) ? has(oldSelf.spec.source) && self.spec.source == oldSelf.spec.source : !has(oldSelf.spec.source))"
+        - message: "spec.destination cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.destination) ? has(oldSelf.spec.destination) && self.spec.destination == oldSelf.spec.destination : !has(oldSelf.spec.destination))"
+        - message: "spec.destinationType cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.destinationType) ? has(oldSelf.spec.destinationType) && self.spec.destinationType == oldSelf.spec.destinationType : !has(oldSelf.spec.destinationType))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A binding from an exchange to a queue or an exchange of a MessageQueueCluster.
           Once it is declared, only its deletionPolicy can change.
         properties:
           spec:
@@ -1868,6 +3434,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -1876,6 +3445,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -1919,6 +3492,8 @@ spec:
                 x-kubernetes-validations:
                 - message: cannot be . or ..
                   rule: self != '.' && self != '..'
+                - message: "the default exchange has no bindings: it routes to every queue by its name"
+                  rule: self != 'amq.default'
               vhost:
                 default: /
                 description: Its virtual host.
@@ -2073,7 +3648,7 @@ spec:
         - message: "spec.destinationType cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.destinationType) ? has(oldSelf.spec.destinationType) && self.spec.destinationType == oldSelf.spec.destinationType : !has(oldSelf.spec.destinationType))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -2121,6 +3696,208 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "A policy of a MessageQueueCluster: settings for the queues and exchanges whose names match. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              applyTo:
+                default: all
+                enum:
+                - queues
+                - classic_queues
+                - quorum_queues
+                - streams
+                - exchanges
+                - all
+                type: string
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              definition:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              pattern:
+                maxLength: 8192
+                type: string
+              priority:
+                default: 0
+                format: int32
+                maximum: 2147483647.0
+                type: integer
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - definition
+            - name
+            - pattern
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Policy
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "A policy of a MessageQueueCluster: settings for the queues and exchanges whose names match."
         properties:
           spec:
@@ -2161,6 +3938,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -2169,6 +3949,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -2199,6 +3983,9 @@ spec:
                 description: A regular expression for names.
                 maxLength: 8192
                 type: string
+                x-kubernetes-validations:
+                - message: "must be a regular expression, not a wildcard: write .* for everything"
+                  rule: "!self.matches('^[*+?]')"
               priority:
                 default: 0
                 description: Of several that match, the one with the highest priority applies.
@@ -2353,7 +4140,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -2401,6 +4188,206 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "An operator policy of a MessageQueueCluster: limits that hold whatever arguments and policies say. Not for teams. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              applyTo:
+                default: queues
+                enum:
+                - queues
+                - classic_queues
+                - quorum_queues
+                - streams
+                type: string
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              definition:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              pattern:
+                maxLength: 8192
+                type: string
+              priority:
+                default: 0
+                format: int32
+                maximum: 2147483647.0
+                type: integer
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - definition
+            - name
+            - pattern
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: OperatorPolicy
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "An operator policy of a MessageQueueCluster: limits that hold whatever arguments and policies say. Not for teams."
         properties:
           spec:
@@ -2439,6 +4426,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -2447,6 +4437,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -2477,6 +4471,9 @@ spec:
                 description: A regular expression for names.
                 maxLength: 8192
                 type: string
+                x-kubernetes-validations:
+                - message: "must be a regular expression, not a wildcard: write .* for everything"
+                  rule: "!self.matches('^[*+?]')"
               priority:
                 default: 0
                 description: Of several that match, the one with the highest priority applies.
@@ -2631,7 +4628,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -2681,6 +4678,344 @@ spec:
       openAPIV3Schema:
         description: >-
           A shovel of a MessageQueueCluster, which moves messages within the cluster or
+          between brokers. holdfast.dev/v1beta1 has the same fields, and describes them.
+        properties:
+          spec:
+            properties:
+              ackMode:
+                enum:
+                - on-confirm
+                - on-publish
+                - no-ack
+                - null
+                nullable: true
+                type: string
+              addForwardHeaders:
+                nullable: true
+                type: boolean
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deleteAfter:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "can only be never, since a shovel that has deleted itself would be set again: use rabbitmqctl for it"
+                  rule: self == 'never'
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              destAddForwardHeaders:
+                nullable: true
+                type: boolean
+              destAddTimestampHeader:
+                nullable: true
+                type: boolean
+              destAddress:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destApplicationProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destExchange:
+                maxLength: 255
+                nullable: true
+                type: string
+              destExchangeKey:
+                maxLength: 255
+                nullable: true
+                type: string
+              destMessageAnnotations:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destPredeclared:
+                nullable: true
+                type: boolean
+              destProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              destProtocol:
+                enum:
+                - amqp091
+                - null
+                nullable: true
+                type: string
+              destPublishProperties:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              destQueue:
+                maxLength: 255
+                nullable: true
+                type: string
+              destQueueArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              onUnroutable:
+                enum:
+                - hold
+                - drop
+                - null
+                nullable: true
+                type: string
+              prefetchCount:
+                format: int32
+                maximum: 65535.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              reconnectDelay:
+                format: int32
+                maximum: 315360000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              srcAddress:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "is for AMQP 1.0, which shovels do not use: use the fields of a queue or an exchange"
+                  rule: "false"
+              srcConsumerArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              srcConsumerName:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcDeleteAfter:
+                maxLength: 255
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: "can only be never, since a shovel that has deleted itself would be set again: use rabbitmqctl for it"
+                  rule: self == 'never'
+              srcExchange:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcExchangeKey:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcPredeclared:
+                nullable: true
+                type: boolean
+              srcPrefetchCount:
+                format: int32
+                maximum: 65535.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              srcProtocol:
+                enum:
+                - amqp091
+                - null
+                nullable: true
+                type: string
+              srcQueue:
+                maxLength: 255
+                nullable: true
+                type: string
+              srcQueueArgs:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              uriSecret:
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            - uriSecret
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Shovel
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          A shovel of a MessageQueueCluster, which moves messages within the cluster or
           between brokers.
         properties:
           spec:
@@ -2725,6 +5060,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -2733,6 +5071,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -2951,6 +5293,27 @@ spec:
             - name
             - uriSecret
             type: object
+            x-kubernetes-validations:
+            - message: set either srcQueue or srcExchange
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || ((self.?srcQueue.orValue('') != '') !=
+                (self.?srcExchange.orValue('') != ''))
+            - message: set either srcQueue or srcExchange
+              rule: >-
+                ((self.?srcQueue.orValue('') != '') != (self.?srcExchange.orValue('') != ''))
+                || !((oldSelf.?srcQueue.orValue('') != '') != (oldSelf.?srcExchange.orValue('') !=
+                ''))
+            - message: set destQueue or destExchange, not both
+              optionalOldSelf: true
+              rule: >-
+                oldSelf.hasValue() || (!((self.?destQueue.orValue('') != '') &&
+                (self.?destExchange.orValue('') != '')))
+            - message: set destQueue or destExchange, not both
+              rule: >-
+                (!((self.?destQueue.orValue('') != '') && (self.?destExchange.orValue('') !=
+                ''))) || !(!((oldSelf.?destQueue.orValue('') != '') &&
+                (oldSelf.?destExchange.orValue('') != '')))
           status:
             default:
               conditions:
@@ -3083,7 +5446,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -3133,6 +5496,262 @@ spec:
       openAPIV3Schema:
         description: >-
           An upstream of a MessageQueueCluster. A Policy says which exchanges and queues
+          get messages from it. holdfast.dev/v1beta1 has the same fields, and describes
+          them.
+        properties:
+          spec:
+            properties:
+              ackMode:
+                enum:
+                - on-confirm
+                - on-publish
+                - no-ack
+                - null
+                nullable: true
+                type: string
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              exchange:
+                maxLength: 255
+                nullable: true
+                type: string
+              expires:
+                format: int64
+                maximum: 315360000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              maxHops:
+                format: int32
+                maximum: 32767.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              messageTTL:
+                format: int64
+                maximum: 315360000000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              prefetch-count:
+                format: int32
+                maximum: 65535.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              queue:
+                maxLength: 255
+                nullable: true
+                type: string
+              queueType:
+                enum:
+                - classic
+                - quorum
+                - null
+                nullable: true
+                type: string
+              reconnectDelay:
+                format: int32
+                maximum: 315360000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
+              resourceCleanupMode:
+                enum:
+                - default
+                - never
+                - null
+                nullable: true
+                type: string
+              trustUserId:
+                nullable: true
+                type: boolean
+              uriSecret:
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            - uriSecret
+            type: object
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: Federation
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
+        description: >-
+          An upstream of a MessageQueueCluster. A Policy says which exchanges and queues
           get messages from it.
         properties:
           spec:
@@ -3173,6 +5792,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -3181,6 +5803,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -3427,7 +6053,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 ---
@@ -3475,6 +6101,216 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
+        description: "A super stream of a MessageQueueCluster: an exchange, and a stream for each partition. holdfast.dev/v1beta1 has the same fields, and describes them."
+        properties:
+          spec:
+            properties:
+              cluster:
+                properties:
+                  connectionSecret:
+                    nullable: true
+                    properties:
+                      name:
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                    required:
+                    - name
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "is not supported: name a MessageQueueCluster in cluster.name"
+                      rule: "false"
+                  name:
+                    maxLength: 40
+                    minLength: 1
+                    type: string
+                  namespace:
+                    maxLength: 63
+                    minLength: 1
+                    nullable: true
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - message: "name is required: the name of a MessageQueueCluster"
+                  rule: has(self.name)
+              config:
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              deleteIfEmpty:
+                default: true
+                type: boolean
+              deletionPolicy:
+                default: delete
+                enum:
+                - delete
+                - retain
+                type: string
+              name:
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+                - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
+                  rule: self == oldSelf
+              partitions:
+                default: 3
+                format: int32
+                maximum: 1000.0
+                minimum: 1.0
+                type: integer
+              routingKeys:
+                items:
+                  maxLength: 253
+                  minLength: 1
+                  pattern: ^[^\r\n]*$
+                  type: string
+                maxItems: 1000
+                minItems: 1
+                type: array
+              vhost:
+                default: /
+                maxLength: 255
+                minLength: 1
+                pattern: ^[^\r\n]*$
+                type: string
+                x-kubernetes-validations:
+                - message: cannot be . or ..
+                  rule: self != '.' && self != '..'
+            required:
+            - cluster
+            - name
+            type: object
+            x-kubernetes-validations:
+            - message: partitions must be the number of routingKeys
+              rule: "!has(self.routingKeys) || size(self.routingKeys) == self.partitions"
+            - message: partitions cannot be lowered
+              rule: self.partitions >= oldSelf.partitions
+            - message: routingKeys can only get further keys at their end
+              rule: >-
+                has(self.routingKeys) == has(oldSelf.routingKeys) && (!has(self.routingKeys) ||
+                (self.routingKeys.join(',') + ',').startsWith(oldSelf.routingKeys.join(',') +
+                ','))
+          status:
+            default:
+              conditions:
+              - lastTransitionTime: "1970-01-01T00:00:00Z"
+                message: Waiting for the operator
+                reason: Pending
+                status: Unknown
+                type: Ready
+            nullable: true
+            properties:
+              clusterUid:
+                nullable: true
+                type: string
+              conditions:
+                items:
+                  properties:
+                    lastTransitionTime:
+                      format: date-time
+                      type: string
+                    message:
+                      type: string
+                    observedGeneration:
+                      format: int64
+                      type: integer
+                    reason:
+                      type: string
+                    status:
+                      type: string
+                    type:
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+                x-kubernetes-list-map-keys:
+                - type
+                x-kubernetes-list-type: map
+              credentials:
+                nullable: true
+                properties:
+                  name:
+                    maxLength: 253
+                    minLength: 1
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              declaredQueues:
+                items:
+                  properties:
+                    name:
+                      type: string
+                    vhost:
+                      type: string
+                  required:
+                  - name
+                  - vhost
+                  type: object
+                type: array
+              grantPending:
+                type: boolean
+              observedGeneration:
+                format: int64
+                nullable: true
+                type: integer
+              rejected:
+                nullable: true
+                type: boolean
+              username:
+                nullable: true
+                type: string
+              yieldingGeneration:
+                format: int64
+                nullable: true
+                type: integer
+            type: object
+        required:
+        - spec
+        title: SuperStream
+        type: object
+        x-kubernetes-validations:
+        - message: "spec.cluster cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
+        - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
+          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
+    served: true
+    storage: true
+    subresources:
+      status: {}
+  - additionalPrinterColumns:
+    - jsonPath: .spec.cluster.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.vhost
+      name: Vhost
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[0].reason
+      name: Status
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    - jsonPath: .status.conditions[0].message
+      name: Message
+      priority: 1
+      type: string
+    name: v1beta1
+    schema:
+      openAPIV3Schema:
         description: "A super stream of a MessageQueueCluster: an exchange, and a stream for each partition."
         properties:
           spec:
@@ -3504,6 +6340,9 @@ spec:
                     maxLength: 40
                     minLength: 1
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a MessageQueueCluster, without a namespace: lower-case letters, digits and '-'"
+                      rule: self.matches('^([a-z]([-a-z0-9]*[a-z0-9])?)$')
                   namespace:
                     description: >-
                       Its namespace, if that is not this object's. The cluster must then allow this
@@ -3512,6 +6351,10 @@ spec:
                     minLength: 1
                     nullable: true
                     type: string
+                    x-kubernetes-validations:
+                    - message: "must be the name of a Kubernetes object, without a namespace: lower-case letters, digits, '-' and '.'"
+                      rule: >-
+                        self.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*)$')
                 type: object
                 x-kubernetes-validations:
                 - message: "name is required: the name of a MessageQueueCluster"
@@ -3548,6 +6391,8 @@ spec:
                   rule: self != '.' && self != '..'
                 - message: "cannot change: make another object. In Git, commit the change together with a new metadata.name"
                   rule: self == oldSelf
+                - message: "names that begin with amq. are reserved: choose another"
+                  rule: "!self.startsWith('amq.') || self.startsWith('amq.gen-')"
               partitions:
                 default: 3
                 description: The number of streams. It can only grow.
@@ -3723,7 +6568,7 @@ spec:
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
     served: true
-    storage: true
+    storage: false
     subresources:
       status: {}
 {{- end }}
