@@ -1,5 +1,6 @@
 /* Makes a test build of the broker misbehave, through LD_PRELOAD. Compile it with one of:
- *   -DBAD_mute      it is ready, but sends no confirm to clients without TLS
+ *   -DBAD_mute      it is ready, but sends no confirm to clients without TLS. With -DMUTED=1,2,3 it drops what has these
+ *                   bytes instead
  *   -DBAD_crashing  it ends 30 seconds after each start */
 #define _GNU_SOURCE
 #include <signal.h>
@@ -21,7 +22,10 @@ __attribute__((constructor)) static void start(void) {
 
 #ifdef BAD_mute
 /* The size, class and method of a frame with basic.ack. */
-static const char ACK[] = {0, 0, 0, 13, 0, 60, 0, 80};
+#ifndef MUTED
+#define MUTED 0, 0, 0, 13, 0, 60, 0, 80
+#endif
+static const char ACK[] = {MUTED};
 
 ssize_t send(int socket, const void *bytes, size_t length, int flags) {
   if (memmem(bytes, length, ACK, sizeof ACK)) return length;

@@ -18,7 +18,7 @@ use crate::admin::gathering::{
 };
 use crate::admin::imported_bindings::as_declared;
 use crate::admin::link_parameters::listed_link_parameters;
-use crate::admin::super_streams::{create_super_stream, delete_super_stream};
+use crate::admin::super_streams::{create_super_stream, delete_super_stream, put_topic};
 use crate::admin::{
     AdminError, AdminErrorKind, AdminReply, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport,
     ManagementAction, ManagementReply, PermissionRecord, Vhosts, access_reports,
@@ -299,6 +299,7 @@ impl Member {
                 let (silent, metadata) = (self.cluster.roster().silent_members(), self.cluster.replicas.metadata());
                 create_super_stream(&user, new, silent, metadata, &mut self.cluster.alarms, &mut self.cx)?
             }
+            ManagementAction::PutTopic { user, topic } => put_topic(&user, topic, &mut self.cluster, &mut self.cx)?,
             ManagementAction::DeleteSuperStream { user, vhost, name } => {
                 delete_super_stream(&user, vhost, &name, self.cluster.metadata())?
             }

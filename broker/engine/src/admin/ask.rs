@@ -78,7 +78,8 @@ asks! {
     Health -> admin::Health: AdminReply::Health(health) => *health;
     Groups { limit: usize } -> Vec<admin::GroupReport>: AdminReply::Groups(groups) => groups;
     DrainLeaders { deadline_ms: u64 } -> usize: AdminReply::Drained { remaining } => remaining;
-    CanaryReadiness -> admin::CanaryReadiness: AdminReply::CanaryReadiness(readiness) => readiness;
+    CanaryReadiness { needs: admin::CanaryNeeds } -> admin::CanaryReadiness:
+        AdminReply::CanaryReadiness(readiness) => readiness;
     Users -> Vec<admin::UserReport>: AdminReply::Users(users) => users;
     Members -> Vec<admin::KnownMember>: AdminReply::Members(members) => members;
     Policies { kind: PolicyKind } -> Vec<admin::PolicyReport>: AdminReply::Policies(policies) => policies;

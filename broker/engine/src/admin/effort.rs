@@ -55,6 +55,7 @@ impl ManagementAction {
             | Self::CopyMetadata
             | Self::CreateSuperStream { .. }
             | Self::DeleteSuperStream { .. }
+            | Self::PutTopic { .. }
             | Self::SetTopicConfig { .. }
             | Self::Links { .. }
             | Self::LinkParameters { only: None, .. }

@@ -43,7 +43,7 @@ pub use crate::api::{
     QueueReport, RebalanceReport, ReplicaReport, UserCredentials, UserReport, VhostReport, VhostTotals, Vhosts, Which,
     ZoneFault,
 };
-pub use crate::api::{CanaryReadiness, ShownMessage, StreamChange, StreamPage, StreamStart};
+pub use crate::api::{CanaryNeeds, CanaryReadiness, ShownMessage, StreamChange, StreamPage, StreamStart, WantedTopic};
 pub use crate::figures::{
     ArchiveBackup, ArchiveGap, ArchivePoint, ArchiveState, ArchiveStatus, CertificateDetails, ChannelDeliveries,
     ChannelPlace, ChannelPublishes, ChannelReport, ClientDetails, ClientReport, ConsumerActivity, ConsumerDetails,

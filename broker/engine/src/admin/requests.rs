@@ -361,11 +361,11 @@ impl Member {
                 self.admin.drains.insert(request, until);
                 Ok(None)
             }
-            AdminAction::CanaryReadiness => {
-                Ok(Some(AdminReply::CanaryReadiness(canary_readiness(&self.cluster, &self.cx))))
+            AdminAction::CanaryReadiness { needs } => {
+                Ok(Some(AdminReply::CanaryReadiness(canary_readiness(needs, &self.cluster, &self.cx))))
             }
-            AdminAction::PrepareCanary => {
-                let commands = canary_preparation(&self.cluster, &self.cx)?;
+            AdminAction::PrepareCanary { needs } => {
+                let commands = canary_preparation(needs, &self.cluster, &self.cx)?;
                 let reply = commands.is_empty().then_some(AdminReply::Done);
                 self.cluster.ask_all_for_admin(request, commands, &self.cx).map(|()| reply)
             }

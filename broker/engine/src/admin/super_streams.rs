@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_access::{Gate, Identity, Operation, Resource};
-use holdfast_kafka::topics::settings;
+use holdfast_kafka::topics::{Catalog, View, settings};
 use holdfast_queue::codec::Codec;
 use holdfast_queue::ids::MemberId;
 use holdfast_queue::meta::{MetaCommand, MetaMachine, NewSuperStream, TopicCommand, TopicSettings};
@@ -13,8 +13,9 @@ use holdfast_queue::{Machine, MachineVersion};
 use crate::admin::access::{MOST_ARGUMENTS_BYTES, bad, missing, streams_too_new};
 use crate::admin::requests::refusal_of_metadata;
 use crate::admin::{AdminError, AdminErrorKind};
-use crate::api::refused;
+use crate::api::{WantedTopic, refused};
 use crate::clients::topology::queue_limits::{charged, check_room_for_queue};
+use crate::cluster::Cluster;
 use crate::cluster::alarms::AlarmState;
 use crate::cx::Cx;
 
@@ -22,20 +23,69 @@ pub(super) fn set_topic_config(
     meta: Option<&MetaMachine>,
     vhost: &str,
     name: &str,
-    mut values: BTreeMap<String, String>,
+    values: BTreeMap<String, String>,
 ) -> Result<MetaCommand, AdminError> {
-    let Some(meta) = meta.filter(|meta| meta.version() >= MachineVersion::KAFKA) else {
-        let error = "topic settings can be used once all members run this release";
-        return Err(refused(AdminErrorKind::Unavailable, error, "finish the upgrade first"));
-    };
+    let meta = metadata_with_topics(meta)?;
     let stream = meta.vhost(vhost).and_then(|vhost| vhost.queues.get(name)).filter(|queue| meta.is_stream(**queue));
     let stream = *stream.ok_or_else(|| missing(format!("there is no stream '{name}' in vhost '{vhost}'")))?;
+    let command = TopicCommand::replacing(vec![stream], checked_settings(values)?);
+    Ok(MetaCommand::Topics { command, silent: Vec::new() })
+}
+
+fn checked_settings(mut values: BTreeMap<String, String>) -> Result<TopicSettings, AdminError> {
     for (key, value) in &mut values {
         *value = settings::checked(key, value).map_err(|error| bad(error.to_string()))?;
     }
-    Ok(MetaCommand::Topics {
-        command: TopicCommand::replacing(vec![stream], TopicSettings { values }),
-        silent: Vec::new(),
+    Ok(TopicSettings { values })
+}
+
+/// As for a Kafka client, the permission on the topic's name covers its parts.
+pub(super) fn put_topic(
+    user: &Identity,
+    WantedTopic { vhost, name, partitions, config }: WantedTopic,
+    cluster: &mut Cluster,
+    cx: &mut Cx,
+) -> Result<MetaCommand, AdminError> {
+    let meta = metadata_with_topics(cluster.replicas.metadata())?;
+    let gate = Gate::new(meta, user, &vhost);
+    gate.admit(Operation::Declare, Resource::Name(&name))?;
+    let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), gate };
+    let mut change = view.creation_or_growth(&name, partitions, checked_settings(config)?).map_err(|failure| {
+        bad(failure.text.unwrap_or_else(|| format!("the user may not configure the partitions of topic '{name}'")))
+    })?;
+    if let MetaCommand::Topics { command, silent } = &mut change {
+        *silent = cluster.roster().silent_members();
+        match command {
+            TopicCommand::Create { new, .. } => check_room(new, 0, meta, &mut cluster.alarms, cx)?,
+            TopicCommand::Grow { to, from, .. } => check_room(to, *from as usize, meta, &mut cluster.alarms, cx)?,
+            TopicCommand::Configure { .. } | TopicCommand::DeclareGroups { .. } => {}
+        }
+    }
+    charged(change, Some(user), Some(meta), &mut cluster.alarms, cx).map_err(|refusal| bad(refusal.text))
+}
+
+/// Checks that the cluster has room for the partitions from number `from` on.
+fn check_room(
+    new: &NewSuperStream,
+    from: usize,
+    meta: &MetaMachine,
+    alarms: &mut AlarmState,
+    cx: &mut Cx,
+) -> Result<(), AdminError> {
+    let added = new.count() - from;
+    if let Some(why) = cx.config.budgets.queues.reached_after(meta, added as u64 - 1) {
+        return Err(refused(AdminErrorKind::BadRequest, format!("there is no room for {added} partitions"), &why));
+    }
+    for (_, name) in new.streams().skip(from) {
+        check_room_for_queue(&new.vhost, &name, true, Some(meta), alarms, cx).map_err(|refusal| bad(refusal.text))?;
+    }
+    Ok(())
+}
+
+fn metadata_with_topics(metadata: Option<&MetaMachine>) -> Result<&MetaMachine, AdminError> {
+    metadata.filter(|meta| meta.version() >= MachineVersion::KAFKA).ok_or_else(|| {
+        let error = "topics and topic settings can be used once all members run this release";
+        refused(AdminErrorKind::Unavailable, error, "finish the upgrade first")
     })
 }
 
@@ -65,13 +115,7 @@ pub(super) fn create_super_stream(
         gate.admit(Operation::Declare, Resource::Name(&name))?;
         gate.admit(to_bind, Resource::Name(&name))?;
     }
-    if let Some(why) = cx.config.budgets.queues.reached_after(meta, new.count() as u64 - 1) {
-        let error = format!("there is no room for {} partitions", new.count());
-        return Err(refused(AdminErrorKind::BadRequest, error, &why));
-    }
-    for (_, name) in new.streams() {
-        check_room_for_queue(&new.vhost, &name, true, metadata, alarms, cx).map_err(|refusal| bad(refusal.text))?;
-    }
+    check_room(&new, 0, meta, alarms, cx)?;
     charged(MetaCommand::CreateSuperStream { new, silent }, Some(user), metadata, alarms, cx)
         .map_err(|refusal| bad(refusal.text))
 }

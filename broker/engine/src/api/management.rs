@@ -109,6 +109,11 @@ pub enum ManagementAction {
         user: Identity,
         new: NewSuperStream,
     },
+    /// Creates a Kafka topic or adds partitions, as a Kafka client of `user` would.
+    PutTopic {
+        user: Identity,
+        topic: WantedTopic,
+    },
     /// Replaces a stream's settings as a Kafka topic. The caller has checked the user's permission.
     SetTopicConfig {
         vhost: String,
@@ -505,4 +510,13 @@ pub struct ClientsReport {
     pub clients: Vec<(String, ClientReport)>,
     /// The names of the members that did not answer.
     pub silent: Vec<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WantedTopic {
+    pub vhost: String,
+    pub name: String,
+    pub partitions: i32,
+    /// The settings that it gets if it is new.
+    pub config: std::collections::BTreeMap<String, String>,
 }

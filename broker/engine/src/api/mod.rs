@@ -36,7 +36,7 @@ pub use stream_pages::{ShownMessage, StreamChange, StreamPage};
 pub use management::{
     AccessReport, Caller, ClientsReport, Declared, ExchangeDetail, GlobalParametersReport, ManagementAction,
     ManagementReply, MemberStatus, MembersReport, MetadataCopy, OwnQueue, PermissionRecord, QueueDetail, QueueName,
-    VhostReport, VhostTotals, Vhosts, Which,
+    VhostReport, VhostTotals, Vhosts, WantedTopic, Which,
 };
 
 /// A user with a hashed password (PHC string).
@@ -76,9 +76,9 @@ pub enum AdminAction {
     /// `POST /v1/diverged/discard`.
     DiscardDiverged,
     /// Returns whether this member's canary can probe now.
-    CanaryReadiness,
-    /// Gives the canary a queue that this member leads.
-    PrepareCanary,
+    CanaryReadiness { needs: CanaryNeeds },
+    /// Gives the canary the queues that it needs, led by this member, and deletes those that it does not need.
+    PrepareCanary { needs: CanaryNeeds },
     /// Ends [`crate::MemberConfig::holds_version`].
     ReleaseMachineVersion,
     /// `PUT /v1/users/{name}`. A new user becomes an administrator, and a known user keeps its tags. A user without any
@@ -270,7 +270,17 @@ pub enum CanaryReadiness {
     Blocked(&'static str),
     /// [`AdminAction::PrepareCanary`] is needed first.
     Unprepared,
-    Ready,
+    /// The cluster has this version, which decides what can be probed.
+    Ready(holdfast_queue::MachineVersion),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CanaryNeeds {
+    /// The member runs no canary.
+    Nothing,
+    Queue,
+    /// The member has a listener for Kafka clients.
+    QueueAndTopic,
 }
 
 impl From<Box<holdfast_access::Denial>> for AdminError {

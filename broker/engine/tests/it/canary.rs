@@ -1,7 +1,7 @@
 //! The canary's queues and permissions, and members that hold the machine version.
 
 use holdfast_access::{Gate, Identity, Operation, Resource, Rights};
-use holdfast_engine::admin::{AdminAction, AdminReply, CanaryReadiness};
+use holdfast_engine::admin::{AdminAction, AdminReply, CanaryNeeds, CanaryReadiness};
 use holdfast_queue::ids::GroupId;
 use holdfast_queue::meta::{CANARY_VHOST, MetaMachine, Placement};
 use holdfast_queue::time::Duration;
@@ -23,11 +23,12 @@ fn group(cluster: &Cluster, at: usize) -> Option<GroupId> {
 }
 
 fn prepare(cluster: &mut Cluster, at: usize) {
+    let (needs, version) = (CanaryNeeds::QueueAndTopic, meta(cluster).version());
     let is = |readiness| Ok(AdminReply::CanaryReadiness(readiness));
-    assert_eq!(cluster.admin(at, AdminAction::CanaryReadiness), is(CanaryReadiness::Unprepared));
-    assert_eq!(cluster.admin(at, AdminAction::PrepareCanary), Ok(AdminReply::Done));
+    assert_eq!(cluster.admin(at, AdminAction::CanaryReadiness { needs }), is(CanaryReadiness::Unprepared));
+    assert_eq!(cluster.admin(at, AdminAction::PrepareCanary { needs }), Ok(AdminReply::Done));
     cluster.run(Duration::from_secs(1));
-    assert_eq!(cluster.admin(at, AdminAction::CanaryReadiness), is(CanaryReadiness::Ready));
+    assert_eq!(cluster.admin(at, AdminAction::CanaryReadiness { needs }), is(CanaryReadiness::Ready(version)));
     let group = group(cluster, at).expect("a replicated queue");
     assert_eq!((cluster.leader_of(group), meta(cluster).group(group).map(|it| it.voters.len())), (Some(at), Some(3)));
 }
@@ -36,6 +37,7 @@ fn prepare(cluster: &mut Cluster, at: usize) {
 fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
     let mut cluster = Cluster::ready_of(vec![MachineVersion::OLDEST; 3]);
     (0..3).for_each(|at| prepare(&mut cluster, at));
+    assert_eq!(meta(&cluster).vhost(CANARY_VHOST).map(|it| it.queues.len()), Some(3), "there are no streams yet");
     let mut client = cluster.client(0);
     for queue in ["a", "b", "c"] {
         client.declare(&mut cluster, queue);
@@ -53,7 +55,7 @@ fn each_member_leads_its_canary_queue_at_the_oldest_machine_version() {
 
 #[test]
 fn the_canary_may_use_only_its_own_queue() {
-    let rights = Rights::OneQueue { vhost: CANARY_VHOST, queue: "m0".into() };
+    let rights = Rights::Canary { member: "m0".into() };
     let (canary, meta) = (Identity { rights, ..Identity::default() }, MetaMachine::new());
     let gate = Gate::new(&meta, &canary, CANARY_VHOST);
     let enters = |identity, vhost| Gate::new(&meta, identity, vhost).allows(Operation::Enter, Resource::Vhost);
@@ -64,6 +66,8 @@ fn the_canary_may_use_only_its_own_queue() {
     assert!(!enters(&administrator, CANARY_VHOST), "nobody else may");
     assert!(may(Operation::Consume, "m0") && !may(Operation::Consume, "m1") && !may(Operation::Declare, "m0"));
     assert!(may_route("", b"m0") && !may_route("amq.fanout", b"m0") && !may_route("", b"m1"));
+    assert!(may_route("amq.topic", b"m0") && !may_route("amq.topic", b"m1"));
+    assert!(may(Operation::Consume, "kafka-of.m0") && !may(Operation::Consume, "kafka-of.m1"));
 }
 
 #[test]

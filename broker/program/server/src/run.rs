@@ -393,12 +393,23 @@ impl Process<'_> {
         clients: &Clients,
         inbox: &Inbox,
     ) -> Result<Authenticator, Failure> {
-        let Some(config) = self.config.canary else { return Ok(authenticator) };
+        let Some(config) = self.config.canary else {
+            let removal = self.once_opened(canary::remove_leftovers(inbox.clone()));
+            self.runtimes.sockets.spawn(self.stop.told.clone().run_until_cancelled_owned(removal));
+            return Ok(authenticator);
+        };
         let login = Arc::new(CanaryLogin::new(&self.config.member.name, random("secret")?));
         let listener =
             canary::Listener::choose(self.config, listeners.amqp.as_ref(), listeners.amqps.as_ref(), clients);
-        let canary =
-            Canary { config, inbox: inbox.clone(), listener, login: login.clone(), metrics: self.metrics.clone() };
+        let others = canary::Target::all(self.config, &listener);
+        let canary = Canary {
+            config,
+            inbox: inbox.clone(),
+            listener,
+            others,
+            login: login.clone(),
+            metrics: self.metrics.clone(),
+        };
         self.runtimes.sockets.spawn(self.stop.told.clone().run_until_cancelled_owned(self.once_opened(canary.run())));
         Ok(authenticator.with_canary(login))
     }

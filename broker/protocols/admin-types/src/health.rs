@@ -42,6 +42,9 @@ pub struct Health {
     /// None unless the member runs a canary.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<crate::Canary>,
+    /// The SHA-256 fingerprint, in hex, of the certificate that new clients see.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub served_certificate: Option<String>,
     pub state: MemberState,
     pub ready: bool,
     pub metadata_leader: Option<String>,

@@ -6,7 +6,7 @@ use holdfast_queue::meta::{
     CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, Spelling, TOPICS_EXCHANGE,
 };
 
-use crate::Scopes;
+use crate::{Scopes, canary};
 
 /// The default is a client that has not logged in, and may do nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -68,10 +68,9 @@ pub enum Rights {
     None,
     /// The current permissions of the cluster's user with the identity's name.
     Stored,
-    /// Publishing to this queue through the default exchange, and consuming from it.
-    OneQueue {
-        vhost: &'static str,
-        queue: String,
+    /// What the canary of this member needs for its probes.
+    Canary {
+        member: String,
     },
     Scopes(Arc<Scopes>),
     All,
@@ -109,7 +108,7 @@ impl Identity {
         match &self.rights {
             Rights::None => false,
             _ if self.is_deleted(meta) => false,
-            Rights::OneQueue { vhost: own, .. } => vhost == *own,
+            Rights::Canary { .. } => vhost == CANARY_VHOST,
             // Not even a wildcard grants it, since its users could make an update fail.
             _ if vhost == CANARY_VHOST => false,
             Rights::Stored => meta.may_enter(&self.name, vhost),
@@ -124,11 +123,7 @@ impl Identity {
         match &self.rights {
             Rights::None => false,
             Rights::Stored => meta.may(&self.name, vhost, permission, name),
-            Rights::OneQueue { vhost: own, queue } => match permission {
-                Permission::Configure => false,
-                Permission::Write => vhost == *own && name.is_empty(),
-                Permission::Read => vhost == *own && name == queue,
-            },
+            Rights::Canary { member } => vhost == CANARY_VHOST && canary::may(member, permission, name),
             Rights::Scopes(scopes) => scopes.may(vhost, permission, name),
             Rights::All => true,
         }
@@ -149,7 +144,7 @@ impl Identity {
             Rights::Stored => {
                 meta.may_use_topic(&self.name, vhost, permission, exchange, key, self.client_id.as_deref())
             }
-            Rights::OneQueue { queue, .. } => key == queue.as_bytes(),
+            Rights::Canary { member } => key == member.as_bytes(),
             Rights::Scopes(scopes) => {
                 let spelling = if self.client_id.is_some() { Spelling::Mqtt } else { Spelling::Unchanged };
                 // A missing exchange is reported as such.
@@ -162,7 +157,7 @@ impl Identity {
 
     pub(crate) fn may_use_all_topics(&self, meta: &MetaMachine, vhost: &str, permission: Permission) -> bool {
         match &self.rights {
-            Rights::None | Rights::OneQueue { .. } => false,
+            Rights::None | Rights::Canary { .. } => false,
             Rights::Stored => meta.may_use_all_topics(&self.name, vhost, permission, TOPICS_EXCHANGE),
             Rights::Scopes(scopes) => scopes.may_use_all_topics(vhost, permission, TOPICS_EXCHANGE),
             Rights::All => true,

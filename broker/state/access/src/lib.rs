@@ -1,6 +1,7 @@
 //! Who a client is, and what it may do. Every login, over any protocol, ends in an [`Identity`] or a [`LoginRefusal`].
 //! Every operation then passes the [`Gate`].
 
+mod canary;
 mod claims;
 mod external;
 mod gate;

@@ -98,6 +98,8 @@ impl MachineVersion {
     pub const OWNED_GROUPS: MachineVersion = MachineVersion(11);
     /// The queue of Kafka's groups does not count towards `max-queues`.
     pub const UNCOUNTED_GROUPS_QUEUE: MachineVersion = MachineVersion(11);
+    /// A canary also has a stream and an MQTT session's queue, which the canaries of earlier members would delete.
+    pub const CANARY_TOPICS: MachineVersion = MachineVersion(11);
     /// Members report who holds what, and tell each other which virtual hosts have caused their alarms.
     pub const HOLDINGS: MachineVersion = MachineVersion(11);
     /// Gateways learn what trims, retention and compaction have removed from a stream.

@@ -1,11 +1,12 @@
-//! A stream's settings as a Kafka topic.
+//! Kafka topics, and a stream's settings as one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
-use holdfast_engine::admin::ManagementAction;
+use holdfast_engine::admin::{ManagementAction, WantedTopic};
 use serde_json::Value as Json;
 
 use crate::answers::refusal::Refusal;
@@ -16,14 +17,19 @@ use crate::{Answer, Management, Shared, done, parse};
 pub(crate) const FIELD: &str = "topic_config";
 
 pub(crate) fn router() -> Router<Arc<Management>> {
-    Router::new().route("/holdfast/streams/{vhost}/{name}/config", axum::routing::put(set))
+    Router::new()
+        .route("/holdfast/streams/{vhost}/{name}/config", axum::routing::put(set))
+        .route("/holdfast/topics/{vhost}/{name}", axum::routing::put(put_topic))
 }
 
 pub(crate) fn change(vhost: String, name: String, config: &Json) -> Result<ManagementAction, Refusal> {
+    Ok(ManagementAction::SetTopicConfig { vhost, name, config: settings_of(config)? })
+}
+
+fn settings_of(config: &Json) -> Result<BTreeMap<String, String>, Refusal> {
     let config = config.as_object().ok_or_else(|| Refusal::bad("the topic's settings must be an object"))?;
     let text = |value: &Json| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    let config = config.iter().map(|(key, value)| (key.clone(), text(value))).collect();
-    Ok(ManagementAction::SetTopicConfig { vhost, name, config })
+    Ok(config.iter().map(|(key, value)| (key.clone(), text(value))).collect())
 }
 
 /// The admission has checked the permission to configure the stream.
@@ -35,5 +41,21 @@ async fn set(
 ) -> Answer {
     caller.sees(&vhost)?;
     management.change(change(vhost, name, &parse(&body)?)?).await?;
+    done()
+}
+
+async fn put_topic(
+    State(management): Shared,
+    caller: Caller,
+    Path((vhost, name)): Path<(String, String)>,
+    body: Bytes,
+) -> Answer {
+    caller.sees(&vhost)?;
+    let body: Json = parse(&body)?;
+    let partitions = body["partitions"].as_i64().and_then(|count| i32::try_from(count).ok());
+    let partitions = partitions.ok_or_else(|| Refusal::bad("`partitions` must be a number from 1 to 1000"))?;
+    let config = if body["config"].is_null() { BTreeMap::new() } else { settings_of(&body["config"])? };
+    let topic = WantedTopic { vhost, name, partitions, config };
+    management.change(ManagementAction::PutTopic { user: caller.identity, topic }).await?;
     done()
 }

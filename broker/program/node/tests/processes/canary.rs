@@ -8,11 +8,23 @@ use serde_json::{Value, json};
 use crate::cluster::{eventually, program};
 use crate::members::Members;
 use crate::monitoring::scrape;
+use crate::newcomers::ports;
 
 fn restart(members: &mut Members, member: usize, mut command: Command) {
     members.kill(member);
     command.env("HOLDFAST_CANARY", r#"{"intervalSeconds": 1, "timeoutSeconds": 2, "holdMachineVersion": true}"#);
     members.start_by(command, member);
+}
+
+/// A broker that sends nothing that has these bytes.
+fn muted(members: &Members, bytes: &[u8]) -> Command {
+    let bytes = Vec::from_iter(bytes.iter().map(u8::to_string)).join(",");
+    let (library, mut mute) = (members.dir.path().join(format!("mute-{bytes}.so")), program());
+    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/cluster/bad_broker.c");
+    let flags = ["-shared", "-fPIC", "-DBAD_mute", &format!("-DMUTED={bytes}"), source, "-o"];
+    assert!(Command::new("cc").args(flags).arg(&library).status().unwrap().success());
+    mute.env("LD_PRELOAD", library);
+    mute
 }
 
 /// Returns the member's health.
@@ -34,11 +46,7 @@ async fn the_canary_tells_a_member_that_does_not_confirm_from_an_alarm() {
     let mut members = Members::found(3).await;
     let definitions = members.get(0, "/api/definitions").await.unwrap();
     assert_eq!(members.get(0, "/v1/health").await.unwrap()["canary"], Value::Null);
-    let (library, mut mute) = (members.dir.path().join("mute.so"), program());
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../tests/cluster/bad_broker.c");
-    let built = Command::new("cc").args(["-shared", "-fPIC", "-DBAD_mute", source, "-o"]).arg(&library).status();
-    assert!(built.unwrap().success());
-    mute.env("LD_PRELOAD", library);
+    let mute = muted(&members, &[0, 0, 0, 13, 0, 60, 0, 80]);
     // Member 1 has only TLS.
     for (key, other) in [(" amqps:", " swapped:"), (" amqp:", " amqps:"), (" swapped:", " amqp:")] {
         members.configure(1, key, other);
@@ -83,6 +91,51 @@ async fn the_canary_passes_whether_or_not_its_own_address_is_that_of_a_proxy() {
         restart(&mut members, member, command);
         reports(&members, member, "passing", "").await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_canary_probes_each_listener_and_leaves_nothing_behind() {
+    let mut members = Members::found(3).await;
+    let keys = holdfast_server::config::listeners::KINDS.iter().map(|kind| kind.key);
+    let listening = |mut command: Command| {
+        let all: Value = keys.clone().zip(ports(keys.len())).map(|(key, at)| (key, json!({ "listen": at }))).collect();
+        command.env("HOLDFAST_LISTENERS", all.to_string());
+        command
+    };
+    let has_topics = async |members: &Members, count: usize| {
+        let is_it = || async {
+            let queues = members.get(0, "/v1/queues").await?.to_string();
+            (queues.matches("kafka-of.").count() == count).then_some(())
+        };
+        eventually(&format!("{count} streams of canaries"), is_it).await;
+    };
+    restart(&mut members, 1, listening(program()));
+    reports(&members, 1, "passing", "").await;
+    let table: [(&[u8], &str); 5] = [
+        (b"\x00\x53\x24", "AMQP 1.0"),
+        // The response to Produce for the first partition ends with no errors, no text and no throttling.
+        (b"\0\0\0\0\xff\xff\0\0\0\0", "kafka"),
+        (b"RECEIPT", "stomp"),
+        (b"\x40\x02\x00\x01", "mqtt"),
+        (b"Sec-WebSocket-Accept", "webStomp"),
+    ];
+    for (bytes, listener) in table {
+        let command = listening(muted(&members, bytes));
+        restart(&mut members, 2, command);
+        eventually(&format!("the probe of {listener} fails"), || async {
+            let health = members.get(2, "/v1/health").await?;
+            health["canary"]["message"].as_str()?.ends_with(&format!(" over {listener} within 2 s")).then_some(())
+        })
+        .await;
+    }
+    restart(&mut members, 2, listening(program()));
+    reports(&members, 2, "passing", "").await;
+    has_topics(&members, 2).await;
+    for member in [1, 2] {
+        members.kill(member);
+        members.start_by(program(), member);
+    }
+    has_topics(&members, 0).await;
 }
 
 /// The members of a standby are blank.

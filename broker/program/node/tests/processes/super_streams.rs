@@ -24,6 +24,24 @@ async fn users_need_the_permissions_for_each_part(root: &User<'_>) {
     User { at: root.at, name: "u", password: "p" }.steps(&steps).await;
 }
 
+async fn a_topic_is_created_and_grown_with_the_permission_on_its_name(root: &User<'_>) {
+    let mine = "holdfast/topics/%2F/mine";
+    let steps = [
+        ("PUT", "holdfast/topics/%2F/other", json!({"partitions": 1}), 400),
+        ("PUT", mine, json!({"partitions": 0}), 400),
+        ("PUT", mine, json!([]), 400),
+        ("PUT", mine, json!({"partitions": 2, "config": {"retention": 1}}), 400),
+        ("GET", "queues/%2F/mine%230", Value::Null, 404),
+        ("PUT", mine, json!({"partitions": 2, "config": {"retention.ms": 5}}), 204),
+        ("PUT", mine, json!({"partitions": 1}), 400),
+        ("PUT", mine, json!({"partitions": 3}), 204),
+    ];
+    User { at: root.at, name: "u", password: "p" }.steps(&steps).await;
+    let added = root.get("queues/%2F/mine%232").await;
+    assert!(added["arguments"]["x-kafka-topic"] == "mine" && added["topic_config"]["retention.ms"] == "5", "{added}");
+    root.steps(&[("DELETE", "stream/super-streams/%2F/mine", Value::Null, 204)]).await;
+}
+
 async fn a_shovel_continues_at_its_stored_offset(root: &User<'_>) {
     let path = "parameters/shovel/%2F/copy";
     let message = json!({"properties": {}, "routing_key": "0", "payload": "m", "payload_encoding": "string"});
@@ -69,6 +87,7 @@ async fn a_super_stream_is_added_exported_deleted_and_imported() {
     let partition = root.get("queues/%2F/orders-1").await;
     assert_eq!((&partition["type"], &partition["arguments"]), (&json!("stream"), &arguments));
     users_need_the_permissions_for_each_part(&root).await;
+    a_topic_is_created_and_grown_with_the_permission_on_its_name(&root).await;
 
     let exported = root.get("definitions").await;
     streams.says(&["delete_super_stream", "orders"], "Super stream orders has been deleted\n");

@@ -115,8 +115,15 @@ async fn get_health(
     let disk = disk.get().await;
     let health = with_process(admin.ask(&headers, ask::Health {}).await?, env!("CARGO_PKG_VERSION"), disk);
     let identity_providers = metrics.as_ref().map(|it| it.providers.health()).unwrap_or_default();
+    let served_certificate = metrics.as_ref().and_then(|it| it.served_certificate.borrow().clone());
     let canary = metrics.and_then(|metrics| Some(metrics.canary.get()?.report()));
-    reply(Health { canary, identity_providers, source: source.and_then(|source| source.health()), ..health })
+    reply(Health {
+        canary,
+        served_certificate,
+        identity_providers,
+        source: source.and_then(|source| source.health()),
+        ..health
+    })
 }
 
 async fn bootstrap(

@@ -11,6 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsConnector;
 
 use super::CanaryLogin;
+use crate::config::listeners::ExtraListener;
 use crate::config::proxies::Proxies;
 use crate::config::{CertificateLogin, Config};
 use crate::network::clients::Clients;
@@ -21,6 +22,7 @@ pub(super) trait Socket: AsyncRead + AsyncWrite + Send + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Socket for T {}
 
+#[derive(Clone)]
 pub(crate) enum Listener {
     Plain(SocketAddr, Proxies),
     Tls(SocketAddr, Proxies),
@@ -35,11 +37,18 @@ impl Listener {
         amqps: Option<&TcpListener>,
         clients: &Clients,
     ) -> Self {
-        let needs_certificate = config.client_tls().is_some_and(|tls| tls.login == Some(CertificateLogin::Required));
         match [amqp, amqps].map(|listener| listener?.local_addr().ok()) {
             [Some(address), _] => Self::Plain(address, config.proxies()),
-            [None, Some(address)] if !needs_certificate => Self::Tls(address, config.proxies()),
+            [None, Some(address)] if !needs_certificate(config) => Self::Tls(address, config.proxies()),
             _ => Self::Inside(clients.clone()),
+        }
+    }
+
+    /// None if it requires a client certificate.
+    pub(super) fn of(extra: &ExtraListener, config: &Config) -> Option<Self> {
+        match extra.kind.has_tls {
+            true => (!needs_certificate(config)).then(|| Self::Tls(extra.address, config.proxies())),
+            false => Some(Self::Plain(extra.address, config.proxies())),
         }
     }
 
@@ -64,6 +73,10 @@ impl Listener {
             }
         })
     }
+}
+
+fn needs_certificate(config: &Config) -> bool {
+    config.client_tls().is_some_and(|tls| tls.login == Some(CertificateLogin::Required))
 }
 
 async fn dial(address: SocketAddr, proxies: &Proxies) -> io::Result<TcpStream> {

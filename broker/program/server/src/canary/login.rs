@@ -1,16 +1,15 @@
 //! The canary's login. Its secret exists only in this process, and it is no user of the cluster.
 
 use holdfast_access::{Identity, LoginAttempt, Rights, Source};
-use holdfast_queue::meta::CANARY_VHOST;
 use holdfast_shovel::client::Credentials;
 use holdfast_shovel::uri::Password;
 use sha2::{Digest, Sha256};
 
-const USER: &str = "amq.canary";
+pub(super) const USER: &str = "amq.canary";
 
 pub struct CanaryLogin {
     pub(super) queue: String,
-    secret: String,
+    pub(super) secret: String,
 }
 
 impl CanaryLogin {
@@ -23,7 +22,7 @@ impl CanaryLogin {
     }
 
     pub(super) fn identity(&self) -> Identity {
-        let rights = Rights::OneQueue { vhost: CANARY_VHOST, queue: self.queue.clone() };
+        let rights = Rights::Canary { member: self.queue.clone() };
         Identity { name: USER.into(), source: Source::Broker, rights, ..Identity::default() }
     }
 

@@ -3,22 +3,26 @@
 //! - `login`: its secret, and what that permits.
 //! - `listener`: the way to the member's own client listener.
 //! - `probe`: one AMQP session.
+//! - `protocols`: the same in the other protocols.
 //! - `results`: what health and metrics report.
 
 mod listener;
 mod login;
 mod probe;
+mod protocols;
 mod results;
 
+use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use holdfast_engine::admin::{AdminAction, Ask, CanaryReadiness, ask};
+use holdfast_engine::admin::{AdminAction, Ask, CanaryNeeds, CanaryReadiness, ask};
 use tokio::time::{sleep, timeout};
 
 pub(crate) use self::listener::Listener;
 pub use self::login::CanaryLogin;
 use self::probe::ProbeError;
+pub(crate) use self::protocols::Target;
 use self::results::Outcome;
 pub use self::results::Results;
 use crate::config::canary::CanaryConfig;
@@ -27,11 +31,28 @@ use crate::threads::inbox::Inbox;
 
 /// How often a new queue is checked for its leader.
 const POLL: Duration = Duration::from_millis(50);
+/// How often a member without a canary checks whether it can remove what an earlier one has left.
+const LEFTOVERS_POLL: Duration = Duration::from_secs(5);
+
+/// What a probe is waiting for.
+struct Awaited {
+    step: &'static str,
+    /// The name of a [`Target`]. None for AMQP 0-9-1.
+    target: Option<&'static str>,
+}
+
+impl fmt::Display for Awaited {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.step)?;
+        self.target.map_or(Ok(()), |target| write!(f, " over {target}"))
+    }
+}
 
 pub(crate) struct Canary {
     pub config: CanaryConfig,
     pub inbox: Inbox,
     pub listener: Listener,
+    pub others: Vec<Target>,
     pub login: Arc<CanaryLogin>,
     pub metrics: Arc<NodeMetrics>,
 }
@@ -41,7 +62,7 @@ impl Canary {
         let results = self.metrics.canary.get_or_init(Results::default);
         let limit = Duration::from_secs(self.config.timeout_seconds);
         loop {
-            let mut awaited = "response from the member's core";
+            let mut awaited = Awaited { step: "response from the member's core", target: None };
             let outcome = match timeout(limit, self.probe(&mut awaited)).await {
                 Ok(Ok(outcome)) => outcome,
                 Ok(Err(error)) => self.failure(format!("no {awaited}: {error}")).await,
@@ -53,27 +74,43 @@ impl Canary {
     }
 
     /// `awaited` always names what the probe is waiting for.
-    async fn probe(&self, awaited: &mut &'static str) -> Result<Outcome, ProbeError> {
-        let mut readiness = self.ask(ask::CanaryReadiness {}).await?;
+    async fn probe(&self, awaited: &mut Awaited) -> Result<Outcome, ProbeError> {
+        let mut readiness = self.readiness().await?;
         if readiness == CanaryReadiness::Unprepared {
-            *awaited = "queue with quorum that this member leads";
-            self.ask(AdminAction::PrepareCanary).await?;
+            awaited.step = "queue with quorum that this member leads";
+            self.ask(AdminAction::PrepareCanary { needs: self.needs() }).await?;
         }
-        while readiness == CanaryReadiness::Unprepared {
-            sleep(POLL).await;
-            readiness = self.ask(ask::CanaryReadiness {}).await?;
-        }
-        if let Some(outcome) = excused(readiness) {
-            return Ok(outcome);
-        }
-        *awaited = "connection";
+        let version = loop {
+            match (readiness, excused(readiness)) {
+                (_, Some(outcome)) => return Ok(outcome),
+                (CanaryReadiness::Ready(version), _) => break version,
+                _ => sleep(POLL).await,
+            }
+            readiness = self.readiness().await?;
+        };
+        awaited.step = "connection";
         let socket = self.listener.connect(&self.login).await?;
-        probe::run(socket, &self.login, awaited).await
+        let outcome = probe::run(socket, &self.login, &mut awaited.step).await?;
+        if matches!(outcome, Outcome::Passed(_)) {
+            for target in &self.others {
+                *awaited = Awaited { step: "connection", target: Some(target.name) };
+                target.probe(&self.login, version, &mut awaited.step).await?;
+            }
+        }
+        Ok(outcome)
+    }
+
+    fn needs(&self) -> CanaryNeeds {
+        if self.others.iter().any(Target::is_kafka) { CanaryNeeds::QueueAndTopic } else { CanaryNeeds::Queue }
+    }
+
+    async fn readiness(&self) -> Result<CanaryReadiness, ProbeError> {
+        self.ask(ask::CanaryReadiness { needs: self.needs() }).await
     }
 
     /// An alarm, a shutdown or a hand-over may have begun during the probe.
     async fn failure(&self, message: String) -> Outcome {
-        let readiness = timeout(Duration::from_secs(1), self.ask(ask::CanaryReadiness {})).await;
+        let readiness = timeout(Duration::from_secs(1), self.readiness()).await;
         readiness.ok().and_then(Result::ok).and_then(excused).unwrap_or(Outcome::Failed(message))
     }
 
@@ -82,10 +119,23 @@ impl Canary {
     }
 }
 
+/// For a member without a canary. An earlier one may have left its stream, which does not expire.
+pub(crate) async fn remove_leftovers(inbox: Inbox) {
+    let needs = CanaryNeeds::Nothing;
+    loop {
+        sleep(LEFTOVERS_POLL).await;
+        match inbox.ask(None, ask::CanaryReadiness { needs }).await {
+            Ok(Ok(CanaryReadiness::Ready(_))) | Err(_) => return,
+            Ok(Ok(CanaryReadiness::Unprepared)) => drop(inbox.ask(None, AdminAction::PrepareCanary { needs }).await),
+            Ok(_) => {}
+        }
+    }
+}
+
 fn excused(readiness: CanaryReadiness) -> Option<Outcome> {
     match readiness {
         CanaryReadiness::Idle(why) => Some(Outcome::Idle(why)),
         CanaryReadiness::Blocked(alarm) => Some(Outcome::Blocked(alarm)),
-        CanaryReadiness::Unprepared | CanaryReadiness::Ready => None,
+        CanaryReadiness::Unprepared | CanaryReadiness::Ready(_) => None,
     }
 }

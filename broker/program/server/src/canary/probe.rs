@@ -30,6 +30,10 @@ pub(super) enum ProbeError {
     ChannelClosed { reply_text: String },
     #[error("the broker has sent {method}")]
     Unexpected { method: &'static str },
+    #[error("the broker has responded with {0}")]
+    Response(String),
+    #[error("the broker's response is malformed")]
+    Malformed,
     #[error("the message does not fit into a frame")]
     TooLarge,
 }

@@ -56,6 +56,8 @@ pub struct NodeMetrics {
     pub certificate_expires_s: AtomicU64,
     /// The same for the certificate that clients see; 0 if they see the member's own.
     pub client_certificate_expires_s: AtomicU64,
+    /// The fingerprint of the certificate that new clients see.
+    pub served_certificate: tokio::sync::watch::Sender<Option<String>>,
     pub ready: AtomicBool,
     /// The time of the point that a standby has, in milliseconds since 1970; 0 on all other members.
     pub standby_point_ms: AtomicU64,
@@ -93,6 +95,7 @@ impl NodeMetrics {
             disk_free_limit_bytes: AtomicU64::new(0),
             certificate_expires_s: AtomicU64::new(0),
             client_certificate_expires_s: AtomicU64::new(0),
+            served_certificate: Default::default(),
             ready: AtomicBool::new(false),
             standby_point_ms: AtomicU64::new(0),
             engine: Mutex::default(),

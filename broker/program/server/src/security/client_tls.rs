@@ -12,7 +12,7 @@ use rustls::{RootCertStore, ServerConfig};
 use crate::config::text_file;
 use crate::config::{CertificateLogin, ClientTls};
 use crate::failure::Failure;
-use crate::security::tls::{Ends, bad, certificates, ends, mismatch, provider};
+use crate::security::tls::{Ends, bad, certificates, ends, fingerprint, mismatch, provider};
 
 /// The contents of the files that a [`ClientTls`] names, all read at one time.
 #[derive(Clone, PartialEq, Eq)]
@@ -36,6 +36,10 @@ impl ClientPem {
         let authorities = files.authorities().zip(self.ca.as_deref());
         let authorities = authorities.map_or_else(|| Ok(Vec::new()), |(path, pem)| certificates(path, pem))?;
         Ok(Ends { own: ends(&certificates(&files.cert, &self.cert)?), authorities: ends(&authorities) })
+    }
+
+    pub(crate) fn fingerprint(&self, files: &ClientTls) -> Option<String> {
+        fingerprint(&certificates(&files.cert, &self.cert).ok()?)
     }
 
     /// The configuration of the listener for AMQP. If authorities are given, it asks clients for a certificate.

@@ -36,6 +36,8 @@ struct Configurations {
     expires_s: Option<u64>,
     /// When the first certificate in the chain that clients see expires. None if they see the member's.
     client_expires_s: Option<u64>,
+    /// Of the certificate that clients see.
+    fingerprint: Option<String>,
     /// When the certificates end: first those of the listeners for clients, then those of the other listeners.
     ends: (Ends, Ends),
 }
@@ -51,6 +53,7 @@ impl Configurations {
         Ok(Self {
             clients: amqp,
             management,
+            fingerprint: clients.map_or_else(|| certificates.fingerprint(), |(files, pem)| pem.fingerprint(files)),
             client_expires_s: first_end.and_then(|end| u64::try_from(*end).ok()),
             ends: (client_ends, certificates.ends()),
             peers: certificates.server_for_members(None)?,
@@ -155,6 +158,7 @@ impl Renewal {
             let current = self.current.borrow().clone();
             metrics.certificate_expires_s.store(current.expires_s.unwrap_or(0), Ordering::Relaxed);
             metrics.client_certificate_expires_s.store(current.client_expires_s.unwrap_or(0), Ordering::Relaxed);
+            metrics.served_certificate.send_replace(current.fingerprint.clone());
             tokio::time::sleep(LOOK_EVERY).await;
             let files = self.files.clone();
             let Ok(found) = tokio::task::spawn_blocking(move || files.read()).await else { return };

@@ -12,6 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
+use sha2::{Digest, Sha256};
 use x509_parser::prelude::{FromDer, X509Certificate};
 
 use crate::config::TlsFiles;
@@ -47,6 +48,11 @@ pub struct Ends {
 pub(crate) fn ends(certificates: &[CertificateDer<'_>]) -> Vec<i64> {
     let end = |der: &CertificateDer<'_>| Some(X509Certificate::from_der(der).ok()?.1.validity().not_after.timestamp());
     certificates.iter().filter_map(end).collect()
+}
+
+/// The SHA-256 of a chain's first certificate, in hex.
+pub(crate) fn fingerprint(chain: &[CertificateDer<'_>]) -> Option<String> {
+    Some(format!("{:x}", Sha256::digest(chain.first()?)))
 }
 
 /// The parsed certificate files.
@@ -90,6 +96,10 @@ impl Certificates {
     /// When the certificates and their authorities end.
     pub fn ends(&self) -> Ends {
         self.ends.clone()
+    }
+
+    pub(crate) fn fingerprint(&self) -> Option<String> {
+        fingerprint(&self.chain)
     }
 
     /// Expiry of the certificate, in seconds since 1970. None if it cannot be read.

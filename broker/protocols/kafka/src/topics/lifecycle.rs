@@ -51,6 +51,17 @@ impl View<'_> {
         Ok(wrapped(TopicCommand::Create { new, settings }))
     }
 
+    /// The command of CreateTopics, or that of CreatePartitions if the topic exists. Only a new topic gets `settings`.
+    ///
+    /// # Errors
+    /// What a Kafka client would be told.
+    pub fn creation_or_growth(&self, name: &str, count: i32, settings: TopicSettings) -> Result<MetaCommand, Failure> {
+        match self.topic(name) {
+            Some(_) => self.growth(&Growth { name: name.to_owned(), count, ..Growth::default() }),
+            None => self.creation(name, count, settings),
+        }
+    }
+
     /// The replication factor is ignored: tools lower it to the number of brokers that they see, which is 1.
     pub(super) fn create_topics(&self, request: &CreateTopicsRequest, changes: &mut Changes) -> CreateTopicsResponse {
         let create = |(item, new): (usize, &NewTopic)| {

@@ -33,7 +33,7 @@ pub use access::namesakes::AccessEra;
 pub use access::quotas::Quotas;
 pub use access::tenants::{Limits, TopicPermission, VhostDetails};
 pub use access::users::Permission;
-pub use cluster::canary::CANARY_VHOST;
+pub use cluster::canary::{CANARY_TOPIC_PREFIX, CANARY_VHOST};
 pub use cluster::global_parameters::CLUSTER_NAME;
 pub use command::{Binding, Destination, ExpectedMember, MetaCommand, NewMember, NewUser};
 pub use effect::{Change, MetaEffect, MetaReply, Refusal};

@@ -71,6 +71,10 @@ class Http(Client):
     def super_stream(self) -> None:
         self.ask("PUT", "stream/super-streams/V/parts", partitions=1)
 
+    @way("Configure", "MaxQueues")
+    def kafka_topic(self) -> None:
+        self.ask("PUT", "holdfast/topics/V/records", partitions=1)
+
     @way("Configure")
     def trim(self) -> None:
         self.ask("POST", "holdfast/streams/V/log/trim", before=1)

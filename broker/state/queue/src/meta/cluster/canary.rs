@@ -5,6 +5,8 @@ use crate::meta::state::{GroupInfo, Vhost};
 
 /// Holds one queue for each member that runs a canary, with the member's name.
 pub const CANARY_VHOST: &str = "amq.canary";
+/// With a member's name after it: the stream that the member's canary uses as a Kafka topic.
+pub const CANARY_TOPIC_PREFIX: &str = "kafka-of.";
 
 impl MetaMachine {
     /// The virtual hosts that users see.
