@@ -15,6 +15,7 @@ use rustls::{
     ClientConfig, RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
 };
+use sha2::{Digest, Sha256};
 use thiserror::Error;
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
@@ -158,6 +159,20 @@ pub fn first_expiry(certificates: &str) -> Option<Timestamp> {
         CertificateDer::pem_slice_iter(certificates.as_bytes()).map_while(Result::ok).filter_map(expiry).min()?,
     )
     .ok()
+}
+
+/// The SHA-256 of the first certificate, in hex. None unless it can be parsed.
+pub fn fingerprint(certificate: &str) -> Option<String> {
+    let der = CertificateDer::from_pem_slice(certificates_in(certificate).first()?.as_bytes()).ok()?;
+    X509Certificate::from_der(&der).is_ok().then(|| format!("{:x}", Sha256::digest(&der)))
+}
+
+/// Each certificate of a PEM file. Leaves out all else, since applications get them, and a file may also hold a key.
+pub fn certificates_in(file: &str) -> Vec<String> {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    let contents = file.split(BEGIN).skip(1).filter_map(|rest| rest.split_once(END));
+    contents.map(|(inside, _)| [BEGIN, &inside.replace('\r', ""), END, "\n"].concat()).collect()
 }
 
 fn parsed<T>(certificate: &str, read: impl FnOnce(&X509Certificate<'_>) -> Option<T>) -> Option<T> {

@@ -10,7 +10,7 @@ use kube::{
 };
 use serde_json::{Map, Value, json};
 
-use super::{Context, Doing, Error, cluster_view::observe::text, object::Object};
+use super::{Context, Doing, Error, cluster_view::observe::text, object::Object, protocol_logins};
 use crate::api::v1alpha1::{LISTENER_SECRET_KEYS, Names};
 
 const URIS: [&str; 3] = ["uri", "httpUri", "managementUri"];
@@ -39,7 +39,7 @@ pub async fn redirect(ctx: &Context, secret: &Secret, names: &Names) -> Result<O
     )))
 }
 
-/// Removes the addresses, and `more` keys, that the Secret had `before` and `rendered` lacks. An apply leaves them if the
+/// Removes the addresses, logins and `more` keys, that the Secret had `before` and `rendered` lacks. An apply leaves them if the
 /// tool that made the copy owns them. Returns whether there were any.
 pub async fn drop_former(
     ctx: &Context,
@@ -48,7 +48,8 @@ pub async fn drop_former(
     more: &[&'static str],
 ) -> Result<bool, Error> {
     let is_former = |key: &&str| text(before, key).is_some() && rendered.body["data"][key].is_null();
-    let keys = more.iter().copied().chain(URIS).chain(LISTENER_SECRET_KEYS).filter(is_former);
+    let keys =
+        more.iter().copied().chain(URIS).chain(LISTENER_SECRET_KEYS).chain(protocol_logins::KEYS).filter(is_former);
     let data: Map<String, Value> = keys.map(|key| (key.to_owned(), Value::Null)).collect();
     if data.is_empty() {
         return Ok(false);

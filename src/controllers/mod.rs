@@ -48,6 +48,7 @@ pub mod outcome;
 pub mod ownership;
 pub mod platform;
 mod pod_template;
+mod protocol_logins;
 pub mod quantity;
 mod runner;
 mod secret_text;

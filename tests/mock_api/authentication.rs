@@ -129,3 +129,16 @@ async fn an_unavailable_provider_has_its_own_condition_and_an_old_broker_stalls(
     world.run(2).await;
     assert!(world.message(ConditionType::Stalled).contains("authentication has no effect"));
 }
+
+#[tokio::test]
+async fn a_rollback_finds_the_keys_that_the_failed_spec_did_not_need() {
+    let world = world().await;
+    world.set_spec("authentication", json!({ "serviceAccounts": { "enabled": true } }));
+    world.settle().await;
+    canary::work(&world);
+    world.set_spec("authentication", Value::Null);
+    world.set_spec("rollout", canary::gated());
+    world.set_spec("image", json!("mute"));
+    canary::until(&world, canary::is_rolled_back).await;
+    assert!(world.api.get(KEYS).is_some());
+}

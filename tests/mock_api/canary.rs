@@ -1,6 +1,6 @@
 //! Rolling updates with `rollout.canary`.
 
-use holdfast::broker_admin::AdminError;
+use holdfast::{api::v1alpha1::LISTENER_KEYS, broker_admin::AdminError};
 use holdfast_admin::{Canary, CanaryState};
 
 use super::{
@@ -60,7 +60,8 @@ pub fn work(world: &World) {
             _ => passing(age_ms.min(20_000)),
         };
         let is_old = behaviour == Some("old");
-        health.features = if is_old { Vec::new() } else { vec!["archive".into(), "canary".into()] };
+        let features = ["archive", "canary", "authentication"].into_iter().chain(LISTENER_KEYS);
+        health.features = features.filter(|_| !is_old).map(String::from).collect();
         health.canary = health.canary.and(Some(canary)).filter(|_| !is_old);
         world.brokers.set(&name, health);
     }

@@ -1,6 +1,7 @@
 //! Whole passes of the operator with an API server and brokers in memory. The tests check the order of writes, and what
 //! happens after failures.
 
+mod additional_services;
 mod approved_recovery;
 mod archives;
 mod archiving;
@@ -9,6 +10,7 @@ mod authentication;
 mod auto_grow;
 mod backups;
 mod bad_template;
+mod ca_overlap;
 mod calls;
 mod canary;
 mod changes;

@@ -9,6 +9,7 @@ use super::*;
 
 mod argo_cd;
 mod commits;
+mod connection_secrets;
 mod copies;
 mod declaring;
 mod deleting;
@@ -20,6 +21,7 @@ mod routes;
 mod selected;
 mod service_accounts;
 mod teams;
+mod topics;
 mod users;
 
 const GROUP: &str = "/apis/holdfast.dev/v1alpha1/namespaces";

@@ -70,7 +70,7 @@ drops a string that is overridden by a map.
 
 {{/* The resources of the kinds of topology, with spaces between them. */}}
 {{- define "holdfast.topologyResources" -}}
-vhosts users permissions topicpermissions queues exchanges bindings policies operatorpolicies shovels federations superstreams
+vhosts users permissions topicpermissions queues exchanges bindings policies operatorpolicies shovels federations superstreams topics
 {{- end -}}
 
 {{/* The operator's rights in the namespaces that it watches. It may read Secrets by name, but not list them. */}}

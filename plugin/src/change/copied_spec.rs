@@ -5,7 +5,7 @@ use serde_json::Value;
 
 /// With these, both clusters would write to one store or ask for one address, or the copy would send its clients to the
 /// original, not start, change what is restored, or take messages from the original's sources.
-const NOT_COPIED: [&str; 18] = [
+const NOT_COPIED: [&str; 19] = [
     "archive",
     "bootstrap",
     "standby",
@@ -14,6 +14,7 @@ const NOT_COPIED: [&str; 18] = [
     "topology",
     "shovels.resumeAfterRestore",
     "listeners.service",
+    "listeners.additionalServices",
     "listeners.proxyProtocol",
     "listeners.advertisedAddress",
     "listeners.extraSans",

@@ -4,8 +4,8 @@ use futures::future::join_all;
 use holdfast::api::v1alpha1::{
     Names,
     topology::{
-        Binding, Exchange, Federation, OperatorPolicy, Permission, Policy, Queue, Shovel, SuperStream, TopicPermission,
-        User, Vhost,
+        Binding, Exchange, Federation, OperatorPolicy, Permission, Policy, Queue, Shovel, SuperStream, Topic,
+        TopicPermission, User, Vhost,
     },
 };
 use kube::{
@@ -31,6 +31,7 @@ pub async fn unready(connection: &Connection, cluster: &Names) -> Vec<Finding> {
         ApiResource::erase::<Shovel>,
         ApiResource::erase::<Federation>,
         ApiResource::erase::<SuperStream>,
+        ApiResource::erase::<Topic>,
     ];
     let of_kind = async |kind: ApiResource| {
         let (client, all) = (|| connection.client.clone(), &ListParams::default());

@@ -40,15 +40,16 @@ pub struct ExtraListener {
     pub port_name: &'static str,
     pub port: u16,
     pub node_port: Option<i32>,
-    /// The key of its `host:port` in connection Secrets. Of listeners with the same key, the first counts.
+    /// The key of its `host:port` in connection Secrets.
     pub secret_key: Option<&'static str>,
     /// Its other fields, which have the same names in the broker's configuration.
     pub settings: Value,
 }
 
 /// The values of [`ExtraListener::secret_key`].
-pub const LISTENER_SECRET_KEYS: [&str; 9] = [
+pub const LISTENER_SECRET_KEYS: [&str; 10] = [
     BOOTSTRAP_SERVERS,
+    BOOTSTRAP_SERVERS_TLS,
     "stompAddress",
     "stompsAddress",
     "webStompAddress",
@@ -58,7 +59,9 @@ pub const LISTENER_SECRET_KEYS: [&str; 9] = [
     "webMqttAddress",
     "webMqttTLSAddress",
 ];
-const BOOTSTRAP_SERVERS: &str = "bootstrapServers";
+/// It names the listener with TLS if that is the only one.
+pub const BOOTSTRAP_SERVERS: &str = "bootstrapServers";
+pub const BOOTSTRAP_SERVERS_TLS: &str = "bootstrapServersTLS";
 
 impl ListenersSpec {
     pub fn extra(&self) -> Vec<ExtraListener> {
@@ -69,7 +72,14 @@ impl ListenersSpec {
         };
         let rows = [
             row("kafka", "kafka", 9092, node_ports.kafka, Some(BOOTSTRAP_SERVERS), json!(self.kafka)),
-            row("kafkaTLS", "kafka-tls", 9093, node_ports.kafka_tls, Some(BOOTSTRAP_SERVERS), json!(self.kafka_tls)),
+            row(
+                "kafkaTLS",
+                "kafka-tls",
+                9093,
+                node_ports.kafka_tls,
+                Some(BOOTSTRAP_SERVERS_TLS),
+                json!(self.kafka_tls),
+            ),
             row("stomp", "stomp", 61613, node_ports.stomp, Some("stompAddress"), json!(self.stomp)),
             row("stomps", "stomps", 61614, node_ports.stomps, Some("stompsAddress"), json!(self.stomps)),
             row("webStomp", "web-stomp", 15674, node_ports.web_stomp, Some("webStompAddress"), json!(self.web_stomp)),
@@ -94,6 +104,18 @@ impl ListenersSpec {
             ),
         ];
         rows.into_iter().flatten().collect()
+    }
+
+    /// The name of the port of the listener with this key, which may also be one for AMQP or management. None unless it
+    /// is enabled.
+    pub fn port_name(&self, key: &str) -> Option<&'static str> {
+        match key {
+            "amqp" => self.amqp.enabled.then_some("amqp"),
+            "amqps" => self.amqps.enabled.then_some("amqps"),
+            "management" => self.management.enabled.then_some("management"),
+            "managementTLS" => self.management.enabled.then_some("management-tls"),
+            _ => self.extra().iter().find(|it| it.key == key).map(|it| it.port_name),
+        }
     }
 
     /// The addresses that single listeners advertise.

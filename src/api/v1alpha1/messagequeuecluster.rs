@@ -395,7 +395,8 @@ pub struct ResourcesSpec {
     validation = Rule::new("self.amqp.enabled || self.amqps.enabled")
         .message("no client could connect: leave at least one of listeners.amqp and listeners.amqps enabled"),
     validation = Rule::new("!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))")
-        .message("service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port")
+        .message("service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"),
+    validation = super::additional_services::only_enabled_listeners()
 )]
 pub struct ListenersSpec {
     /// AMQP without TLS, port 5672.
@@ -451,6 +452,10 @@ pub struct ListenersSpec {
     /// The Service that clients connect to.
     #[serde(default)]
     pub service: ServiceSpec,
+    /// Further Services, each with only some listeners, such as a load balancer for those with TLS.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 16), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
+    pub additional_services: Vec<super::AdditionalService>,
     /// The address that external clients use. It goes into the connection Secret and the certificate. Default: the
     /// Service's name.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -127,6 +127,12 @@ impl ListenersSpec {
     pub fn has_management_service(&self) -> bool {
         self.management.enabled && self.service.expose_management == Some(false)
     }
+
+    /// The names of the Services that not every cluster has.
+    pub fn optional_services(&self, names: &Names) -> Vec<String> {
+        let additional = self.additional_services.iter().map(|it| names.additional_service(&it.name));
+        self.has_management_service().then(|| names.management_service()).into_iter().chain(additional).collect()
+    }
 }
 
 /// Brokers give a queue at most this many replicas.
@@ -243,6 +249,10 @@ impl Names {
     /// The Service of the console and the management API, if the client Service leaves them out.
     pub fn management_service(&self) -> String {
         format!("{}-management", self.cluster)
+    }
+    /// A Service of `listeners.additionalServices`.
+    pub fn additional_service(&self, name: &str) -> String {
+        format!("{}-{name}", self.cluster)
     }
     /// StatefulSet and ConfigMap of member `number`.
     pub fn member(&self, number: u32) -> String {

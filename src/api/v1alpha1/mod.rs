@@ -1,5 +1,6 @@
 //! `holdfast.dev/v1alpha1`: the data of each kind in `<kind>.rs`, pure methods in `<kind>_ext.rs`.
 
+mod additional_services;
 mod archive;
 mod audit;
 mod authentication;
@@ -35,6 +36,7 @@ mod shovels;
 mod teams;
 pub mod topology;
 
+pub use additional_services::*;
 pub use archive::*;
 pub use audit::*;
 pub use authentication::*;

@@ -51,6 +51,8 @@ pub enum ConditionType {
     LinksPaused,
     /// `bootstrap.recovery` was not restored, because the volumes had data already. Present only while true.
     RecoverySkipped,
+    /// A Service exposes a listener outside Kubernetes in a way that is probably not meant. Present only while true.
+    ExposureWarning,
 }
 
 impl fmt::Display for ConditionType {
@@ -136,8 +138,12 @@ pub enum Reason {
     SecretMissing,
     /// The Secret of `spec.defaultUser` does not exist, or has no name and password that clients could log in with.
     CredentialsUnusable,
-    /// Kubernetes rejects the Service that `listeners.service` describes; the message has the API server's words.
+    /// Kubernetes rejects the Service that `listeners` describes; the message has the API server's words.
     ServiceRefused,
+    /// Only a warning: a Service exposes a listener with an `anonymousUser` outside Kubernetes.
+    AnonymousListenerExposed,
+    /// Only a warning: external Kafka clients would be sent to a name that only pods can resolve.
+    KafkaNotAdvertised,
     /// Kubernetes does not create or start a member's pod; the message is that of its Event.
     MemberCannotStart,
     /// A successor would have to be replaced for the same reason as its predecessor.

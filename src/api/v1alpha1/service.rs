@@ -56,6 +56,19 @@ pub struct ServiceSpec {
     /// which is a `ClusterIP`. Default: true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expose_management: Option<bool>,
+    /// With `PreferClose`, clients reach a member in their own zone if one is ready. It also applies to the Service
+    /// `<cluster>-management`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub traffic_distribution: Option<TrafficDistribution>,
+}
+
+/// Which members a client reaches first, as in a Service.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[allow(clippy::enum_variant_names)]
+pub enum TrafficDistribution {
+    PreferClose,
+    PreferSameZone,
+    PreferSameNode,
 }
 
 /// The type of a Service.

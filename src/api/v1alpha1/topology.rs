@@ -1,4 +1,4 @@
-//! The twelve kinds of topology, and what they share. Data only. Their fields and defaults are those of RabbitMQ's
+//! The kinds of topology, and what they share. Data only. Their fields and defaults are those of RabbitMQ's
 //! messaging-topology-operator.
 //!
 //! What identifies a thing cannot change in its object. Other fields that a cluster cannot change are accepted, and
@@ -55,16 +55,18 @@ mod links;
 mod policies;
 mod routing;
 mod rules;
+mod topic;
 
 pub use access::*;
 pub use links::*;
 pub use policies::*;
 pub use routing::*;
+pub use topic::*;
 
 /// Arguments, or the definition of a policy.
 pub type Table = serde_json::Map<String, serde_json::Value>;
 
-pub(super) fn definitions() -> [CustomResourceDefinition; 12] {
+pub(super) fn definitions() -> [CustomResourceDefinition; 13] {
     [
         Vhost::crd(),
         User::crd(),
@@ -78,6 +80,7 @@ pub(super) fn definitions() -> [CustomResourceDefinition; 12] {
         Shovel::crd(),
         Federation::crd(),
         SuperStream::crd(),
+        Topic::crd(),
     ]
     .map(rules::references_fixed_once_recorded)
 }

@@ -24,9 +24,14 @@ impl Metadata {
     /// `inheritedMetadata`. Entries that are refused are left out, and the first of each kind is reported.
     pub fn inherited(spec: &MessageQueueClusterSpec, blockers: &mut Vec<Blocker>) -> Self {
         let Some(given) = &spec.inherited_metadata else { return Self::default() };
+        Self::checked("inheritedMetadata", &given.labels, &given.annotations, blockers)
+    }
+
+    /// The same for any field with labels and annotations.
+    pub fn checked(field: &str, labels: &Entries, annotations: &Entries, blockers: &mut Vec<Blocker>) -> Self {
         Self {
-            labels: accepted("inheritedMetadata.labels", &given.labels, label_problem, blockers),
-            annotations: accepted("inheritedMetadata.annotations", &given.annotations, |k, _| key_problem(k), blockers),
+            labels: accepted(&format!("{field}.labels"), labels, label_problem, blockers),
+            annotations: accepted(&format!("{field}.annotations"), annotations, |key, _| key_problem(key), blockers),
         }
     }
 

@@ -28,6 +28,7 @@ use super::{
         ownership::{Version, controller_of},
     },
     placement::Placement,
+    rollout,
     sizes::{self, Growth},
     storage_class,
 };
@@ -72,8 +73,9 @@ use zones::ZoneFacts;
 pub struct ObservedCluster {
     pub members: BTreeMap<u32, MemberFacts>,
     pub secrets: SecretFacts,
-    /// The authorities of the certificate of `listeners.clientTLS`, as PEM. Empty if they are not known.
-    pub client_tls_authorities: String,
+    pub client_tls: client_tls::ClientTlsFacts,
+    /// The Services that the operator has made because some spec asked for them.
+    pub optional_services: Vec<String>,
     /// Why the storage class cannot provide volumes; None if it can.
     pub storage_class_problem: Option<String>,
     /// With `storage.autoGrow`: the classes of the volumes that do not allow expansion.
@@ -442,7 +444,9 @@ pub async fn observe(ctx: &Context, mqc: &MessageQueueCluster, now: Timestamp) -
     observed.secrets = observed.own_secrets(secrets, mqc);
     observed.secrets.given_user = credentials::read(ctx, mqc).await?;
     names::look(ctx, mqc, &mut observed).await?;
-    observed.client_tls_authorities = client_tls::authorities(ctx, mqc).await?;
+    observed.optional_services = names::optional_services(ctx, mqc).await?;
+    let rolled_back = rollout::rolled_back_to(mqc, &observed, &ctx.settings);
+    observed.client_tls = client_tls::read(ctx, rolled_back.as_ref().unwrap_or(mqc), &observed.secrets).await?;
     let some_wait = observed.members.values().any(|m| m.volume.as_ref().is_some_and(|v| !v.bound));
     if some_wait || !storage_class::members_of_others(mqc, &observed).is_empty() {
         observed.storage_class_problem = storage_class_problem(ctx, mqc).await;

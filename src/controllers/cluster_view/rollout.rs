@@ -11,7 +11,7 @@ use super::{
     observe::ObservedCluster,
     validate::{Template, ValidatedCluster, template},
 };
-use crate::api::v1alpha1::{CanarySpec, MessageQueueCluster, MessageQueueClusterSpec, RolloutStatus};
+use crate::api::v1alpha1::{CanarySpec, ListenersSpec, MessageQueueCluster, MessageQueueClusterSpec, RolloutStatus};
 
 /// The broker's section `canary`, as an input of the pod template.
 #[derive(Clone, Debug, Serialize)]
@@ -48,7 +48,9 @@ pub struct Rollout {
 struct LastGood {
     digest: String,
     template: Template,
-    recover_after_seconds: i32,
+    spec: MessageQueueClusterSpec,
+    /// Whether the present `listeners` would change its pods.
+    needs_its_listeners: bool,
 }
 
 impl Rollout {
@@ -70,10 +72,14 @@ impl Rollout {
         let spec = recorded.as_ref().and_then(|it| serde_json::from_str(it.last_good_spec.as_ref()?).ok());
         let last_good = spec.map(|spec| {
             let earlier = MessageQueueCluster { spec, ..mqc.clone() };
+            let mut mixed = earlier.clone();
+            mixed.spec.listeners = mqc.spec.listeners.clone();
+            let own = digest(&earlier);
             Box::new(LastGood {
-                digest: digest(&earlier),
+                needs_its_listeners: digest(&mixed) != own,
+                digest: own,
                 template: template_of(&earlier, observed),
-                recover_after_seconds: earlier.spec.health.recover_after_seconds,
+                spec: earlier.spec,
             })
         });
         Self { canary: mqc.spec.rollout.canary, desired, recorded, last_good }
@@ -88,10 +94,28 @@ impl Rollout {
         self.last_good.as_ref().is_some_and(|good| good.digest == self.desired)
     }
 
+    /// Services change without an update. A rollback must not bring back those of an even earlier spec.
+    pub fn needs_new_record(&self, listeners: &ListenersSpec) -> bool {
+        self.is_proven() && self.last_good.as_ref().is_some_and(|good| good.spec.listeners != *listeners)
+    }
+
     /// Why the desired template was rolled back.
     pub fn failure(&self) -> Option<&str> {
         self.recorded.as_ref()?.update.as_ref()?.failure.as_deref().filter(|_| self.can_roll_back())
     }
+}
+
+/// After a failed update: the cluster with the spec that its pods follow.
+pub(super) fn rolled_back_to(
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    settings: &Settings,
+) -> Option<MessageQueueCluster> {
+    // Nearly all passes end here, before any template is computed.
+    mqc.status.as_ref()?.rollout.as_ref()?.update.as_ref()?.failure.as_ref()?;
+    let rollout = Rollout::of(mqc, observed, settings);
+    rollout.failure()?;
+    Some(MessageQueueCluster { spec: rollout.last_good?.spec, ..mqc.clone() })
 }
 
 impl ValidatedCluster {
@@ -99,10 +123,13 @@ impl ValidatedCluster {
     pub fn with_last_good(&self) -> Option<Self> {
         let good = self.rollout.last_good.as_ref()?;
         let mut cluster = Self { template: good.template.clone(), ..self.clone() };
-        cluster.health.recover_after_seconds = good.recover_after_seconds;
-        // The Service and the connection Secret must name a port that the pods have.
-        cluster.listeners.amqp.enabled = good.template.amqp;
-        cluster.listeners.amqps.enabled = good.template.amqps;
+        cluster.health.recover_after_seconds = good.spec.health.recover_after_seconds;
+        // Services and Secrets must name the ports that the pods have. The Services return whole, since a new one may
+        // be public only because an anonymous listener was to end.
+        if good.needs_its_listeners {
+            cluster.listeners = good.spec.listeners.clone();
+            cluster.service_metadata = Metadata::of_service(&good.spec, &mut Vec::new());
+        }
         Some(cluster)
     }
 

@@ -195,8 +195,7 @@ impl ValidatedCluster {
             cluster.clone(),
             "localhost".into(),
         ];
-        if self.listeners.has_management_service() {
-            let service = self.names.management_service();
+        for service in self.listeners.optional_services(&self.names) {
             sans.extend([format!("{service}.{namespace}.svc"), format!("{service}.{namespace}"), service]);
         }
         let in_services = sans.iter().filter(|name| name.ends_with(".svc"));
@@ -231,7 +230,8 @@ impl ValidatedCluster {
 
 /// Further names and addresses of the brokers, which the spec lists for the certificate.
 fn outside_names(listeners: &ListenersSpec) -> impl Iterator<Item = &String> {
-    listeners.advertised_address.iter().chain(&listeners.extra_sans).chain(listeners.advertised_by_listeners())
+    let listed = listeners.extra_sans.iter().chain(listeners.additional_services.iter().flat_map(|it| &it.hostnames));
+    listeners.advertised_address.iter().chain(listed).chain(listeners.advertised_by_listeners())
 }
 
 pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings: &Settings) -> Validation {
@@ -272,6 +272,7 @@ pub fn validate(mqc: &MessageQueueCluster, observed: &ObservedCluster, settings:
     blockers.extend(observed.authentication.blockers.iter().cloned());
     let service_metadata = Metadata::of_service(&mqc.spec, &mut blockers);
     blockers.extend(check_listener_names(&mqc.spec.listeners));
+    blockers.extend(super::exposure::check(&mqc.spec.listeners));
     blockers.extend(check_drained_zones(&mqc.spec.placement));
     let is_decisive = |b: &&Blocker| matches!(b.reason, Reason::InvalidSpec | Reason::NameTaken);
     let unmade = blockers.iter().find(is_decisive).filter(|_| !is_running).cloned();

@@ -99,8 +99,9 @@ pub async fn apply(
                 None => refused = refused.take().or(Some(error)),
             }
         }
-        refused = refused.take().or(unwanted::delete(ctx, mqc, observed).await.err());
-        let connection = children.shared.iter().find(|it| it.name == mqc.connection_secret());
+        refused = refused.take().or(unwanted::delete(ctx, mqc, validation.cluster.as_ref(), observed).await.err());
+        let connection =
+            children.shared.iter().find(|it| it.resource.kind == "Secret" && it.name == mqc.connection_secret());
         if let Some((before, rendered)) = observed.secrets.user.as_ref().zip(connection) {
             copied_secret::drop_former(ctx, before, rendered, &[]).await?;
         }
@@ -207,14 +208,18 @@ async fn write_objects<'a>(
     Ok(refused)
 }
 
-/// Says what to do if Kubernetes finds the client Service invalid. Unlike other failures, this does not pass by itself.
+/// Says what to do if Kubernetes finds a client Service invalid. Unlike other failures, this does not pass by itself.
 fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) -> Option<String> {
     let Error::Api { source, .. } = error else { return None };
     let names = mqc.names();
     let is_invalid = matches!(&**source, kube::Error::Api(status) if status.code == 422);
-    if !is_invalid || object.resource.kind != "Service" || object.name != names.client_service() {
+    if !is_invalid || object.resource.kind != "Service" || object.name == names.nodes_service() {
         return None;
     }
+    let field = match [names.client_service(), names.management_service()].contains(&object.name) {
+        true => "listeners.service".to_owned(),
+        false => format!("Service {} of listeners.additionalServices", object.name),
+    };
     let words = in_words(source);
     let advice = match words.contains("may not change once set") {
         true => format!(
@@ -223,7 +228,7 @@ fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) ->
         ),
         false => "Correct the field".to_owned(),
     };
-    Some(format!("listeners.service is not in effect, since Kubernetes rejects it: {words}. {advice}"))
+    Some(format!("{field} is not in effect, since Kubernetes rejects it: {words}. {advice}"))
 }
 
 /// What happens to an object that has not changed since its last write, according to the cache.

@@ -18,6 +18,7 @@ use super::{
 };
 use crate::api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION};
 
+mod client_cas;
 mod loaders;
 mod member;
 mod secrets;
@@ -58,6 +59,7 @@ pub fn build(
     let secrets = secrets::settle(cluster, observed, plan, now)?;
     let mut shared = vec![services::account(cluster), services::nodes(cluster), services::clients(cluster)];
     shared.extend(services::management(cluster));
+    shared.extend(cluster.listeners.additional_services.iter().filter_map(|it| services::additional(cluster, it)));
     shared.extend(services::network_policy(cluster));
     shared.extend(services::disruption_budget(cluster, observed, plan));
     shared.extend(secrets.objects(cluster, observed, plan));

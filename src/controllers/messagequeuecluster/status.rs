@@ -509,6 +509,7 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
         ConditionType::RecoverySkipped,
         ConditionType::FieldsIgnored,
         ConditionType::CRDsOutdated,
+        ConditionType::ExposureWarning,
     ] {
         let Some(now) = after.condition(type_).filter(|c| c.status == "True") else { continue };
         let said =

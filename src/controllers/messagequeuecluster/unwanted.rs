@@ -19,28 +19,40 @@ use super::{
         ownership::{Ownership, controller_of, ownership_of},
     },
     observe::ObservedCluster,
+    validate::ValidatedCluster,
 };
 use crate::api::v1alpha1::{MANAGER, MessageQueueCluster, OPTIONAL_ANNOTATION};
 
 /// Objects of others with the same names stay, such as a disruption budget that the user has written instead.
-pub async fn delete(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Result<(), Error> {
+pub async fn delete(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    cluster: Option<&ValidatedCluster>,
+    observed: &ObservedCluster,
+) -> Result<(), Error> {
     let mut result = Ok(());
-    for (resource, name) in unwanted(mqc, observed) {
+    for (resource, name) in unwanted(mqc, cluster, observed) {
         result = result.and(delete_own(ctx, mqc, &resource, &name).await);
     }
     result
 }
 
-fn unwanted(mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Vec<(ApiResource, String)> {
+fn unwanted(
+    mqc: &MessageQueueCluster,
+    cluster: Option<&ValidatedCluster>,
+    observed: &ObservedCluster,
+) -> Vec<(ApiResource, String)> {
     let (spec, names) = (&mqc.spec, mqc.names());
     let mut unwanted = Vec::new();
     if !spec.wants_disruption_budget() {
         unwanted.push((ApiResource::erase::<PodDisruptionBudget>(&()), names.client_service()));
     }
-    if !spec.listeners.has_management_service() {
-        unwanted.push((ApiResource::erase::<Service>(&()), names.management_service()));
+    // After a rollback, the Services and the keys are those of the last good spec.
+    let services = cluster.map_or(&spec.listeners, |it| &it.listeners).optional_services(&names);
+    for name in observed.optional_services.iter().filter(|name| !services.contains(name)) {
+        unwanted.push((ApiResource::erase::<Service>(&()), name.clone()));
     }
-    if !spec.accepts_service_accounts() && observed.has_service_account_keys {
+    if !spec.accepts_service_accounts() && observed.authentication.keys.is_none() && observed.has_service_account_keys {
         unwanted.push((ApiResource::erase::<ConfigMap>(&()), names.service_account_keys()));
     }
     // Applications keep the displaced connection Secret until there is one with the usual name again.

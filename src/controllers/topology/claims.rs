@@ -158,7 +158,7 @@ fn has_priority(cluster: &Cluster, object: &Declared) -> bool {
 }
 
 /// What an object says if `winner` has its thing.
-pub(super) fn lost(cluster: &Cluster, object: &Declared, winner: &Declared, key: &Key) -> Hold {
+pub(super) fn lost(cluster: &Cluster, object: &Declared, winner: &Declared, title: &str) -> Hold {
     let (why, advice) = if object.namespace == winner.namespace {
         let advice = "make the two the same, or delete one. To rename and change an object, use two commits: first \
                       the new metadata.name with the former spec, and then the change";
@@ -170,7 +170,7 @@ pub(super) fn lost(cluster: &Cluster, object: &Declared, winner: &Declared, key:
     } else {
         ("is older", "delete one of the two")
     };
-    Hold::stalled(Reason::OlderObject, format!("{winner} {why}, and also describes {key}: {advice}"))
+    Hold::stalled(Reason::OlderObject, format!("{winner} {why}, and also describes {title}: {advice}"))
 }
 
 pub(super) fn refusal_of_spec(cluster: &MessageQueueCluster, object: &Declared) -> Option<String> {

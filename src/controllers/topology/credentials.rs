@@ -7,7 +7,7 @@ use holdfast_admin::percent_encoded;
 use k8s_openapi::{ByteString, api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::OwnerReference};
 use kube::{ResourceExt, api::ApiResource};
 use rand::{Rng, distr::Alphanumeric};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Pass,
@@ -19,10 +19,12 @@ use super::{
 use crate::{
     api::v1alpha1::{APP_NAME, MADE_FOR_ANNOTATION, MANAGER, MessageQueueCluster, Reason},
     controllers::{
-        cluster_view::observe::text,
+        cluster_view::{metadata::Metadata, observe::text},
         copied_secret,
+        digest::hex_digest,
         object::Object,
         ownership::{self, Basis, Ownership, controller_of, ownership_of},
+        protocol_logins,
         secret_text::{LONGEST_PASSWORD, one_line},
     },
 };
@@ -31,6 +33,8 @@ const PASSWORD_LENGTH: usize = 24;
 /// The keys that are those of the cluster's own connection Secret.
 const COPIED: [&str; 6] = ["type", "provider", "host", "port", "ca.crt", "managementUri"];
 const OF_THE_USER: [&str; 5] = ["username", "password", "vhost", "uri", "httpUri"];
+/// A digest of `secretTemplate`, by which the operator notices that an entry was removed there.
+pub(super) const TEMPLATE_ANNOTATION: &str = "holdfast.dev/template";
 
 pub(super) fn secret_name(object: &Declared) -> String {
     format!("{}-user-credentials", object.name)
@@ -78,6 +82,12 @@ pub(super) async fn settle(
             return Err(Hold::stalled(Reason::CannotChange, message));
         }
         match password {
+            Some(_) if import == name && object.thing.secret_template().is_some() => {
+                let message = format!(
+                    "secretTemplate has no effect, since Secret {name} is your own: remove the field, or give importCredentialsSecret another name"
+                );
+                return Err(Hold::stalled(Reason::InvalidSpec, message));
+            }
             // The Secret is not the operator's, and applications can mount it as it is.
             Some(password) if import == name => return Ok(password),
             password => given = password,
@@ -94,13 +104,15 @@ pub(super) async fn settle(
     let data = connection(cluster_connection, user, &password, first_vhost(pass, cluster, object, user));
     // A user that outlives its object keeps its Secret, too.
     let owners = Vec::from_iter((!object.retains()).then_some(&owner));
+    let mut body = without_data(object, &owners)?;
     let is_current = present.as_ref().is_some_and(|secret| {
         COPIED
             .iter()
             .chain(&crate::api::v1alpha1::LISTENER_SECRET_KEYS)
             .chain(&OF_THE_USER)
+            .chain(&protocol_logins::KEYS)
             .all(|key| text(secret, key).as_ref() == data.get(key))
-            && secret.annotations().get(MADE_FOR_ANNOTATION) == Some(&made_for(object))
+            && has_metadata(secret, &body["metadata"])
             && controller_of(&secret.metadata).map(|it| &it.uid) == owners.first().map(|it| &it.uid)
     });
     if is_current {
@@ -108,16 +120,7 @@ pub(super) async fn settle(
     }
     let data: BTreeMap<String, ByteString> =
         data.into_iter().map(|(key, value)| (key.to_owned(), ByteString(value.into_bytes()))).collect();
-    let body = json!({
-        "apiVersion": "v1",
-        "kind": "Secret",
-        "metadata": {
-            "name": name, "namespace": object.namespace, "labels": labels, "ownerReferences": owners,
-            "annotations": { MADE_FOR_ANNOTATION: made_for(object) },
-        },
-        "type": "servicebinding.io/amqp",
-        "data": data,
-    });
+    body["data"] = json!(data);
     let basis = Basis::Read(present.as_ref().map(|secret| (&secret.metadata).into()));
     let rendered = Object { resource: ApiResource::erase::<Secret>(&()), name: name.clone(), body, basis };
     let written = ownership::write(pass.ctx, &object.namespace, &rendered, &owner).await;
@@ -130,6 +133,35 @@ pub(super) async fn settle(
         pass.secrets.wrote(object, &name, None);
     }
     Ok(password)
+}
+
+fn without_data(object: &Declared, owners: &[&OwnerReference]) -> Result<Value, Hold> {
+    let mut body = json!({
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {
+            "name": secret_name(object), "namespace": object.namespace, "labels": labels(), "ownerReferences": owners,
+            "annotations": { MADE_FOR_ANNOTATION: made_for(object) },
+        },
+        "type": "servicebinding.io/amqp",
+    });
+    let mut problems = Vec::new();
+    if let Some(template) = object.thing.secret_template() {
+        body["metadata"]["annotations"][TEMPLATE_ANNOTATION] = json!(hex_digest(&json!(template).to_string()));
+        Metadata::checked("secretTemplate", &template.labels, &template.annotations, &mut problems).add_to(&mut body);
+    }
+    problems.pop().map_or(Ok(body), |problem| Err(Hold::Stalled(problem)))
+}
+
+/// Others may have added labels and annotations.
+fn has_metadata(secret: &Secret, wanted: &Value) -> bool {
+    let has_all = |present: &BTreeMap<String, String>, wanted: &Value| {
+        wanted.as_object().into_iter().flatten().all(|(key, value)| present.get(key).is_some_and(|it| value == it))
+    };
+    let template = secret.annotations().get(TEMPLATE_ANNOTATION).map(String::as_str);
+    has_all(secret.labels(), &wanted["labels"])
+        && has_all(secret.annotations(), &wanted["annotations"])
+        && template == wanted["annotations"][TEMPLATE_ANNOTATION].as_str()
 }
 
 /// The value of the annotation that tells a Secret from its copies.
@@ -198,5 +230,6 @@ fn connection(
     data.extend(http.map(|uri| ("httpUri", uri)));
     data.insert("username", user.to_owned());
     data.extend(vhost.map(|vhost| ("vhost", vhost)));
+    protocol_logins::add_to(&mut data);
     data
 }

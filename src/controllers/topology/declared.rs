@@ -1,4 +1,4 @@
-//! An object of any of the twelve kinds. Only what passes need is kept, so that thousands fit into little memory.
+//! An object of any of the kinds. Only what passes need is kept, so that thousands fit into little memory.
 
 use std::{fmt, sync::Mutex};
 
@@ -68,7 +68,7 @@ const fn kind<K: TopologyKind<Spec: DeserializeOwned + 'static>>(stage: Stage) -
     }
 }
 
-pub static KINDS: [KindOfThing; 12] = [
+pub static KINDS: [KindOfThing; 13] = [
     kind::<topology::Vhost>(Stage::Vhosts),
     kind::<topology::User>(Stage::Users),
     kind::<topology::Permission>(Stage::Permissions),
@@ -77,6 +77,7 @@ pub static KINDS: [KindOfThing; 12] = [
     kind::<topology::OperatorPolicy>(Stage::Policies),
     kind::<topology::Exchange>(Stage::Exchanges),
     kind::<topology::SuperStream>(Stage::Exchanges),
+    kind::<topology::Topic>(Stage::Exchanges),
     kind::<topology::Queue>(Stage::Queues),
     kind::<topology::Binding>(Stage::Bindings),
     kind::<topology::Shovel>(Stage::Links),

@@ -114,7 +114,7 @@ impl<'w> Work<'w> {
             Standing::Open(hold) => Err(hold),
             Standing::Wins => self.declare(object, user).await.map(|wanted| locked(sent).extend(wanted)),
             Standing::Follows(winner) => {
-                let lost = claims::lost(self.cluster, object, winner, &object.thing.key(&user));
+                let lost = claims::lost(self.cluster, object, winner, &object.thing.title(&user));
                 let joined = if may_be_twin { self.join(object, user, winner).await } else { Ok(false) };
                 if matches!(joined, Ok(false)) {
                     return self.pass.give_up(object, lost).await;
@@ -160,7 +160,7 @@ impl<'w> Work<'w> {
     /// None if the thing is as it should be.
     async fn declare<'a>(&self, object: &'a Declared, user: String) -> Result<Option<Wanted<'a>>, Hold> {
         let Self { pass, cluster, listed, .. } = *self;
-        let key = object.thing.key(&user);
+        let (key, title) = (object.thing.key(&user), object.thing.title(&user));
         self.check_needs(object, &user)?;
         let wanted = self.gather(object, user).await?;
         // The user of a permission is another one if its object was replaced.
@@ -195,11 +195,11 @@ impl<'w> Work<'w> {
         if requests.is_empty() {
             self.say_ready(&wanted).await?;
         } else if !was_held || !is_same_thing {
-            let declaring = Blocker { reason: Reason::Declaring, message: format!("declaring {key}") };
+            let declaring = Blocker { reason: Reason::Declaring, message: format!("declaring {title}") };
             pass.say(object, status, ConditionType::Reconciling, &declaring).await?;
         }
         if !was_held && !is_missing {
-            pass.announce(object, EventType::Normal, Reason::Adopted, &format!("{key} exists, and is adopted")).await;
+            pass.announce(object, EventType::Normal, Reason::Adopted, &format!("{title} exists, and is adopted")).await;
         }
         if requests.is_empty() {
             return Ok(None);
@@ -207,8 +207,8 @@ impl<'w> Work<'w> {
         // This comes first, since an object whose repair needs a second attempt is no longer Ready by then.
         if let Some(difference) = difference.filter(|_| was_ready) {
             let (type_, reason, note) = match self.changed_secret(object) {
-                Some(name) => (EventType::Normal, Reason::SecretChanged, format!("{key} follows Secret {name}")),
-                None => (EventType::Warning, Reason::Repaired, format!("{key} {difference}, and is declared again")),
+                Some(name) => (EventType::Normal, Reason::SecretChanged, format!("{title} follows Secret {name}")),
+                None => (EventType::Warning, Reason::Repaired, format!("{title} {difference}, and is declared again")),
             };
             pass.announce(object, type_, reason, &note).await;
         }
@@ -217,7 +217,7 @@ impl<'w> Work<'w> {
                 // It is written with the condition that reports the refusal.
                 locked(&object.stored).status.rejected = Some(is_first);
             }
-            return Err(cluster.refused(&key.to_string(), error));
+            return Err(cluster.refused(&title, error));
         }
         if object.kind.stage == Stage::Links {
             pass.next_within(SOON);
@@ -267,16 +267,16 @@ impl<'w> Work<'w> {
 
     /// Looks whether the requests have had their effect. A broker ignores fields that it does not know.
     async fn check(&self, wanted: Wanted<'_>) -> Result<(), Error> {
-        let key = wanted.object.thing.key(&wanted.user);
+        let title = wanted.object.thing.title(&wanted.user);
         let done = match wanted.compare(self.listed) {
             Ok(Comparison::Same) => self.say_ready(&wanted).await,
             Ok(Comparison::CannotChange(why)) => Err(Hold::stalled(Reason::CannotChange, why)),
             Ok(Comparison::Missing(_)) => {
-                Err(Hold::waits(Reason::NotInEffect, format!("{key} was declared, but the cluster does not list it")))
+                Err(Hold::waits(Reason::NotInEffect, format!("{title} was declared, but the cluster does not list it")))
             }
             Ok(Comparison::Differs { what, .. }) => {
-                let message = format!("{key} was declared, but still differs in {what}");
-                let too_old = self.cluster.too_old_for(&format!("{what} of {key}"));
+                let message = format!("{title} was declared, but still differs in {what}");
+                let too_old = self.cluster.too_old_for(&format!("{what} of {title}"));
                 Err(Hold::Stalled(too_old.unwrap_or(Blocker { reason: Reason::NotInEffect, message })))
             }
             Err(hold) => Err(hold),
@@ -285,8 +285,8 @@ impl<'w> Work<'w> {
     }
 
     async fn say_ready(&self, wanted: &Wanted<'_>) -> Result<(), Hold> {
-        let key = wanted.object.thing.key(&wanted.user);
-        let ready = Verdict::new(Truth::True, Reason::Declared, format!("the cluster has {key}"));
+        let (key, title) = (wanted.object.thing.key(&wanted.user), wanted.object.thing.title(&wanted.user));
+        let ready = Verdict::new(Truth::True, Reason::Declared, format!("the cluster has {title}"));
         let mut verdicts = vec![(ConditionType::Ready, ready)];
         verdicts.extend(self.links.as_ref().map(|links| (ConditionType::LinkRunning, links.verdict(self.pass, &key))));
         let mut status = TopologyStatus {

@@ -78,14 +78,14 @@ pub(super) fn note_if_retained(pass: &Pass, object: &Declared, cluster: &str) {
 /// Releases an object that deletes nothing.
 async fn leave(pass: &Pass<'_>, cluster: &Cluster, claim: Claim<'_>) -> Result<(), Error> {
     let Claim { object, user, standing } = claim;
-    let key = object.thing.key(&user);
+    let title = object.thing.title(&user);
     match standing {
         Standing::Follows(heir) if !heir.is_deleting() => {
-            let note = format!("{key} stays, since {heir} also describes it");
+            let note = format!("{title} stays, since {heir} also describes it");
             pass.announce(object, EventType::Normal, Reason::Kept, &note).await;
         }
         Standing::Wins if object.retains() => {
-            tell_cluster(pass, cluster, object, &format!("{key} stays, since deletionPolicy is retain")).await;
+            tell_cluster(pass, cluster, object, &format!("{title} stays, since deletionPolicy is retain")).await;
         }
         Standing::Open(Hold::Stalled(why)) | Standing::Loses(Hold::Stalled(why)) if object.holds_in(&cluster.uid) => {
             tell_cluster(pass, cluster, object, &format!("nothing is deleted: {}", why.message)).await;
@@ -112,11 +112,11 @@ pub(super) async fn postpone(pass: &Pass<'_>, mut objects: Vec<&Declared>, when:
 }
 
 async fn release_early(pass: &Pass<'_>, object: &Declared, when: &str) -> Result<(), Error> {
-    let key = object.thing.key(&object.status().username.unwrap_or_default());
+    let title = object.thing.title(&object.status().username.unwrap_or_default());
     let released = pass.set_finalizer(object, false).await;
     match released {
         Ok(()) => {
-            pass.announce(object, EventType::Normal, Reason::Deleting, &format!("{key} will be deleted {when}")).await
+            pass.announce(object, EventType::Normal, Reason::Deleting, &format!("{title} will be deleted {when}")).await
         }
         // A person may have set `retain`, or removed the finalizer.
         Err(Hold::Outdated) => pass.tombstones.settle(object),
@@ -214,7 +214,7 @@ pub(super) async fn delete(
     in_time()?;
     // Since the pass began, a person may have set `retain`, or removed the finalizer.
     pass.confirm(object).await?;
-    let what = format!("the deletion of {}", object.thing.key(user));
+    let what = format!("the deletion of {}", object.thing.title(user));
     let mut found = Value::Null;
     if let Some(path) = object.thing.before_deletion() {
         found = match cluster.get_json(pass.ctx, &path).await {
@@ -231,7 +231,7 @@ pub(super) async fn delete(
                 let sent = callers::send(pass.ctx, cluster, object, &[request]).await;
                 sent.map_err(|error| cluster.refused(&what, error))?;
             }
-            tracing::info!(%object, "{} is deleted", object.thing.key(user));
+            tracing::info!(%object, "{} is deleted", object.thing.title(user));
             Ok(None)
         }
     }

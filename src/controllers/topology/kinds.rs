@@ -1,4 +1,4 @@
-//! What the twelve kinds of topology mean: how the thing of each is declared, compared and deleted through the
+//! What the kinds of topology mean: how the thing of each is declared, compared and deleted through the
 //! management API, and what a team may not have. Nothing here does I/O.
 
 use std::fmt::Debug;
@@ -14,7 +14,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, TopologyStatus, VhostLimits};
+use crate::api::v1alpha1::topology::{DeclaredQueue, Ownership, SecretTemplate, TopologyStatus, VhostLimits};
 
 mod bindings;
 mod comparison;
@@ -32,6 +32,7 @@ mod routes;
 mod super_streams;
 #[cfg(test)]
 mod tests;
+mod topics;
 mod users;
 mod vhosts;
 
@@ -42,7 +43,7 @@ pub use passwords::{Imported, Password};
 pub use request::{Request, path};
 pub use routes::Routes;
 
-/// An object of one of the twelve kinds.
+/// An object of one of the kinds.
 pub trait TopologyKind:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + HasSpec<Spec: Thing>
@@ -96,6 +97,16 @@ pub trait Thing: ToJson + Send + Sync {
 
     /// Two objects with the same key and cluster describe the same thing.
     fn key(&self, user: &str) -> Key;
+
+    /// The thing in messages.
+    fn title(&self, user: &str) -> String {
+        self.key(user).to_string()
+    }
+
+    /// What a user's connection Secret gets besides its data.
+    fn secret_template(&self) -> Option<&SecretTemplate> {
+        None
+    }
 
     /// What must exist before the thing can be declared.
     fn needs(&self, user: &str) -> Vec<Key> {

@@ -13,6 +13,7 @@ use kube::Api;
 
 use super::{
     Pass, SOON,
+    credentials::TEMPLATE_ANNOTATION,
     declared::{Declared, is_object_name},
     locked,
     record::Hold,
@@ -64,14 +65,18 @@ impl Secrets {
     pub fn wrote(&self, object: &Declared, name: &str, secret: Option<Secret>) {
         let mut all = locked(&self.0);
         if let (Some(read), Some(secret)) = (all.remove(&key(object, name)), secret) {
-            all.insert(key(object, name), Read { secret: Some(lean(secret)), ..read });
+            all.insert(key(object, name), Read { secret: Some(lean(secret, object)), ..read });
         }
     }
 }
 
-fn lean(mut secret: Secret) -> Arc<Secret> {
+fn lean(mut secret: Secret, object: &Declared) -> Arc<Secret> {
+    let is_compared = |key: &str| {
+        [MADE_FOR_ANNOTATION, TEMPLATE_ANNOTATION].contains(&key)
+            || object.thing.secret_template().is_some_and(|template| template.annotations.contains_key(key))
+    };
     secret.metadata.managed_fields = None;
-    secret.metadata.annotations.iter_mut().for_each(|all| all.retain(|key, _| key == MADE_FOR_ANNOTATION));
+    secret.metadata.annotations.iter_mut().for_each(|all| all.retain(|key, _| is_compared(key)));
     Arc::new(secret)
 }
 
@@ -89,7 +94,7 @@ impl Pass<'_> {
             }
         }
         let found = Api::<Secret>::namespaced(self.ctx.client.clone(), &object.namespace).get_opt(name).await;
-        let secret = found.doing(|| format!("cannot read Secret {name}"))?.map(lean);
+        let secret = found.doing(|| format!("cannot read Secret {name}"))?.map(|it| lean(it, object));
         let data = secret.as_ref().and_then(|secret| secret.data.as_ref());
         if data.into_iter().flatten().map(|(key, value)| key.len() + value.0.len()).sum::<usize>() > MOST_BYTES {
             let message = format!("Secret {name} holds more than {} KiB: use one of its own", MOST_BYTES >> 10);

@@ -1,4 +1,4 @@
-//! Keeps the objects of the twelve kinds, and starts the passes: for a cluster whose spec or objects have changed, and
+//! Keeps the objects of the kinds, and starts the passes: for a cluster whose spec or objects have changed, and
 //! when its last pass has asked for the next. kube's controller cannot do this, since objects may name a cluster that
 //! does not exist.
 

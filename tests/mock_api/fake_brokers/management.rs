@@ -78,6 +78,10 @@ impl Things {
                     json!(request.body);
                 return Ok(Value::Null);
             }
+            ["holdfast", "topics", vhost, name] => {
+                self.admit(request, "queues", vhost)?;
+                return self.put_topic(vhost, name, &json!(request.body)).map(|()| Value::Null);
+            }
             ["users" | "vhosts" | "closed-queues" | "global-parameters", ..] => None,
             ["parameters", _, vhost, ..] | [_, vhost, ..] => Some(vhost),
             _ => return Err(MISSING),
@@ -137,6 +141,34 @@ impl Things {
             row["vhost"] = decoded(vhost);
         }
         self.rows.insert(at, row);
+        Ok(())
+    }
+
+    fn put_topic(&mut self, vhost: &str, name: &str, body: &Value) -> Result<(), Refusal> {
+        if body["config"].as_object().is_some_and(|config| config.keys().any(|key| !key.contains('.'))) {
+            return Err((400, "Unknown topic config name"));
+        }
+        let first = self.rows.get(&format!("queues/{vhost}/{name}%230"));
+        let config = first.map_or(&body["config"], |row| &row["topic_config"]).clone();
+        let mut add = |path: String, row: Value| match self.rows.contains_key(&path) {
+            true => Ok(()),
+            false => self.put(&path, &Vec::from_iter(path.split('/')), Some(vhost), row),
+        };
+        let direct = json!({ "type": "direct", "arguments": { "x-super-stream": true } });
+        add(format!("exchanges/{vhost}/{name}"), direct)?;
+        add(format!("exchanges/{vhost}/{name}.by-key"), json!({ "type": "x-modulus-hash" }))?;
+        for number in 0..body["partitions"].as_u64().expect("a number") {
+            let arguments = json!({ "x-queue-type": "stream", "x-kafka-topic": name });
+            add(
+                format!("queues/{vhost}/{name}%23{number}"),
+                json!({ "arguments": arguments, "topic_config": config }),
+            )?;
+            for suffix in ["", ".by-key"] {
+                let arguments = json!({ "x-stream-partition-order": number });
+                let row = json!({ "routing_key": number.to_string(), "arguments": arguments });
+                add(format!("bindings/{vhost}/e/{name}{suffix}/q/{name}%23{number}"), row)?;
+            }
+        }
         Ok(())
     }
 

@@ -4,12 +4,12 @@ use super::*;
 
 const OBJECT: &str = "SuperStream shop/t";
 
-fn put(site: &Site, path: &str, mut row: Value) {
+pub(super) fn put(site: &Site, path: &str, mut row: Value) {
     row["vhost"] = json!("/");
     site.brokers.change_things(|things| drop(things.insert(path.replace('#', "%23"), row)));
 }
 
-fn put_stream(site: &Site, name: &str) {
+pub(super) fn put_stream(site: &Site, name: &str) {
     let mut row = json!({ "name": name, "type": "stream", "messages": 0, "arguments": { "x-queue-type": "stream" } });
     if name.contains('#') {
         (row["arguments"]["x-kafka-topic"], row["topic_config"]) = (json!("t"), json!({ "cleanup.policy": "compact" }));
@@ -17,7 +17,7 @@ fn put_stream(site: &Site, name: &str) {
     put(site, &format!("queues/%2F/{name}"), row);
 }
 
-fn put_partition(site: &Site, separator: char, number: u32) {
+pub(super) fn put_partition(site: &Site, separator: char, number: u32) {
     let name = format!("t{separator}{number}");
     put_stream(site, &name);
     for (source, type_) in [("t", "direct"), ("t.by-key", "x-modulus-hash")] {
@@ -30,7 +30,7 @@ fn put_partition(site: &Site, separator: char, number: u32) {
     }
 }
 
-fn streams(site: &Site) -> Vec<String> {
+pub(super) fn streams(site: &Site) -> Vec<String> {
     site.brokers
         .things()
         .keys()

@@ -1,9 +1,12 @@
 //! `Vhost`, `User`, `Permission` and `TopicPermission`.
 
+use std::collections::BTreeMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{NameReference, QueueType, rules, yes};
+use crate::api::v1alpha1::schema;
 
 const QUANTITY: &str = "^[0-9]+(([.][0-9]+)?(Ki|Mi|Gi|Ti|k|M|G|T))?$";
 
@@ -87,7 +90,22 @@ kind! {
         /// A limit that is missing or negative is removed.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub limits: Option<UserLimits>,
+        /// Labels and annotations for the connection Secret.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub secret_template: Option<SecretTemplate>,
     }
+}
+
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+pub struct SecretTemplate {
+    /// The operator's own take precedence. Keys that begin with `holdfast.dev/` are rejected.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::labels", transform = rules::no_reserved_keys)]
+    pub labels: BTreeMap<String, String>,
+    /// The same rules apply as for `labels`.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[schemars(schema_with = "schema::annotations", transform = rules::no_reserved_keys)]
+    pub annotations: BTreeMap<String, String>,
 }
 
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]

@@ -28,6 +28,13 @@ pub fn name(schema: &mut Schema) {
     fixed(schema);
 }
 
+pub fn topic_name(schema: &mut Schema) {
+    let is_legal = "self.matches('^[a-zA-Z0-9._-]+$') && self != '.' && self != '..'";
+    add(schema, is_legal, "a topic's name has only letters, digits, '.', '_' and '-', and is not . or ..");
+    add(schema, "self != 'amq' && !self.startsWith('amq.')", "names that begin with amq. are reserved");
+    fixed(schema);
+}
+
 /// The name of a thing. It is a segment of a path in the management API, where `.` and `..` mean something else.
 pub fn reference(schema: &mut Schema) {
     schema.insert("minLength".into(), json!(1));
@@ -71,6 +78,11 @@ pub fn never(schema: &mut Schema) {
     let message =
         "can only be never, since a shovel that has deleted itself would be set again: use rabbitmqctl for it";
     add(schema, "self == 'never'", message);
+}
+
+pub fn no_reserved_keys(map: &mut Schema) {
+    let message = "keys that begin with holdfast.dev/ are the operator's: use another prefix";
+    add(map, "self.all(key, !key.startsWith('holdfast.dev/'))", message);
 }
 
 pub fn one_user(spec: &mut Schema) {

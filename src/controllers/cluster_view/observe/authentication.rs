@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::references::{Kind, read_keys, secrets_come_with_pods};
 use crate::{
-    api::v1alpha1::{MessageQueueCluster, Reason},
+    api::v1alpha1::{MessageQueueCluster, MessageQueueClusterSpec, Reason},
     api_error::in_words,
     controllers::{
         Context, Error,
@@ -50,6 +50,12 @@ pub(super) async fn observe(
     now: Timestamp,
 ) -> Result<AuthenticationFacts, Error> {
     let mut facts = AuthenticationFacts::default();
+    // Pods keep the last good template while an update waits, and get it back if that fails.
+    let last_good = mqc.status.as_ref().and_then(|status| status.rollout.as_ref()?.last_good_spec.as_ref());
+    let last_good: Option<MessageQueueClusterSpec> = last_good.and_then(|text| serde_json::from_str(text).ok());
+    if !mqc.spec.hibernate && last_good.iter().chain([&mqc.spec]).any(|spec| spec.accepts_service_accounts()) {
+        facts.keys = Some(ctx.memory.api_server_keys.get(ctx, now).await);
+    }
     let Some(wanted) = Authentication::of(mqc).filter(|_| !mqc.spec.hibernate) else { return Ok(facts) };
     let (namespace, mut missing) = (mqc.namespace_or_default(), BTreeSet::new());
     let secrets = if secrets_come_with_pods(&mqc.spec) { BTreeSet::new() } else { wanted.secrets };
@@ -64,9 +70,6 @@ pub(super) async fn observe(
         let message =
             format!("authentication: {all}. Create what is missing in namespace {namespace}, or correct the spec");
         facts.blockers.push(Blocker { reason: Reason::SecretMissing, message });
-    }
-    if mqc.spec.accepts_service_accounts() {
-        facts.keys = Some(ctx.memory.api_server_keys.get(ctx, now).await);
     }
     if let Some(Err(KeysUnreadable { message, is_refused: true })) = &facts.keys {
         facts.blockers.push(Blocker { reason: Reason::ProviderUnavailable, message: message.clone() });

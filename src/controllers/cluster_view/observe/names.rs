@@ -11,7 +11,7 @@ use k8s_openapi::{
 };
 use kube::{
     Api, Resource, ResourceExt,
-    api::{ApiResource, DynamicObject},
+    api::{ApiResource, DynamicObject, ListParams},
 };
 
 use super::{
@@ -25,7 +25,7 @@ use super::{
     },
     MemberFacts, ObservedCluster, SecretFacts, text,
 };
-use crate::api::v1alpha1::{MessageQueueCluster, Reason};
+use crate::api::v1alpha1::{MessageQueueCluster, OPTIONAL_ANNOTATION, Reason};
 
 const AT_A_TIME: usize = 8;
 
@@ -145,6 +145,16 @@ pub(super) async fn look(
     Ok(())
 }
 
+/// They are listed, since a spec does not name the Services that it no longer asks for.
+pub(super) async fn optional_services(ctx: &Context, mqc: &MessageQueueCluster) -> Result<Vec<String>, Error> {
+    let names = mqc.names();
+    let (api, own) = (Api::<Service>::namespaced(ctx.client.clone(), &names.namespace), names.selector_string());
+    let all = api.list_metadata(&ListParams::default().labels(&own)).await;
+    let all = all.doing(|| format!("cannot list the Services of {}", names.cluster))?;
+    let optional = all.iter().filter(|it| it.annotations().get(OPTIONAL_ANNOTATION) == it.metadata.name.as_ref());
+    Ok(optional.map(ResourceExt::name_any).collect())
+}
+
 fn unknown(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster) -> Vec<Needed> {
     let names = mqc.names();
     let members = members::possible(mqc, observed);
@@ -158,6 +168,9 @@ fn unknown(ctx: &Context, mqc: &MessageQueueCluster, observed: &ObservedCluster)
     }
     if mqc.spec.listeners.has_management_service() {
         needed.push(Needed::new::<Service>(names.management_service(), None));
+    }
+    for service in &mqc.spec.listeners.additional_services {
+        needed.push(Needed::new::<Service>(names.additional_service(&service.name), None));
     }
     if members.len() > 1 && mqc.spec.wants_disruption_budget() {
         needed.push(Needed::new::<PodDisruptionBudget>(names.client_service(), None));

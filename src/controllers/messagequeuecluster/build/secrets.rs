@@ -11,15 +11,17 @@ use serde_json::{Value, json};
 
 use super::{
     super::{
-        super::Error,
+        super::{Error, protocol_logins},
         observe::{ObservedCluster, text},
         plan::{BootstrapGuard, ClusterPlan, LEAF_ANNOTATION, LeafPlan, NAMES_ANNOTATION, RENEW_ANNOTATION, certified},
         validate::ValidatedCluster,
     },
-    Object, shared,
+    Object,
+    client_cas::{ClientCas, OVERLAP_ANNOTATION},
+    shared,
 };
 use crate::{
-    api::v1alpha1::OPTIONAL_ANNOTATION,
+    api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, OPTIONAL_ANNOTATION},
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
 };
@@ -35,6 +37,7 @@ pub struct Secrets {
     pub user: Option<Credentials>,
     /// A new certificate for the brokers; None if they keep theirs.
     fresh_leaf: Option<certificates::Leaf>,
+    client_cas: ClientCas,
 }
 
 /// Keeps existing certificates and credentials, and generates missing ones.
@@ -61,7 +64,7 @@ pub fn settle(
     let there = &observed.secrets;
     let generated = || Credentials { name: there.user_name(), password: fresh_password() };
     let user = there.default_user().or_else(|| there.given_user.is_none().then(generated));
-    Ok(Secrets { authority, user, fresh_leaf })
+    Ok(Secrets { authority, user, fresh_leaf, client_cas: ClientCas::of(cluster, observed, plan, now) })
 }
 
 fn fresh_password() -> String {
@@ -80,7 +83,7 @@ impl Secrets {
             let data = [("tls.crt", authority.certificate.clone()), ("tls.key", authority.key.clone())];
             let object = secret(cluster, cluster.names.authority_secret(), "kubernetes.io/tls", data);
             objects.push(read(object, &there.authority));
-            let connection = self.user.as_ref().map(|user| connection(cluster, observed, user, authority));
+            let connection = self.user.as_ref().map(|user| connection(cluster, &self.client_cas, user, authority));
             objects.extend(connection.map(|connection| read(connection, &there.user)));
             let leaf = self.fresh_leaf.as_ref().map(|leaf| self.leaf(cluster, plan, authority, leaf));
             let leaf = leaf.or_else(|| kept_leaf(cluster, there.tls.as_ref()?));
@@ -123,14 +126,14 @@ fn kept_leaf(cluster: &ValidatedCluster, there: &Secret) -> Option<Object> {
 /// The connection Secret for clients, with the fields of servicebinding.io.
 fn connection(
     cluster: &ValidatedCluster,
-    observed: &ObservedCluster,
+    client_cas: &ClientCas,
     user: &Credentials,
     authority: &KeyedCertificate,
 ) -> Object {
     let (host, port, scheme) = cluster.client_address();
     let Credentials { name, password } = user;
     let login = format!("{}:{}", percent_encoded(name), percent_encoded(password));
-    let mut fields = vec![
+    let mut fields = BTreeMap::from([
         ("type", "amqp".into()),
         ("provider", "holdfast".into()),
         ("host", host.clone()),
@@ -138,21 +141,25 @@ fn connection(
         ("username", name.clone()),
         ("password", password.clone()),
         ("uri", format!("{scheme}://{login}@{host}:{port}")),
-        ("ca.crt", format!("{}{}", authority.certificate, observed.client_tls_authorities)),
-    ];
+        ("ca.crt", format!("{}{}", authority.certificate, client_cas.pem)),
+    ]);
     if cluster.listeners.management.enabled {
-        fields.push(("managementUri", format!("http://{}:15672", cluster.management_host())));
-        fields.push(("httpUri", format!("http://{login}@{}:15672", cluster.management_host())));
+        fields.insert("managementUri", format!("http://{}:15672", cluster.management_host()));
+        fields.insert("httpUri", format!("http://{login}@{}:15672", cluster.management_host()));
     }
-    for listener in cluster.listeners.extra() {
-        let key = listener.secret_key.filter(|key| fields.iter().all(|(other, _)| other != key));
-        fields.extend(key.map(|key| (key, listener.address(&host))));
+    fields.extend(cluster.listeners.extra().iter().filter_map(|it| Some((it.secret_key?, it.address(&host)))));
+    if let Some(with_tls) = fields.get(BOOTSTRAP_SERVERS_TLS).cloned() {
+        fields.entry(BOOTSTRAP_SERVERS).or_insert(with_tls);
     }
-    let object = secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields);
-    match object.name == cluster.names.displaced_user_secret() {
-        true => object.annotated(json!({ OPTIONAL_ANNOTATION: cluster.connection_secret })),
-        false => object,
+    protocol_logins::add_to(&mut fields);
+    let mut object = secret(cluster, cluster.connection_secret.clone(), "servicebinding.io/amqp", fields);
+    if object.name == cluster.names.displaced_user_secret() {
+        object = object.annotated(json!({ OPTIONAL_ANNOTATION: cluster.connection_secret }));
     }
+    if let Some(since) = client_cas.overlap_since {
+        object.body["metadata"]["annotations"][OVERLAP_ANNOTATION] = json!(since);
+    }
+    object
 }
 
 /// The Secret with the cluster's id. It is written before the status, and before any broker gets the id.

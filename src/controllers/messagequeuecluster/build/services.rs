@@ -8,10 +8,10 @@ use k8s_openapi::api::{
 use serde_json::{Value, json};
 
 use super::{
-    super::{observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
+    super::{super::cluster_view::exposure, observe::ObservedCluster, plan::ClusterPlan, validate::ValidatedCluster},
     Object, shared,
 };
-use crate::api::v1alpha1::{NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceType};
+use crate::api::v1alpha1::{AdditionalService, NodePorts, OPTIONAL_ANNOTATION, SERVING_LABEL, ServiceSpec};
 
 /// The account has no token, because brokers never call the Kubernetes API.
 pub fn account(cluster: &ValidatedCluster) -> Object {
@@ -54,7 +54,56 @@ pub fn clients(cluster: &ValidatedCluster) -> Object {
             port["nodePort"] = json!(number);
         }
     }
-    let mut spec = serving(cluster, service.type_, ports);
+    let spec = serving(cluster, service, ports);
+    let mut object = shared::<Service>(cluster, cluster.names.client_service(), json!({ "spec": spec }));
+    cluster.service_metadata.add_to(&mut object.body);
+    object
+}
+
+/// The Service for the console and the management API, if they are not to be reached from outside.
+pub fn management(cluster: &ValidatedCluster) -> Option<Object> {
+    cluster.listeners.has_management_service().then(|| {
+        let traffic_distribution = cluster.listeners.service.traffic_distribution;
+        let settings = ServiceSpec { traffic_distribution, ..ServiceSpec::default() };
+        optional(cluster, cluster.names.management_service(), serving(cluster, &settings, management_ports(cluster)))
+    })
+}
+
+/// None if none of its listeners is enabled.
+pub fn additional(cluster: &ValidatedCluster, service: &AdditionalService) -> Option<Object> {
+    let chosen = |mut port: Value| {
+        let key = service.listeners.iter().find(|key| cluster.listeners.port_name(key) == port["name"].as_str())?;
+        if let Some(number) = service.node_ports.get(key) {
+            port["nodePort"] = json!(number);
+        }
+        Some(port)
+    };
+    let ports = Vec::from_iter(client_ports(cluster).into_iter().chain(management_ports(cluster)).filter_map(chosen));
+    let settings = ServiceSpec {
+        type_: service.type_,
+        external_traffic_policy: service.external_traffic_policy,
+        load_balancer_source_ranges: service.load_balancer_source_ranges.clone(),
+        load_balancer_class: service.load_balancer_class.clone(),
+        traffic_distribution: service.traffic_distribution,
+        ..ServiceSpec::default()
+    };
+    let spec = (!ports.is_empty()).then(|| serving(cluster, &settings, ports))?;
+    let mut object = optional(cluster, cluster.names.additional_service(&service.name), spec);
+    exposure::metadata(service, &mut Vec::new()).add_to(&mut object.body);
+    Some(object)
+}
+
+/// A Service that is deleted once the spec no longer asks for it.
+fn optional(cluster: &ValidatedCluster, name: String, spec: Value) -> Object {
+    shared::<Service>(cluster, name.clone(), json!({ "spec": spec })).annotated(json!({ OPTIONAL_ANNOTATION: name }))
+}
+
+/// The spec of a Service of the ready pods with the serving label.
+fn serving(cluster: &ValidatedCluster, service: &ServiceSpec, ports: Vec<Value>) -> Value {
+    let mut selector = cluster.names.selector();
+    selector.insert(SERVING_LABEL.into(), "true".into());
+    let mut spec =
+        json!({ "type": service.type_, "ipFamilyPolicy": "PreferDualStack", "selector": selector, "ports": ports });
     if let Some(policy) = service.external_traffic_policy {
         spec["externalTrafficPolicy"] = json!(policy);
     }
@@ -64,26 +113,10 @@ pub fn clients(cluster: &ValidatedCluster) -> Object {
     if let Some(class) = &service.load_balancer_class {
         spec["loadBalancerClass"] = json!(class);
     }
-    let mut object = shared::<Service>(cluster, cluster.names.client_service(), json!({ "spec": spec }));
-    cluster.service_metadata.add_to(&mut object.body);
-    object
-}
-
-/// The Service for the console and the management API, if they are not to be reached from outside.
-pub fn management(cluster: &ValidatedCluster) -> Option<Object> {
-    cluster.listeners.has_management_service().then(|| {
-        let spec = serving(cluster, ServiceType::ClusterIP, management_ports(cluster));
-        let name = cluster.names.management_service();
-        shared::<Service>(cluster, name.clone(), json!({ "spec": spec }))
-            .annotated(json!({ OPTIONAL_ANNOTATION: name }))
-    })
-}
-
-/// The spec of a Service of the ready pods with the serving label.
-fn serving(cluster: &ValidatedCluster, type_: ServiceType, ports: Vec<Value>) -> Value {
-    let mut selector = cluster.names.selector();
-    selector.insert(SERVING_LABEL.into(), "true".into());
-    json!({ "type": type_, "ipFamilyPolicy": "PreferDualStack", "selector": selector, "ports": ports })
+    if let Some(distribution) = service.traffic_distribution {
+        spec["trafficDistribution"] = json!(distribution);
+    }
+    spec
 }
 
 /// Allows the eviction of one healthy pod, or of none while the cluster needs all. Broken pods may always be evicted. A

@@ -77,6 +77,9 @@ pub fn plan(
     let is_update = rollout.can_roll_back() || status.update.is_some() || !not_updated.is_empty();
     let roll = match rollout.canary {
         _ if is_good => {
+            if rollout.needs_new_record(&mqc.spec.listeners) {
+                status.last_good_spec = Some(pinned(mqc, cluster));
+            }
             let mut roll = roll(&gate);
             // No new pod may get the failed template, even before its member's turn.
             roll.write.extend(numbers(&|member| rollout.canary.is_some() && !member.set_is_current));

@@ -13,6 +13,7 @@ use super::super::{
     plan::{BootstrapGuard, ClusterPlan},
     validate::ValidatedCluster,
 };
+use crate::controllers::cluster_view::exposure;
 use crate::{
     api::v1alpha1::{ConditionType, DeletionPolicy, MOST_REPLICAS, Reason},
     broker_admin::MemberState,
@@ -83,6 +84,7 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
         (ConditionType::AuthenticationHealthy, authentication::healthy(picture)),
         (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
         (ConditionType::BackupVerified, backups::verified(&picture.observed.schedules)),
+        (ConditionType::ExposureWarning, picture.cluster.and_then(|it| exposure::warning(&it.listeners))),
     ];
     let sometimes = sometimes.into_iter().filter_map(|(type_, v)| Some((type_, v?)));
     always.into_iter().chain(sometimes).chain(picture.archives.conditions.iter().cloned()).collect()

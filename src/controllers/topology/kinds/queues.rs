@@ -6,6 +6,7 @@ use super::{Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Lis
 use crate::api::v1alpha1::topology::{Ownership, QueueSpec};
 
 pub(super) const TYPE: &str = "x-queue-type";
+const MOST_PARTITIONS: i32 = 1000;
 
 impl QueueSpec {
     /// The type that the spec names, in its field or among its arguments.
@@ -91,8 +92,14 @@ pub(super) fn type_of(row: &Value) -> Value {
 /// The topic whose partition a listed stream is, if a Kafka client created it. A restored copy has the same argument,
 /// but another name.
 pub(super) fn kafka_topic_of(row: &Value) -> Option<&str> {
+    kafka_partition_of(row).map(|(topic, _)| topic)
+}
+
+/// The same with the partition's number.
+pub(super) fn kafka_partition_of(row: &Value) -> Option<(&str, i32)> {
     let (topic, number) = row["name"].as_str()?.rsplit_once('#')?;
-    (row["arguments"]["x-kafka-topic"] == topic && number.parse::<u32>().is_ok()).then_some(topic)
+    let number = number.parse().ok().filter(|number| (0..MOST_PARTITIONS).contains(number))?;
+    (row["arguments"]["x-kafka-topic"] == topic).then_some((topic, number))
 }
 
 /// The path that gives the counts of one queue, or of all in a virtual host.

@@ -1,11 +1,11 @@
 //! Which queues of a virtual host hold messages, and where those messages can still go: when their delay ends, or as
 //! dead letters. The messages' routing keys are not known, so every binding of an exchange counts.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
 
-use super::{Key, Listed, Listing, exchanges::DELAYED, queues::kafka_topic_of, request::path};
+use super::{Key, Listed, Listing, exchanges::DELAYED, queues::kafka_partition_of, request::path};
 
 #[derive(Default)]
 pub struct Routes {
@@ -13,7 +13,8 @@ pub struct Routes {
     counts: BTreeMap<Key, Option<u64>>,
     /// What a message needs next.
     next: HashMap<Key, Vec<Key>>,
-    kafka_topics: HashSet<String>,
+    /// The number of partitions of each topic.
+    kafka_topics: HashMap<String, i32>,
 }
 
 impl Routes {
@@ -26,8 +27,11 @@ impl Routes {
     }
 
     pub fn new(vhost: &str, queues: &[Value], listed: &Listed) -> Self {
-        let kafka_topics = queues.iter().filter_map(kafka_topic_of).map(str::to_owned).collect();
-        let mut routes = Self { kafka_topics, ..Self::default() };
+        let mut routes = Self::default();
+        for (topic, number) in queues.iter().filter_map(kafka_partition_of) {
+            let count = routes.kafka_topics.entry(topic.to_owned()).or_default();
+            *count = (number + 1).max(*count);
+        }
         routes.count(vhost, queues);
         let key = |listing, name: &str| Key::new(listing, vhost, &[name]);
         let mut add = |from: &Key, to: Key| routes.next.entry(from.clone()).or_default().push(to);
@@ -84,7 +88,11 @@ impl Routes {
 
     /// Whether a Kafka client has created a topic of this name.
     pub fn is_kafka_topic(&self, name: &str) -> bool {
-        self.kafka_topics.contains(name)
+        self.kafka_topics.contains_key(name)
+    }
+
+    pub fn partitions_of(&self, topic: &str) -> i32 {
+        self.kafka_topics.get(topic).copied().unwrap_or_default()
     }
 
     pub fn is_queue(&self, key: &Key) -> bool {

@@ -16,7 +16,7 @@ use crate::api::v1alpha1::topology::{BindingSpec, DestinationType, Ownership, Su
 const ORDER: &str = "x-stream-partition-order";
 
 #[derive(Clone, Copy, PartialEq)]
-enum Layout {
+pub(super) enum Layout {
     /// The streams are named `NAME-KEY`.
     RabbitMq,
     /// The streams are named `NAME#NUMBER`, and keys are hashed as by Kafka's Java client.
@@ -52,7 +52,7 @@ impl SuperStreamSpec {
     }
 
     /// The listed streams that a Kafka client has created for this topic, by name.
-    fn kafka_streams(&self, listed: &Listed) -> BTreeMap<String, Value> {
+    pub(super) fn kafka_streams(&self, listed: &Listed) -> BTreeMap<String, Value> {
         let prefix = format!("{}#", self.name);
         let keys = listed.keys_in(Listing::Queues, &self.vhost).filter(|key| key.name().starts_with(&prefix));
         let rows = keys.filter_map(|key| Some((key.name().to_owned(), listed.row(key)?)));
@@ -64,7 +64,7 @@ impl SuperStreamSpec {
     }
 
     /// The streams that clients see as its partitions.
-    fn bound_streams(&self, listed: &Listed) -> BTreeSet<String> {
+    pub(super) fn bound_streams(&self, listed: &Listed) -> BTreeSet<String> {
         let keys = listed.keys_in(Listing::Bindings, &self.vhost).filter(|key| key.name() == self.name);
         let rows = keys.filter_map(|key| listed.row(key));
         let numbered = rows.filter(|row| row["destination_type"] == "queue" && !row["arguments"][ORDER].is_null());
@@ -73,11 +73,11 @@ impl SuperStreamSpec {
     }
 
     /// Kafka clients see a plain stream as a topic, but only until a super stream has its name.
-    fn hidden_stream(&self, listed: &Listed) -> Option<String> {
+    pub(super) fn hidden_stream(&self, listed: &Listed) -> Option<String> {
         self.stream(&self.name, listed).filter(|_| listed.row(&self.key("")).is_none())?;
         Some(format!(
-            "stream {:?} exists, and a super stream of its name would hide it from Kafka clients: describe it with a \
-             Queue of the type stream, or choose another name",
+            "stream {:?} exists, and a topic or super stream of its name would hide it from Kafka clients: describe \
+             it with a Queue of the type stream, or choose another name",
             self.name
         ))
     }
@@ -121,6 +121,62 @@ impl SuperStreamSpec {
             arguments: Table::from_iter([(ORDER.to_owned(), json!(number))]),
         }
     }
+
+    pub(super) fn parts_in(&self, layout: Layout) -> Vec<Key> {
+        let exchanges =
+            self.exchanges(layout).into_iter().map(|(name, _)| Key::new(Listing::Exchanges, &self.vhost, &[&name]));
+        exchanges.chain(self.all_partitions(layout).iter().map(|it| Key::of_queue(&self.vhost, &it.stream))).collect()
+    }
+
+    pub(super) fn compare_in(&self, layout: Layout, listed: &Listed) -> Comparison {
+        let arguments = match (self.kafka_streams(listed).into_values().next(), layout) {
+            (Some(first), _) => first["arguments"].clone(),
+            (None, Layout::Kafka) => json!({ TYPE: "stream", "x-kafka-topic": self.name }),
+            (None, Layout::RabbitMq) => json!({ TYPE: "stream" }),
+        };
+        let (partitions, exchanges) = (self.all_partitions(layout), self.exchanges(layout));
+        let stream = json!({ "durable": true, "arguments": arguments });
+        let streams = partitions.iter().map(|it| (Listing::Queues, "queues", &it.stream, &stream));
+        let parts = streams.chain(exchanges.iter().map(|(name, body)| (Listing::Exchanges, "exchanges", name, body)));
+        let (mut requests, mut missing) = (Vec::new(), Vec::new());
+        for (listing, route, name, body) in parts {
+            let key = Key::new(listing, &self.vhost, &[name]);
+            let typed = |it: &Value| json!({ "type": it.get("type").cloned().unwrap_or_else(|| type_of(it)) });
+            match listed.row(&key).map(|row| Comparison::of_fixed(&key, &typed(&row), &typed(body))) {
+                Some(Comparison::Same) => {}
+                Some(other) => return other,
+                None => {
+                    missing.push(route);
+                    requests.push(Request::put(path(&[route, &self.vhost, name]), body.clone()));
+                }
+            }
+        }
+        let is_new = requests.len() == partitions.len() + exchanges.len();
+        for request in self.config_requests(&partitions, listed) {
+            missing.push("config");
+            requests.push(request);
+        }
+        for (exchange, _) in &exchanges {
+            let bindings = partitions.iter().enumerate().map(|(number, it)| self.binding(exchange, number, it));
+            for request in bindings.filter_map(|binding| binding.declaration(listed)) {
+                missing.push("bindings");
+                requests.push(request);
+            }
+        }
+        missing.dedup();
+        if is_new { Comparison::Missing(requests) } else { Comparison::of_differences(missing, requests) }
+    }
+
+    pub(super) fn deletion_in(&self, layout: Layout, found: &Value) -> Deletion {
+        let rows = found.as_array().into_iter().flatten();
+        let names: BTreeSet<String> = self.all_partitions(layout).into_iter().map(|it| it.stream).collect();
+        let name_of = |row: &Value| row["name"].as_str().unwrap_or_default().to_owned();
+        let streams = rows.filter(|row| row["type"] == "stream" && names.contains(&name_of(row)));
+        let exchanges = self.exchanges(layout).into_iter().map(|(name, _)| ("exchanges", name));
+        let parts = exchanges.chain(streams.clone().map(|row| ("queues", name_of(row))));
+        let requests = parts.map(|(route, name)| Request::delete(path(&[route, &self.vhost, &name]))).collect();
+        unless_messages(streams.filter(|_| self.delete_if_empty), requests)
+    }
 }
 
 impl Thing for SuperStreamSpec {
@@ -146,9 +202,7 @@ impl Thing for SuperStreamSpec {
 
     fn parts(&self, routes: &Routes) -> Vec<Key> {
         let layout = Layout::kafka_if(routes.is_kafka_topic(&self.name));
-        let exchanges =
-            self.exchanges(layout).into_iter().map(|(name, _)| Key::new(Listing::Exchanges, &self.vhost, &[&name]));
-        exchanges.chain(self.all_partitions(layout).iter().map(|it| Key::of_queue(&self.vhost, &it.stream))).collect()
+        self.parts_in(layout)
     }
 
     fn undescribed_parts(&self, listed: &Listed) -> Option<String> {
@@ -191,40 +245,7 @@ impl Thing for SuperStreamSpec {
         if let Some(why) = self.undescribed_parts(listed).or_else(|| self.hidden_stream(listed)) {
             return Ok(Comparison::CannotChange(why));
         }
-        let of_kafka = self.kafka_streams(listed).into_values().next();
-        let layout = Layout::kafka_if(of_kafka.is_some());
-        let arguments = of_kafka.map_or_else(|| json!({ TYPE: "stream" }), |first| first["arguments"].clone());
-        let (partitions, exchanges) = (self.all_partitions(layout), self.exchanges(layout));
-        let stream = json!({ "durable": true, "arguments": arguments });
-        let streams = partitions.iter().map(|it| (Listing::Queues, "queues", &it.stream, &stream));
-        let parts = streams.chain(exchanges.iter().map(|(name, body)| (Listing::Exchanges, "exchanges", name, body)));
-        let (mut requests, mut missing) = (Vec::new(), Vec::new());
-        for (listing, route, name, body) in parts {
-            let key = Key::new(listing, &self.vhost, &[name]);
-            let typed = |it: &Value| json!({ "type": it.get("type").cloned().unwrap_or_else(|| type_of(it)) });
-            match listed.row(&key).map(|row| Comparison::of_fixed(&key, &typed(&row), &typed(body))) {
-                Some(Comparison::Same) => {}
-                Some(other) => return Ok(other),
-                None => {
-                    missing.push(route);
-                    requests.push(Request::put(path(&[route, &self.vhost, name]), body.clone()));
-                }
-            }
-        }
-        let is_new = requests.len() == partitions.len() + exchanges.len();
-        for request in self.config_requests(&partitions, listed) {
-            missing.push("config");
-            requests.push(request);
-        }
-        for (exchange, _) in &exchanges {
-            let bindings = partitions.iter().enumerate().map(|(number, it)| self.binding(exchange, number, it));
-            for request in bindings.filter_map(|binding| binding.declaration(listed)) {
-                missing.push("bindings");
-                requests.push(request);
-            }
-        }
-        missing.dedup();
-        Ok(if is_new { Comparison::Missing(requests) } else { Comparison::of_differences(missing, requests) })
+        Ok(self.compare_in(Layout::kafka_if(!self.kafka_streams(listed).is_empty()), listed))
     }
 
     fn before_deletion(&self) -> Option<String> {
@@ -233,14 +254,8 @@ impl Thing for SuperStreamSpec {
 
     /// The exchanges go first, so that no more messages arrive. A queue that only has the name of a partition stays.
     fn deletion(&self, _: &str, found: &Value) -> Deletion {
-        let rows = found.as_array().into_iter().flatten();
-        let layout = Layout::kafka_if(rows.clone().any(|row| kafka_topic_of(row) == Some(&self.name)));
-        let names: BTreeSet<String> = self.all_partitions(layout).into_iter().map(|it| it.stream).collect();
-        let name_of = |row: &Value| row["name"].as_str().unwrap_or_default().to_owned();
-        let streams = rows.filter(|row| row["type"] == "stream" && names.contains(&name_of(row)));
-        let exchanges = self.exchanges(layout).into_iter().map(|(name, _)| ("exchanges", name));
-        let parts = exchanges.chain(streams.clone().map(|row| ("queues", name_of(row))));
-        let requests = parts.map(|(route, name)| Request::delete(path(&[route, &self.vhost, &name]))).collect();
-        unless_messages(streams.filter(|_| self.delete_if_empty), requests)
+        let mut rows = found.as_array().into_iter().flatten();
+        let layout = Layout::kafka_if(rows.any(|row| kafka_topic_of(row) == Some(&self.name)));
+        self.deletion_in(layout, found)
     }
 }

@@ -8,7 +8,7 @@ use super::{
     limits,
     request::path,
 };
-use crate::api::v1alpha1::topology::{Ownership, UserSpec, UserTag};
+use crate::api::v1alpha1::topology::{Ownership, SecretTemplate, UserSpec, UserTag};
 
 /// The machine version of the first release that accepts tokens.
 const WITH_TOKENS: u32 = 10;
@@ -23,6 +23,10 @@ impl Thing for UserSpec {
             secret: self.import_credentials_secret.as_ref().map(|secret| secret.name.as_str()),
             service_account: self.service_account_name.as_deref(),
         }
+    }
+
+    fn secret_template(&self) -> Option<&SecretTemplate> {
+        self.secret_template.as_ref()
     }
 
     fn key(&self, user: &str) -> Key {

@@ -1,0 +1,145 @@
+//! A Kafka topic. It is created and grown in one step each, so that no producer sees only some of its new partitions.
+//! In all else it is a super stream with Kafka's layout.
+
+use serde_json::{Value, json};
+
+use super::{
+    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
+    queues::kafka_partition_of, request::path, super_streams::Layout,
+};
+use crate::api::v1alpha1::topology::{Ownership, SuperStreamSpec, Table, TopicSpec};
+
+/// The machine version of the first release whose management API creates topics.
+const WITH_TOPICS: u32 = 11;
+
+/// A setting as Kafka writes it. Strimzi's manifests may have lists.
+fn as_text(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(items) => Vec::from_iter(items.iter().map(as_text)).join(","),
+        other => other.to_string(),
+    }
+}
+
+impl TopicSpec {
+    fn settings(&self) -> Option<Table> {
+        Some(self.config.as_ref()?.iter().map(|(key, value)| (key.clone(), as_text(value).into())).collect())
+    }
+
+    fn as_super_stream(&self, partitions: i32) -> SuperStreamSpec {
+        SuperStreamSpec {
+            ownership: Ownership::default(),
+            name: self.name.clone(),
+            vhost: self.vhost.clone(),
+            partitions,
+            routing_keys: Vec::new(),
+            config: self.settings(),
+            delete_if_empty: self.delete_if_empty,
+        }
+    }
+
+    /// The topic as these listed streams make it up. A stream that is missing before the last one counts too.
+    fn made_of<'a>(&self, streams: impl IntoIterator<Item = &'a Value>) -> SuperStreamSpec {
+        let own = streams.into_iter().filter_map(kafka_partition_of).filter(|(topic, _)| *topic == self.name);
+        self.as_super_stream(own.map(|(_, number)| number + 1).max().unwrap_or_default())
+    }
+
+    fn present(&self, listed: &Listed) -> SuperStreamSpec {
+        self.made_of(self.as_super_stream(0).kafka_streams(listed).values())
+    }
+
+    fn creation_or_growth(&self, partitions: i32) -> Request {
+        let body = json!({ "partitions": partitions, "config": self.settings() });
+        Request::put(path(&["holdfast", "topics", &self.vhost, &self.name]), body)
+    }
+
+    /// Says what has the name of a topic without partitions, unless that is only its own exchange.
+    fn namesake(&self, present: &SuperStreamSpec, listed: &Listed) -> Option<String> {
+        let (name, exchange) = (&self.name, listed.row(&self.key(""))?);
+        if !present.bound_streams(listed).is_empty() {
+            return Some(format!(
+                "{name:?} was created as a super stream, whose permissions name each partition: describe it with a \
+                 SuperStream, or choose another name"
+            ));
+        }
+        (exchange["arguments"]["x-super-stream"] != true)
+            .then(|| format!("exchange {name:?} exists, and a topic needs that name for its own: choose another name"))
+    }
+}
+
+impl Thing for TopicSpec {
+    fn ownership(&self) -> &Ownership {
+        &self.ownership
+    }
+
+    /// That of its exchange, so that it has one owner among all kinds.
+    fn key(&self, _: &str) -> Key {
+        Key::new(Listing::Exchanges, &self.vhost, &[&self.name])
+    }
+
+    fn title(&self, _: &str) -> String {
+        format!("topic {:?} in virtual host {:?}", self.name, self.vhost)
+    }
+
+    fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
+        (machine_version < WITH_TOPICS).then_some("the kind Topic")
+    }
+
+    fn keeps_messages(&self) -> bool {
+        self.delete_if_empty
+    }
+
+    fn parts(&self, routes: &Routes) -> Vec<Key> {
+        self.as_super_stream(routes.partitions_of(&self.name)).parts_in(Layout::Kafka)
+    }
+
+    fn undescribed_parts(&self, listed: &Listed) -> Option<String> {
+        let present = self.present(listed);
+        match (present.partitions, self.partitions) {
+            (0, _) => self.namesake(&present, listed),
+            (count, Some(wanted)) if wanted < count => Some(format!(
+                "topic {:?} has {count} partitions, and the spec has {wanted}. Partitions cannot be removed, since \
+                 their records would be lost: set partitions to {count}, or leave the field out",
+                self.name
+            )),
+            _ => present.undescribed_parts(listed),
+        }
+    }
+
+    fn listings(&self) -> &'static [Listing] {
+        &[Listing::Queues, Listing::Exchanges, Listing::Bindings]
+    }
+
+    fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
+        let mut present = self.present(listed);
+        if let Some(why) = self.undescribed_parts(listed).or_else(|| present.hidden_stream(listed)) {
+            return Ok(Comparison::CannotChange(why));
+        }
+        let wanted = self.partitions.unwrap_or(present.partitions.max(1));
+        match (present.partitions, listed.row(&self.key(""))) {
+            (0, None) => return Ok(Comparison::Missing(vec![self.creation_or_growth(wanted)])),
+            // All its streams were deleted one by one.
+            (0, Some(_)) => present.partitions = wanted,
+            _ => {}
+        }
+        // Repairs and settings come first, since new partitions are made like the first one.
+        Ok(match present.compare_in(Layout::Kafka, listed) {
+            Comparison::Same if wanted > present.partitions => {
+                Comparison::of_differences(vec!["partitions"], vec![self.creation_or_growth(wanted)])
+            }
+            Comparison::Differs { what, mut requests } if wanted > present.partitions => {
+                requests.push(self.creation_or_growth(wanted));
+                Comparison::of_differences(vec![&what, "partitions"], requests)
+            }
+            other => other,
+        })
+    }
+
+    fn before_deletion(&self) -> Option<String> {
+        self.as_super_stream(0).before_deletion()
+    }
+
+    fn deletion(&self, _: &str, found: &Value) -> Deletion {
+        self.made_of(found.as_array().into_iter().flatten()).deletion_in(Layout::Kafka, found)
+    }
+}

@@ -1,0 +1,137 @@
+//! The kind `Topic`.
+
+use super::{
+    kafka_topics::{put, put_partition, put_stream, streams},
+    *,
+};
+
+const TOPIC: &str = "Topic shop/t";
+const SECOND: &str = "queues/%2F/t%231";
+
+type Change = fn(&Site);
+
+async fn site() -> Site {
+    let site = Site::new().await;
+    site.set_machine_version(11);
+    site
+}
+
+async fn with_topic() -> Site {
+    let site = site().await;
+    site.apply(TOPIC, json!({ "name": "t", "partitions": 2, "config": { "cleanup.policy": ["compact", "delete"] } }));
+    site.follow().await;
+    site.expect(TOPIC, "Ready", "has topic \"t\"");
+    site
+}
+
+#[tokio::test]
+async fn it_is_created_and_grown_in_one_request_each_and_never_shrinks() {
+    let site = with_topic().await;
+    assert_eq!(site.thing(SECOND)["topic_config"], json!({ "cleanup.policy": "compact,delete" }));
+    site.edit(TOPIC, "partitions", json!(3));
+    site.edit(TOPIC, "config", json!({ "retention.ms": 5 }));
+    site.follow().await;
+    site.expect(TOPIC, "Ready", "");
+    assert_eq!(site.thing("queues/%2F/t%232")["topic_config"], json!({ "retention.ms": "5" }));
+    let count = |part: &str| site.brokers.calls().iter().filter(|call| call.contains(part)).count();
+    assert_eq!((count("/holdfast/topics/"), count("/api/queues"), count("/api/bindings")), (2, 0, 0));
+    site.assert_rests().await;
+
+    site.edit(TOPIC, "partitions", json!(2));
+    site.follow().await;
+    site.expect(TOPIC, "Stalled CannotChange", "records would be lost: set partitions to 3");
+    site.edit(TOPIC, "partitions", json!(3));
+    for lost in ["t%231", "t%232", "t%23", "t.by-key"] {
+        site.brokers.change_things(|things| things.retain(|path, _| !path.contains(lost)));
+        site.follow().await;
+        site.expect(TOPIC, "Ready", "");
+        assert_eq!(streams(&site), ["t#0", "t#1", "t#2"], "{lost}");
+        assert_eq!(site.thing(SECOND)["arguments"]["x-kafka-topic"], "t", "{lost}");
+    }
+}
+
+#[tokio::test]
+async fn it_adopts_a_clients_topic_and_leaves_alone_what_the_spec_omits() {
+    let site = site().await;
+    (0..2).for_each(|number| put_partition(&site, '#', number));
+    let before = site.thing(SECOND);
+    site.apply(TOPIC, json!({ "name": "t" }));
+    site.follow().await;
+    site.expect(TOPIC, "Ready", "");
+    assert_eq!((site.thing(SECOND), site.count_of("Adopted")), (before, 1));
+    site.delete(TOPIC);
+    site.follow().await;
+    assert_eq!(streams(&site), [""; 0]);
+}
+
+#[tokio::test]
+async fn what_cannot_become_the_topic_is_neither_changed_nor_deleted() {
+    let table: [(Change, &str, &str); 5] = [
+        (|site| put_partition(site, '-', 0), "CannotChange", "with a SuperStream"),
+        (|site| put_stream(site, "t"), "CannotChange", "with a Queue"),
+        (|site| put(site, "exchanges/%2F/t", json!({ "name": "t", "type": "direct" })), "CannotChange", "exchange"),
+        (|site| site.edit(TOPIC, "config", json!({ "retention": 1 })), "BrokerRefuses", "Unknown topic config"),
+        (|site| site.set_machine_version(10), "BrokerTooOld", "the kind Topic"),
+    ];
+    let start = site().await;
+    start.apply(TOPIC, json!({ "name": "t", "deleteIfEmpty": false }));
+    for (change, reason, words) in table {
+        let site = start.restarted();
+        change(&site);
+        let before = (streams(&site), site.thing("exchanges/%2F/t"));
+        site.follow().await;
+        site.expect(TOPIC, &format!("Stalled {reason}"), words);
+        site.delete(TOPIC);
+        site.follow().await;
+        assert_eq!((streams(&site), site.thing("exchanges/%2F/t")), before, "{words}");
+    }
+}
+
+#[tokio::test]
+async fn it_has_the_protection_of_a_queue() {
+    let whole = &["t#0", "t#1"];
+    let table: [(Change, bool, &[&str]); 7] = [
+        // a change, deleteIfEmpty, the streams that are left
+        (|_| (), true, &[]),
+        (|site| put_stream(site, "t-0"), false, &["t-0"]),
+        (|site| site.set_thing(SECOND, "messages", json!(1)), true, whole),
+        (|site| site.set_thing(SECOND, "messages", json!(1)), false, &[]),
+        (|site| site.brokers.publish_after_count(SECOND), true, whole),
+        (|site| site.edit(TOPIC, "deletionPolicy", json!("retain")), false, whole),
+        (|site| site.apply("Topic shop/renamed", json!({ "name": "t" })), false, whole),
+    ];
+    let start = with_topic().await;
+    for (row, (change, if_empty, left)) in table.into_iter().enumerate() {
+        let site = start.restarted();
+        change(&site);
+        site.edit(TOPIC, "deleteIfEmpty", json!(if_empty));
+        site.delete(TOPIC);
+        site.follow().await;
+        assert_eq!(streams(&site), left, "row {row}");
+        assert_eq!((site.exists(TOPIC), site.has("exchanges/%2F/t")), (false, left == whole), "row {row}");
+    }
+}
+
+#[tokio::test]
+async fn pruned_by_argo_cd_it_waits_for_a_successor_also_with_a_new_operator() {
+    let site = with_topic().await;
+    site.api.change(&path(TOPIC), |it| it["metadata"]["annotations"]["argocd.argoproj.io/tracking-id"] = json!("a"));
+    site.delete(TOPIC);
+    site.follow().await;
+    assert!(!site.exists(TOPIC) && site.has(SECOND));
+    let site = site.restarted();
+    site.after(120).await;
+    assert!(!site.has(SECOND));
+}
+
+#[tokio::test]
+async fn a_team_has_topics_only_in_its_virtual_hosts() {
+    let site = site().await;
+    site.apply("Vhost blue/b", json!({ "name": "b" }));
+    site.apply("Topic blue/own", json!({ "name": "t", "vhost": "b" }));
+    site.apply("Topic blue/other", json!({ "name": "t" }));
+    site.follow().await;
+    site.expect("Topic blue/own", "Ready", "");
+    site.expect("Topic blue/other", "Stalled NotAllowed", "virtual host");
+    assert!(site.has("queues/b/t%230") && streams(&site).is_empty());
+}
