@@ -201,6 +201,16 @@ test-links: ## shovels, federation and migration with real RabbitMQ at the other
 kafka-client:
 	tests/clients/install python
 
+.PHONY: team-clients
+team-clients:
+	command -v kcat >/dev/null || .ci/install kafka
+	command -v mosquitto_pub >/dev/null || .ci/install clients
+
+# The case `exposure` names the same version.
+.PHONY: gateway-crds
+gateway-crds:
+	go mod download sigs.k8s.io/gateway-api@v1.6.0
+
 .PHONY: test-kafka
 test-kafka: ## real Kafka clients and tools: all, or CASE="librdkafka jvm"; BROKER=program
 	$(if $(BROKER),,$(COMPILE) --bin holdfast-broker)
@@ -421,7 +431,7 @@ e2e-names:
 	$(E2E) list $(CHOSEN_CASES) >/dev/null
 
 .PHONY: e2e
-e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) $(if $(filter flux argo-cd others,$(or $(CASE),others)),gitops) $(if $(filter service-accounts others,$(or $(CASE),others)),token-example) $(if $(filter kafka others,$(or $(CASE),others)),kafka-client) cluster-images $(if $(filter canary others,$(or $(CASE),others)),bad-images) ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
+e2e: e2e-names $(if $(filter $(S3_CASES) others,$(or $(CASE),others)),minio) $(if $(filter flux argo-cd others,$(or $(CASE),others)),gitops) $(if $(filter service-accounts others,$(or $(CASE),others)),token-example) $(if $(filter kafka others,$(or $(CASE),others)),kafka-client) $(if $(filter new-team others,$(or $(CASE),others)),team-clients) $(if $(filter exposure others,$(or $(CASE),others)),gateway-crds) cluster-images $(if $(filter canary others,$(or $(CASE),others)),bad-images) ## the end-to-end cases on the local cluster: all, or CASE=name; CASE=main are those of make test, CASE=others the rest
 	$(RUN_CASES)
 
 .PHONY: e2e-again

@@ -44,7 +44,7 @@ fn manifests_of_released_versions_fit_the_present_schemas() {
 
 #[test]
 fn the_examples_fit_the_schemas() {
-    let folders = ["docs/examples", "docs/examples/topology", "docs/examples/gitops/orders"];
+    let folders = ["docs/examples", "docs/examples/team", "docs/examples/topology", "docs/examples/gitops/orders"];
     assert_fit(folders.into_iter().flat_map(entries).filter(|path| path.is_file()));
 }
 

@@ -61,3 +61,4 @@ data:
   resource.customizations.health.holdfast.dev_Shovel: *holdfast
   resource.customizations.health.holdfast.dev_Federation: *holdfast
   resource.customizations.health.holdfast.dev_SuperStream: *holdfast
+  resource.customizations.health.holdfast.dev_Topic: *holdfast

@@ -205,3 +205,12 @@ spec:
   name: extra-named
   partitions: 1
   routingKeys: [eu]
+---
+apiVersion: holdfast.dev/v1alpha1
+kind: Topic
+metadata: {name: extra}
+spec:
+  cluster: {name: orders}
+  vhost: shop
+  name: extra-records
+  config: {cleanup.policy: compact}

@@ -7,7 +7,7 @@ patches:
 # Argo CD prunes a renamed route or queue only after its successor is healthy. Users and permissions do not wait.
 - target:
     group: holdfast.dev
-    kind: Vhost|Exchange|Queue|SuperStream|Binding|Policy|OperatorPolicy
+    kind: Vhost|Exchange|Queue|SuperStream|Topic|Binding|Policy|OperatorPolicy
     annotationSelector: "!argocd.argoproj.io/sync-options"
   patch: |
     kind: Any

@@ -15,12 +15,14 @@ mod csi;
 mod drain;
 mod drain_zone;
 mod export;
+mod exposure;
 mod failback;
 mod failover;
 mod fleet;
 mod gitops;
 mod kafka;
 mod management;
+mod new_team;
 mod operator_upgrade;
 mod plugin;
 mod production;
@@ -302,6 +304,18 @@ pub const CASES: &[Case] = &[
         shows: "Kafka clients of the Service, with SASL and TLS, lose and repeat nothing through a killed leader and a rolling restart",
         by_name_only: false,
         run: |c| Box::pin(kafka::run(c)),
+    },
+    Case {
+        name: "new-team",
+        shows: "a new team gets from three manifests to a Kafka and an MQTT client in pods, with nothing but its Secret",
+        by_name_only: false,
+        run: |c| Box::pin(new_team::run(c)),
+    },
+    Case {
+        name: "exposure",
+        shows: "the Gateway API example fits its CRDs and its Service; wrong Services are rejected; a former CA stays until the new one is served",
+        by_name_only: false,
+        run: |c| Box::pin(exposure::run(c)),
     },
     Case {
         name: "shovel",

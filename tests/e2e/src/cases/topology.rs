@@ -1,4 +1,4 @@
-//! Queues and users as resources: the example gives a first message, and all twelve kinds are declared, repaired and
+//! Queues and users as resources: the example gives a first message, and all kinds are declared, repaired and
 //! deleted in real brokers. The manifests are in `tests/e2e/topology`.
 
 use std::collections::BTreeSet;
@@ -95,7 +95,7 @@ async fn first_message(shop: &Kubernetes) -> Result<()> {
     println!("e2e: the first message was there {:.0} s after kubectl apply -k", start.elapsed().as_secs_f64());
     let objects = until_each(shop, |_, state| state == "Ready").await?;
     let kinds: BTreeSet<&str> = objects.iter().filter_map(|object| object["kind"].as_str()).collect();
-    ensure!(kinds.len() == 12, "the manifests have only {kinds:?}");
+    ensure!(kinds.len() == 13, "the manifests have only {kinds:?}");
     Ok(())
 }
 
