@@ -114,7 +114,7 @@ async fn a_doubtful_exposure_is_a_warning_and_holds_up_nothing() {
         world.settle().await;
         assert_eq!(world.status().condition(ConditionType::ExposureWarning).map(|it| it.reason.as_str()), reason);
     }
-    assert!(world.api.warnings().iter().any(|it| it.contains("AnonymousListenerExposed")));
+    assert!(world.api.warnings().iter().any(|it| it.contains("listeners.service exposes mqtt ")));
 }
 
 /// All that clients depend on.

@@ -526,6 +526,7 @@ fn is_collection(path: &str) -> bool {
         "pods",
         "statefulsets",
         "configmaps",
+        "services",
         "persistentvolumeclaims",
         "storageclasses",
         "messagequeuebackups",

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 
 use super::Context;
 use super::regions::{Cluster, slowly};
-use crate::brokers::Brokers;
 use crate::install;
 use crate::kubernetes::{Kubernetes, run as run_program};
 
@@ -58,8 +57,10 @@ async fn steps(platform: &Kubernetes, team: &Kubernetes) -> Result<()> {
     set_partitions(team, 2, "has 4 partitions").await?;
     set_partitions(team, 4, "the cluster has topic").await?;
     team.kubectl(&["delete", TOPIC, "--timeout=100s"]).await?;
-    let brokers = Brokers::connect(platform, cluster.name).await?;
-    slowly("the topic stays for its record", || brokers.leader_of("payments#3")).await.map(drop)
+    let list = ["exec", "orders-0-0", "--", "rabbitmqctl", "list_queues", "--vhost", "shop", "name"];
+    let queues = platform.kubectl(&list).await?;
+    ensure!(queues.matches("payments#").count() == 4, "the topic has not stayed for its record: {queues}");
+    Ok(())
 }
 
 async fn set_partitions(team: &Kubernetes, partitions: u32, words: &str) -> Result<()> {
