@@ -39,9 +39,9 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
     let now = (ctx.clock)();
     let started = std::time::Instant::now();
 
-    let observed = observe::observe(&ctx, &mqc, now).await?;
+    let mut observed = observe::observe(&ctx, &mqc, now).await?;
     let mut validation = validate::validate(&mqc, &observed, &ctx.settings);
-    maintenance::defer(&ctx, &mqc, &mut validation, &observed, now).await?;
+    maintenance::defer(&ctx, &mqc, &mut validation, &mut observed, now).await?;
     let mut plan = plan::plan(&mqc, &validation, &observed, &uuid::Uuid::new_v4().to_string(), now);
     if let Some(next) = demotion::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
         return Ok(Action::requeue(next));

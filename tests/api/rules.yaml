@@ -81,6 +81,10 @@ MessageQueueCluster:
   says: write each key
   good: [Example.com/a_b]
   bad: [a b, a/b/c]
+- spec: '{listeners: {additionalServices: [{name: a, listeners: [amqps], annotations: {$: a}}]}}'
+  says: write each key
+  good: [example.com/a]
+  bad: [a b]
 - spec: '{inheritedMetadata: {labels: $}}'
   says: label value|write each key|another prefix
   good: [{example.com/Team: "", a: B_1.c}]
@@ -195,6 +199,12 @@ Vhost:
   says: reserved
   good: [canary]
   bad: [amq.canary]
+
+User:
+- spec: '{secretTemplate: $}'
+  says: write each key|label value
+  good: [{annotations: {a: b c}}]
+  bad: [{annotations: {a b: c}}, {labels: {a: b c}}]
 
 Queue:
 - spec: '{name: a, <<: $}'

@@ -71,6 +71,7 @@ async fn no_pod_port_or_secret_changes_before_the_window() {
         ("health", json!({ "recoverAfterSeconds": 900 })),
         ("inheritedMetadata", json!({ "labels": { "team": "shop" } })),
         ("listeners", json!({ "amqp": { "enabled": false } })),
+        ("listeners", json!({ "mqtt": { "enabled": true }, "management": { "enabled": false } })),
         ("authentication", json!({ "issuers": [{ "url": "https://id.example", "audience": "mq" }] })),
         ("archive", json!({ "store": { "url": "s3://dr/own", "region": "north", "credentials": "Ambient" } })),
     ];
@@ -173,6 +174,15 @@ async fn another_certificate_waits_only_if_the_present_one_lasts() {
     until(&world, is_done).await;
     world.set_spec("listeners", listeners("new"));
     assert_waits(&world).await;
+    let renewed = certificates::new_authority("renewed", world.now()).expect("a certificate").certificate;
+    world.api.change(&format!("{SECRETS}old"), |it| it["data"]["ca.crt"] = encoded(&renewed));
+    assert_waits(&world).await;
+    let trusted = world.api.get(&format!("{SECRETS}demo-default-user")).expect("a Secret")["data"]["ca.crt"].take();
+    let trusted: k8s_openapi::ByteString = serde_json::from_value(trusted).expect("base64");
+    assert!(
+        String::from_utf8_lossy(&trusted.0).contains(renewed.trim()),
+        "the CA of the served certificate is missing"
+    );
     let expiry = certificates::first_expiry(&pair.certificate).expect("a time").as_second();
     world.seconds.store(expiry - DAY / 2, Ordering::Relaxed);
     until(&world, is_done).await;

@@ -46,7 +46,12 @@ pub fn rules() -> Vec<Rule> {
             "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends",
         ),
         Rule::new(
-            &[".labels", ".inheritedMetadata.annotations"],
+            &[
+                ".labels",
+                ".inheritedMetadata.annotations",
+                ".additionalServices[].annotations",
+                ".secretTemplate.annotations",
+            ],
             format!("self.all(key, key.matches('^{key}$'))"),
             "write each key as team or example.com/team, with at most 63 letters, digits, '-', '_' and '.' after the slash",
         ),

@@ -47,7 +47,7 @@ mod archives;
 pub mod authentication;
 pub mod backups;
 mod brokers;
-mod client_tls;
+pub mod client_tls;
 mod containers;
 mod credentials;
 mod definitions;

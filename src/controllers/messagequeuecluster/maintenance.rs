@@ -6,7 +6,7 @@
 use jiff::Timestamp;
 
 use super::{
-    observe::{MemberFacts, ObservedCluster},
+    observe::{MemberFacts, ObservedCluster, client_tls},
     plan,
     validate::{ValidatedCluster, Validation},
 };
@@ -27,7 +27,7 @@ pub async fn defer(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     validation: &mut Validation,
-    observed: &ObservedCluster,
+    observed: &mut ObservedCluster,
     now: Timestamp,
 ) -> Result<(), Error> {
     let Some(spec) = &mqc.spec.maintenance else { return Ok(()) };
@@ -68,6 +68,11 @@ pub async fn defer(
     let message =
         format!("{work} will wait until {until}; to start now: kubectl holdfast maintain {name} -n {namespace}");
     if let Some(unchanged) = unchanged {
+        // Clients must go on trusting the certificate that members serve, also if it is renewed meanwhile.
+        if let Some(spec) = last_good_spec(&unchanged) {
+            let running = MessageQueueCluster { spec, ..mqc.clone() };
+            observed.client_tls = client_tls::read(ctx, &running, &observed.secrets).await?;
+        }
         *cluster = unchanged;
     }
     let condition = Some(Verdict::new(Truth::True, Reason::WaitingForMaintenance, message));

@@ -22,7 +22,7 @@ pub struct ClientTlsFacts {
     pub fingerprint: Option<String>,
 }
 
-pub(super) async fn read(ctx: &Context, mqc: &MessageQueueCluster, own: &SecretFacts) -> Result<ClientTlsFacts, Error> {
+pub async fn read(ctx: &Context, mqc: &MessageQueueCluster, own: &SecretFacts) -> Result<ClientTlsFacts, Error> {
     let fingerprint_in = |secret: &Option<Secret>| fingerprint(&text(secret.as_ref()?, "tls.crt")?);
     let Some(name) = mqc.spec.listeners.client_tls.as_ref().map(|tls| &tls.secret_name) else {
         return Ok(ClientTlsFacts { secret: None, authorities: Vec::new(), fingerprint: fingerprint_in(&own.tls) });
