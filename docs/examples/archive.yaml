@@ -2,7 +2,7 @@
 #   kubectl create secret generic s3-keys --from-literal=AWS_ACCESS_KEY_ID=... --from-literal=AWS_SECRET_ACCESS_KEY=...
 #   kubectl create secret generic archive-keys --from-literal=k1="$(openssl rand -base64 32)"
 # Keep a copy of archive-keys elsewhere: without it nobody can read the archive.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:
@@ -12,7 +12,7 @@ spec:
     retentionDays: 14
 ---
 # A new cluster with what "orders" had at a time. It only reads that archive, and writes its own to another URL.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders-0941}
 spec:
@@ -27,7 +27,7 @@ spec:
     encryption: {secretName: archive-keys, activeKey: k1}
 ---
 # With the role of the service account "billing" (IRSA) instead of keys.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: billing}
 spec:
@@ -37,7 +37,7 @@ spec:
     store: {url: "s3://my-bucket/billing", region: eu-north-1, credentials: Ambient}
 ---
 # In a folder of the ReadWriteMany claim "nfs".
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: jobs}
 spec:

@@ -2,7 +2,7 @@
 #   kubectl create secret generic s3-keys --from-literal=AWS_ACCESS_KEY_ID=... --from-literal=AWS_SECRET_ACCESS_KEY=...
 #   kubectl create secret generic archive-keys --from-literal=k1="$(openssl rand -base64 32)"
 # Keep a copy of archive-keys elsewhere: without it nobody can read the archive.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:
@@ -11,7 +11,7 @@ spec:
     encryption: {secretName: archive-keys}
 ---
 # A backup each night, which is proven by restoring it.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueBackupSchedule
 metadata: {name: nightly}
 spec:
@@ -22,7 +22,7 @@ spec:
   verification: {every: 1}
 ---
 # One now. The store keeps it until `holdfast-broker archive release` releases it.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueBackup
 metadata:
   name: before-the-upgrade

@@ -1,5 +1,5 @@
 # A backup each night, which is proven by restoring it, and one now. The cluster's storage must be able to take snapshots.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueBackupSchedule
 metadata: {name: nightly}
 spec:
@@ -9,7 +9,7 @@ spec:
   retention: {daily: 7, weekly: 4}
   verification: {every: 1}
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueBackup
 metadata:
   name: before-the-upgrade

@@ -51,7 +51,7 @@ spec:
   timeout: 5m
   # The wait ends as soon as the next step may be another commit.
   healthCheckExprs:
-  - apiVersion: holdfast.dev/v1alpha1
+  - apiVersion: holdfast.dev/v1beta1
     kind: MessageQueueCluster
     failed: >-
       status.conditions.exists(c, c.type in ['Stalled', 'Degraded'] && c.status == 'True')
@@ -59,7 +59,7 @@ spec:
     current: >-
       status.conditions.exists(c, c.type in ['Ready', 'Paused'] && c.status == 'True')
       || status.conditions.exists(c, c.type == 'Ready' && c.reason in ['WaitingForHandOver', 'WaitingForMaintenance'])
-  - apiVersion: holdfast.dev/v1alpha1
+  - apiVersion: holdfast.dev/v1beta1
     kind: MessageQueueBackupSchedule
     failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False')
     current: status.conditions.exists(c, c.type == 'Ready' && c.status == 'True')

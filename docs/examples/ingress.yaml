@@ -2,7 +2,7 @@
 #   kubectl create secret tls orders-console --cert=tls.crt --key=tls.key
 # An Ingress carries no AMQP: clients from outside use the load balancer. Its Service leaves the console out, which is then on `orders-management`.
 # Without `exposeManagement: false`, the backend is the Service `orders`.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:

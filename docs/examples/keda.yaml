@@ -1,5 +1,5 @@
 # Scales the Deployment billing by the length of the queue invoices. Needs KEDA, and the chart's topology.enabled.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: User
 metadata: {name: keda}
 spec:
@@ -7,7 +7,7 @@ spec:
   tags: [management]
 ---
 # KEDA sees the queues of the virtual host, but can neither publish nor consume.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Permission
 metadata: {name: keda}
 spec:

@@ -1,5 +1,5 @@
 # Three members, on volumes of the default storage class.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:

@@ -1,7 +1,7 @@
 # What docs/production.md explains. Change the image, the storage class, the zones and the networks to yours, and create the Secrets:
 #   kubectl create secret generic orders-admin --from-literal=username=admin --from-file=password
 #   kubectl create secret generic orders-definitions --from-file=definitions.json
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata:
   name: orders

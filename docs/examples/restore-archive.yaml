@@ -1,5 +1,5 @@
 # A queue as it was just before it was purged or deleted, from the cluster's own archive, under a new name.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueRestore
 metadata: {name: bills-0941}
 spec:
@@ -8,7 +8,7 @@ spec:
   queue: {vhost: /, name: bills, newName: bills-0941}
 ---
 # A virtual host from the latest point of another cluster's archive. It is too large for the node's disk.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueRestore
 metadata: {name: shop-from-eu2}
 spec:
@@ -21,7 +21,7 @@ spec:
   vhost: {name: shop, newName: shop-eu2}
 ---
 # After a failover to the standby orders-dr: the messages that only the former primary had, appended to their queues.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueRestore
 metadata: {name: lost-seconds}
 spec:

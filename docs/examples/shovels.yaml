@@ -7,7 +7,7 @@
 #     "dest-uri": "amqp://", "dest-queue": "orders"}}]}
 #   END
 #   kubectl create configmap orders-definitions --from-file=definitions.json
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:
@@ -18,7 +18,7 @@ spec:
     allow: ["*.mq.example.com:5671", "10.8.0.0/16:5672"]
 ---
 # The same cluster from a backup, after the original is gone. Without resumeAfterRestore its shovel would stay paused.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders-again}
 spec:

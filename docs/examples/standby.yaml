@@ -1,5 +1,5 @@
 # The primary. Its bucket must outlive its region. The Secrets are as in archive.yaml.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders}
 spec:
@@ -9,7 +9,7 @@ spec:
     handOver: false # Change it to true for a switchover.
 ---
 # Its standby, for the Kubernetes cluster of another region, with copies of the Secrets.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata: {name: orders-dr}
 spec:

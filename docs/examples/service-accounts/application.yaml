@@ -2,14 +2,14 @@ apiVersion: v1
 kind: ServiceAccount
 metadata: {name: checkout}
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: User
 metadata: {name: checkout}
 spec:
   cluster: {name: orders}
   serviceAccountName: checkout
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Permission
 metadata: {name: checkout}
 spec:

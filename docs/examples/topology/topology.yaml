@@ -1,4 +1,4 @@
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Vhost
 metadata: {name: shop}
 spec:
@@ -7,7 +7,7 @@ spec:
   defaultQueueType: quorum
 ---
 # The operator generates a password, and writes the Secret checkout-user-credentials.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: User
 metadata: {name: checkout}
 spec:
@@ -15,7 +15,7 @@ spec:
   # Only because the application of this example uses HTTP. AMQP clients need no tag.
   tags: [management]
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Permission
 metadata: {name: checkout}
 spec:
@@ -24,7 +24,7 @@ spec:
   userReference: {name: checkout}
   permissions: {write: ^events$, read: ^billing$}
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Exchange
 metadata: {name: events}
 spec:
@@ -34,7 +34,7 @@ spec:
   type: topic
   durable: true
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Queue
 metadata: {name: billing}
 spec:
@@ -43,7 +43,7 @@ spec:
   name: billing
   durable: true
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Binding
 metadata: {name: billing}
 spec:
@@ -55,7 +55,7 @@ spec:
   routingKey: order.created
 ---
 # A policy can change later, and the arguments of a queue cannot.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Policy
 metadata: {name: billing}
 spec:

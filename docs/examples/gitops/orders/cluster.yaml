@@ -1,4 +1,4 @@
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueCluster
 metadata:
   name: orders
@@ -9,7 +9,7 @@ spec:
   storage: {size: 100Gi, deletionPolicy: Retain}
 ---
 # The storage class must support volume snapshots.
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: MessageQueueBackupSchedule
 metadata:
   name: nightly

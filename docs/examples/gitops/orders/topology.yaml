@@ -1,10 +1,10 @@
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: User
 metadata: {name: checkout}
 spec:
   cluster: {name: orders}
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Permission
 metadata: {name: checkout}
 spec:
@@ -13,7 +13,7 @@ spec:
   userReference: {name: checkout}
   permissions: {write: ^amq\.default$, read: ^billing$}
 ---
-apiVersion: holdfast.dev/v1alpha1
+apiVersion: holdfast.dev/v1beta1
 kind: Queue
 metadata: {name: billing}
 spec:
