@@ -170,7 +170,9 @@ impl World {
     async fn pass(&self) -> Result<Action, Error> {
         // Advance the clock by more than the shortest time between two writes of a status.
         self.seconds.fetch_add(11, Ordering::Relaxed);
-        tokio::time::timeout(PATIENCE, reconcile(Arc::new(self.mqc()), self.ctx.clone())).await.expect("a pass hangs")
+        tokio::time::timeout(PATIENCE, Box::pin(reconcile(Arc::new(self.mqc()), self.ctx.clone())))
+            .await
+            .expect("a pass hangs")
     }
 
     /// Starts the pods. Brokers with new disks are blank.
