@@ -35,6 +35,7 @@ const POLL: Duration = Duration::from_millis(50);
 const LEFTOVERS_POLL: Duration = Duration::from_secs(5);
 
 /// What a probe is waiting for.
+#[derive(Default)]
 struct Awaited {
     step: &'static str,
     /// The name of a [`Target`]. None for AMQP 0-9-1.
@@ -62,42 +63,54 @@ impl Canary {
         let results = self.metrics.canary.get_or_init(Results::default);
         let limit = Duration::from_secs(self.config.timeout_seconds);
         loop {
-            let mut awaited = Awaited { step: "response from the member's core", target: None };
-            let outcome = match timeout(limit, self.probe(&mut awaited)).await {
-                Ok(Ok(outcome)) => outcome,
-                Ok(Err(error)) => self.failure(format!("no {awaited}: {error}")).await,
-                Err(_) => self.failure(format!("no {awaited} within {} s", limit.as_secs())).await,
+            let mut awaited = Awaited::default();
+            let outcome = match self.probe(limit, &mut awaited).await {
+                Ok(outcome) => outcome,
+                Err(ProbeError::Late(_)) => self.failure(format!("no {awaited} within {} s", limit.as_secs())).await,
+                Err(error) => self.failure(format!("no {awaited}: {error}")).await,
             };
             results.record(outcome);
             sleep(Duration::from_secs(self.config.interval_seconds)).await;
         }
     }
 
-    /// `awaited` always names what the probe is waiting for.
-    async fn probe(&self, awaited: &mut Awaited) -> Result<Outcome, ProbeError> {
+    /// `awaited` always names what the probe is waiting for. Each listener has the whole `limit`, so that enabling
+    /// further ones makes no healthy member fail.
+    async fn probe(&self, limit: Duration, awaited: &mut Awaited) -> Result<Outcome, ProbeError> {
+        let outcome = timeout(limit, self.probe_amqp(awaited)).await??;
+        if matches!(outcome, Outcome::Passed(_)) {
+            let readiness = timeout(limit, self.prepare(awaited)).await??;
+            let CanaryReadiness::Ready(version) = readiness else { return Ok(excused(readiness).unwrap_or(outcome)) };
+            for target in &self.others {
+                *awaited = Awaited { step: "connection", target: Some(target.name) };
+                timeout(limit, target.probe(&self.login, version, &mut awaited.step)).await??;
+            }
+        }
+        Ok(outcome)
+    }
+
+    async fn probe_amqp(&self, awaited: &mut Awaited) -> Result<Outcome, ProbeError> {
+        if let Some(outcome) = excused(self.prepare(awaited).await?) {
+            return Ok(outcome);
+        }
+        awaited.step = "connection";
+        let socket = self.listener.connect(&self.login).await?;
+        probe::run(socket, &self.login, &mut awaited.step).await
+    }
+
+    /// Returns once the canary is ready or excused.
+    async fn prepare(&self, awaited: &mut Awaited) -> Result<CanaryReadiness, ProbeError> {
+        awaited.step = "response from the member's core";
         let mut readiness = self.readiness().await?;
         if readiness == CanaryReadiness::Unprepared {
             awaited.step = "queue with quorum that this member leads";
             self.ask(AdminAction::PrepareCanary { needs: self.needs() }).await?;
         }
-        let version = loop {
-            match (readiness, excused(readiness)) {
-                (_, Some(outcome)) => return Ok(outcome),
-                (CanaryReadiness::Ready(version), _) => break version,
-                _ => sleep(POLL).await,
-            }
+        while readiness == CanaryReadiness::Unprepared {
+            sleep(POLL).await;
             readiness = self.readiness().await?;
-        };
-        awaited.step = "connection";
-        let socket = self.listener.connect(&self.login).await?;
-        let outcome = probe::run(socket, &self.login, &mut awaited.step).await?;
-        if matches!(outcome, Outcome::Passed(_)) {
-            for target in &self.others {
-                *awaited = Awaited { step: "connection", target: Some(target.name) };
-                target.probe(&self.login, version, &mut awaited.step).await?;
-            }
         }
-        Ok(outcome)
+        Ok(readiness)
     }
 
     fn needs(&self) -> CanaryNeeds {

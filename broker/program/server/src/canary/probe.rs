@@ -15,11 +15,13 @@ use crate::clock::wall_ms;
 
 const CHANNEL: u16 = 1;
 
-/// Why a probe has failed before its time limit.
+/// Why a probe has failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ProbeError {
     #[error("the member is stopping")]
     Stopping,
+    #[error(transparent)]
+    Late(#[from] tokio::time::error::Elapsed),
     #[error("{}", .0.error)]
     Refused(AdminError),
     #[error(transparent)]
