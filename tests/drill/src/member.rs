@@ -89,6 +89,7 @@ impl Member {
             source: None,
             shovels: None,
             peer_compression: None,
+            avoid_slow_members: None,
             advertise: Advertise { peer: member.advertised(), ..Advertise::default() },
             tls: member.tls.clone(),
             limits: Limits {
