@@ -31,6 +31,7 @@ mod maintenance;
 mod names;
 mod obstacles;
 mod own_secret;
+mod peer_settings;
 mod placement;
 mod planned;
 mod readiness;

@@ -196,6 +196,7 @@ fn problems(facts: &Facts, status: &MessageQueueClusterStatus, members: &[Member
         (ConditionType::CanaryHealthy, "False"),
         (ArchiveHealthy, "False"),
         (ConditionType::AuthenticationHealthy, "False"),
+        (ConditionType::MemberSlow, "True"),
         (BackupHealthy, "False"),
         (BackupVerified, "False"),
     ];

@@ -6,13 +6,15 @@ use serde_json::{Map, Value};
 
 const REDACTED: &str = "REDACTED";
 /// Variables that the operator and the chart set, and that hold no secret.
-const HARMLESS_VARIABLES: [&str; 11] = [
+const HARMLESS_VARIABLES: [&str; 13] = [
     "RUST_LOG",
     "HOLDFAST_LOG_FORMAT",
     "HOLDFAST_MANAGEMENT",
     "HOLDFAST_MANAGEMENT_TLS",
     "HOLDFAST_CLIENT_TLS",
     "HOLDFAST_QUEUE_LIMIT",
+    "HOLDFAST_PEER_COMPRESSION",
+    "HOLDFAST_AVOID_SLOW_MEMBERS",
     "LEASE_NAME",
     "BROKER_IMAGE",
     "CONTROLLER_NAME",

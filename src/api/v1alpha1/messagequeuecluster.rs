@@ -374,6 +374,18 @@ pub struct ReplicationSpec {
     #[schemars(range(max = 7))]
     #[x_kube(validation = Rule::new("self >= 1").message("minInSyncReplicas must be at least 1; leave it out for a majority"))]
     pub min_in_sync_replicas: Option<i32>,
+
+    /// Compresses messages between members, which saves cross-zone traffic and costs CPU. Default: `none`. A change
+    /// causes a rolling restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compression: Option<PeerCompression>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "lowercase")]
+pub enum PeerCompression {
+    None,
+    Zstd,
 }
 
 /// CPU and memory of each broker, as in a container's `resources`.
@@ -519,6 +531,10 @@ pub struct HealthSpec {
     #[serde(default = "defaults::recover_after_seconds")]
     #[schemars(range(min = 60, max = 86400))]
     pub recover_after_seconds: i32,
+    /// A member that is much slower than its peers gives up its leaderships. Default: true. A change causes a rolling
+    /// restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub avoid_slow_members: Option<bool>,
 }
 
 /// How members are restarted.
@@ -617,6 +633,7 @@ impl Default for HealthSpec {
             success_threshold: defaults::success_threshold(),
             replace_after_seconds: defaults::replace_after_seconds(),
             replace_members: false,
+            avoid_slow_members: None,
             recover_after_seconds: defaults::recover_after_seconds(),
         }
     }

@@ -39,6 +39,8 @@ pub enum ConditionType {
     BackupVerified,
     /// Every member can use every identity provider. Present only with `spec.authentication`.
     AuthenticationHealthy,
+    /// A member is much slower than its peers, and gives up its leaderships. Present only while that is so.
+    MemberSlow,
     /// The archive has a recent point with no queue behind. Present only with `spec.archive`.
     ArchiveHealthy,
     /// Every member passes its canary. Present only with `spec.rollout.canary`, on a cluster that is meant to serve.
@@ -169,6 +171,8 @@ pub enum Reason {
     MemoryAlarm,
     /// A member's queues that are not durable hold too much; publishers to them wait.
     TransientQueuesFull,
+    /// A member's disk, CPU or network is much slower than those of its peers.
+    SlowerThanPeers,
     /// The CA's Secret is missing, unusable or replaced, while running brokers trust the former one.
     CertificatesInvalid,
     /// The file of `spec.definitions` is missing, or the cluster could not take all of it; the message says what.

@@ -1,4 +1,4 @@
-//! What `limits`, `logLevel`, `audit` and `proxyProtocol` add to a broker's configuration file and environment.
+//! What `limits` and single settings, such as `logLevel`, add to a broker's configuration file and environment.
 
 use std::collections::BTreeMap;
 
@@ -9,10 +9,14 @@ use super::{
     super::{blocker::Blocker, quantity::quantity_bytes},
     validate::invalid,
 };
-use crate::api::v1alpha1::{AuditLevel, BROKER_CONTAINER, LimitsSpec, LogLevel, MessageQueueClusterSpec};
+use crate::api::v1alpha1::{
+    AuditLevel, BROKER_CONTAINER, LimitsSpec, LogLevel, MessageQueueClusterSpec, PeerCompression,
+};
 
 const LOG_VARIABLE: &str = "RUST_LOG";
 const AUDIT_VARIABLE: &str = "HOLDFAST_AUDIT";
+const COMPRESSION_VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";
+const SLOW_MEMBERS_VARIABLE: &str = "HOLDFAST_AVOID_SLOW_MEMBERS";
 /// No broker runs in less memory, so it would block publishers for ever.
 const LEAST_WATERMARK_MIB: u64 = 16;
 /// A broker keeps two segments of its volume in reserve, and by default wants four more to be free.
@@ -32,6 +36,10 @@ pub struct BrokerSettings {
     pub(super) audit: Option<AuditLevel>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) proxies: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) compression: Option<PeerCompression>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    lets_slow_members_lead: bool,
 }
 
 impl BrokerSettings {
@@ -49,7 +57,17 @@ impl BrokerSettings {
         let limits = limits.into_iter().filter_map(|(key, value)| Some((key, value?))).collect();
         let audit = spec.audit.map(|it| it.level).filter(|level| *level != AuditLevel::Off);
         let proxies = spec.listeners.proxy_protocol.as_ref().map(|it| json!(it).to_string());
-        Self { audit, proxies, limits, queue_limit: given.queues, log_level: spec.log_level }
+        let compression = compression(spec).filter(|it| *it != PeerCompression::None);
+        let lets_slow_members_lead = spec.health.avoid_slow_members == Some(false);
+        Self {
+            audit,
+            proxies,
+            compression,
+            lets_slow_members_lead,
+            limits,
+            queue_limit: given.queues,
+            log_level: spec.log_level,
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -78,7 +96,13 @@ impl BrokerSettings {
             .chain(queues)
             .chain(proxies)
             .chain(self.audit.map(|level| json!({ "name": AUDIT_VARIABLE, "value": level })))
+            .chain(self.compression.map(|it| json!({ "name": COMPRESSION_VARIABLE, "value": it })))
+            .chain(self.lets_slow_members_lead.then(|| json!({ "name": SLOW_MEMBERS_VARIABLE, "value": "false" })))
     }
+}
+
+fn compression(spec: &MessageQueueClusterSpec) -> Option<PeerCompression> {
+    spec.replication.as_ref()?.compression
 }
 
 fn number(given: Option<i32>) -> Option<u64> {
@@ -94,7 +118,13 @@ pub fn check(spec: &MessageQueueClusterSpec) -> Vec<Blocker> {
     let limits = spec.limits.iter().flat_map(|limits| [check_memory(limits, spec), check_disk(limits, spec)]);
     let log_level = spec.log_level.and_then(|_| check_variable(spec, "logLevel", LOG_VARIABLE));
     let audit = spec.audit.and_then(|_| check_variable(spec, "audit", AUDIT_VARIABLE));
-    limits.chain([log_level, audit, check_proxies(spec)]).flatten().map(invalid).collect()
+    let compression =
+        compression(spec).and_then(|_| check_variable(spec, "replication.compression", COMPRESSION_VARIABLE));
+    let slow_members = spec
+        .health
+        .avoid_slow_members
+        .and_then(|_| check_variable(spec, "health.avoidSlowMembers", SLOW_MEMBERS_VARIABLE));
+    limits.chain([log_level, audit, compression, slow_members, check_proxies(spec)]).flatten().map(invalid).collect()
 }
 
 fn check_proxies(spec: &MessageQueueClusterSpec) -> Option<String> {

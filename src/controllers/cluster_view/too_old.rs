@@ -20,6 +20,8 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.authentication.is_some(), "authentication", holdfast_admin::authentication::FEATURE),
         (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
         (cluster.has_team_limits, "limits in topology", "quotas"),
+        (template.settings.compression.is_some(), "replication.compression", "peerCompression"),
+        (cluster.health.avoid_slow_members.is_some(), "health.avoidSlowMembers", holdfast_admin::SLOW_MEMBERS_FEATURE),
         (template.settings.audit.is_some(), "audit", "audit"),
         (template.canary.is_some(), "rollout.canary", holdfast_admin::CANARY_FEATURE),
         (template.settings.proxies.is_some(), "listeners.proxyProtocol", "proxyProtocol"),

@@ -519,6 +519,12 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
             events.push(event(EventType::Warning, &now.reason, &now.message));
         }
     }
+    // Another member or cause has the same reason, so the message tells what is new.
+    if let Some(now) = after.condition(ConditionType::MemberSlow)
+        && before.condition(ConditionType::MemberSlow).is_none_or(|it| !it.message.contains(&now.message))
+    {
+        events.push(event(EventType::Warning, &now.reason, &now.message));
+    }
     let restored = |status: &MessageQueueClusterStatus| status.restore.clone().filter(|r| r.completed_at.is_some());
     if let (None, Some(restore)) = (restored(before), restored(after)) {
         let mut note = format!("the cluster was restored from barrier {}", restore.barrier);

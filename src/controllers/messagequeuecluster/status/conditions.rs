@@ -25,6 +25,7 @@ mod authentication;
 mod backups;
 mod progressing;
 mod silent_nodes;
+mod slow_members;
 mod zone_faults;
 
 use super::planned::Planned;
@@ -82,6 +83,7 @@ pub fn all(picture: &Picture<'_>) -> Vec<(ConditionType, Verdict)> {
         (ConditionType::MaintenancePending, picture.cluster.and_then(|it| it.deferred.condition.clone())),
         (ConditionType::CanaryHealthy, picture.cluster.and_then(|it| canary::healthy(it, picture.observed))),
         (ConditionType::AuthenticationHealthy, authentication::healthy(picture)),
+        (ConditionType::MemberSlow, slow_members::any(picture)),
         (ConditionType::BackupHealthy, backups::healthy(&picture.observed.schedules)),
         (ConditionType::BackupVerified, backups::verified(&picture.observed.schedules)),
         (ConditionType::ExposureWarning, picture.cluster.and_then(|it| exposure::warning(&it.listeners))),

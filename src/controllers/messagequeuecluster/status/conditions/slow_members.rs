@@ -1,0 +1,20 @@
+//! The condition `MemberSlow`. The brokers work around a slow member, so the cluster stays `Ready` and is not `Degraded`.
+
+use std::collections::BTreeMap;
+
+use super::Picture;
+use crate::{
+    api::v1alpha1::Reason,
+    controllers::conditions::{Truth, Verdict},
+};
+
+/// Members also report their slow peers, which may be too slow to respond.
+pub fn any(p: &Picture<'_>) -> Option<Verdict> {
+    let reported = p.observed.health().flat_map(|(_, health)| &health.slow_members);
+    let by_member: BTreeMap<_, _> = reported.map(|it| (&it.member, it)).collect();
+    let sentences: Vec<String> = by_member
+        .into_values()
+        .map(|it| format!("{} is slow ({}): {}; {}", it.member, it.cause.name(), it.detail, it.cause.advice()))
+        .collect();
+    (!sentences.is_empty()).then(|| Verdict::new(Truth::True, Reason::SlowerThanPeers, sentences.join(". ")))
+}
