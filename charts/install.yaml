@@ -689,6 +689,9 @@ spec:
                   replaceAfterSeconds: 300
                   successThreshold: 1
                 properties:
+                  avoidSlowMembers:
+                    nullable: true
+                    type: boolean
                   failureThreshold:
                     default: 3
                     format: int32
@@ -830,6 +833,128 @@ spec:
                   service:
                     type: ClusterIP
                 properties:
+                  additionalServices:
+                    items:
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            maxLength: 4096
+                            type: string
+                          maxProperties: 50
+                          type: object
+                        externalTrafficPolicy:
+                          enum:
+                          - Cluster
+                          - Local
+                          - null
+                          nullable: true
+                          type: string
+                        hostnames:
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 20
+                          type: array
+                          x-kubernetes-validations:
+                          - message: write each as an IP address or a host name in ASCII, without a scheme or a port
+                            rule: self.all(name, isIP(name) || name.matches('^([*][.])?[-a-zA-Z0-9._]+$'))
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            type: string
+                          maxProperties: 50
+                          type: object
+                        listeners:
+                          items:
+                            enum:
+                            - amqp
+                            - amqps
+                            - kafka
+                            - kafkaTLS
+                            - stomp
+                            - stomps
+                            - webStomp
+                            - webStompTLS
+                            - mqtt
+                            - mqtts
+                            - webMqtt
+                            - webMqttTLS
+                            - management
+                            - managementTLS
+                            type: string
+                          maxItems: 14
+                          minItems: 1
+                          type: array
+                        loadBalancerClass:
+                          maxLength: 317
+                          minLength: 1
+                          nullable: true
+                          type: string
+                        loadBalancerSourceRanges:
+                          items:
+                            maxLength: 49
+                            minLength: 1
+                            type: string
+                          maxItems: 100
+                          type: array
+                          x-kubernetes-validations:
+                          - message: write each network as 203.0.113.0/24, and a single address as 203.0.113.7/32
+                            rule: self.all(network, isCIDR(network))
+                        name:
+                          maxLength: 22
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        nodePorts:
+                          additionalProperties:
+                            maximum: 65535.0
+                            minimum: 1.0
+                            type: integer
+                          maxProperties: 14
+                          type: object
+                        trafficDistribution:
+                          enum:
+                          - PreferClose
+                          - PreferSameZone
+                          - PreferSameNode
+                          - null
+                          nullable: true
+                          type: string
+                        type:
+                          default: ClusterIP
+                          enum:
+                          - ClusterIP
+                          - NodePort
+                          - LoadBalancer
+                          type: string
+                      required:
+                      - listeners
+                      - name
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "the Services <cluster>-nodes and <cluster>-management are the operator's: choose another name"
+                        rule: "!(self.name in ['nodes', 'management'])"
+                      - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove nodePorts and externalTrafficPolicy"
+                        rule: >-
+                          self.type != 'ClusterIP' || !(has(self.externalTrafficPolicy) ||
+                          (has(self.nodePorts) && size(self.nodePorts) > 0))
+                      - message: "only a load balancer has a class and source ranges: set type to LoadBalancer, or remove them"
+                        rule: >-
+                          self.type == 'LoadBalancer' || !(has(self.loadBalancerClass) ||
+                          (has(self.loadBalancerSourceRanges) && size(self.loadBalancerSourceRanges) > 0))
+                      - message: "nodePorts names a listener that this Service does not have: add it to listeners, or remove its node port"
+                        rule: "!has(self.nodePorts) || self.nodePorts.all(key, key in self.listeners)"
+                      - message: "labels and annotations that begin with holdfast.dev/ are the operator's: use another prefix"
+                        rule: >-
+                          (!has(self.labels) || self.labels.all(key, !key.startsWith('holdfast.dev/')))
+                          && (!has(self.annotations) || self.annotations.all(key,
+                          !key.startsWith('holdfast.dev/')))
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   advertisedAddress:
                     maxLength: 253
                     minLength: 1
@@ -1193,6 +1318,14 @@ spec:
                             nullable: true
                             type: integer
                         type: object
+                      trafficDistribution:
+                        enum:
+                        - PreferClose
+                        - PreferSameZone
+                        - PreferSameNode
+                        - null
+                        nullable: true
+                        type: string
                       type:
                         default: ClusterIP
                         enum:
@@ -1425,6 +1558,8 @@ spec:
                   rule: self.amqp.enabled || self.amqps.enabled
                 - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
                   rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+                - message: "additionalServices names a listener that is not enabled: enable it, or remove it from the Service"
+                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
               logLevel:
                 enum:
                 - error
@@ -1530,6 +1665,13 @@ spec:
               replication:
                 nullable: true
                 properties:
+                  compression:
+                    enum:
+                    - none
+                    - zstd
+                    - null
+                    nullable: true
+                    type: string
                   factor:
                     format: int32
                     maximum: 9.0
@@ -3499,6 +3641,12 @@ spec:
                   successThreshold: 1
                 description: How the operator checks the brokers.
                 properties:
+                  avoidSlowMembers:
+                    description: |-
+                      A member that is much slower than its peers gives up its leaderships. Default: true. A change causes a rolling
+                      restart.
+                    nullable: true
+                    type: boolean
                   failureThreshold:
                     default: 3
                     description: |-
@@ -3722,6 +3870,166 @@ spec:
                     type: ClusterIP
                 description: How clients reach the brokers.
                 properties:
+                  additionalServices:
+                    description: >-
+                      Further Services, each with only some listeners, such as a load balancer for
+                      those with TLS.
+                    items:
+                      description: A Service with some of the listeners.
+                      properties:
+                        annotations:
+                          additionalProperties:
+                            maxLength: 4096
+                            type: string
+                          description: As in `service`.
+                          maxProperties: 50
+                          type: object
+                          x-kubernetes-validations:
+                          - message: >-
+                              write each key as team or example.com/team, with at most 63 letters, digits,
+                              '-', '_' and '.' after the slash
+                            rule: >-
+                              self.all(key,
+                              key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        externalTrafficPolicy:
+                          description: As in `service`.
+                          enum:
+                          - Cluster
+                          - Local
+                          - null
+                          nullable: true
+                          type: string
+                        hostnames:
+                          description: >-
+                            Its external names and IP addresses, for the certificate. Its names in
+                            Kubernetes are always there.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 20
+                          type: array
+                          x-kubernetes-validations:
+                          - message: write each as an IP address or a host name in ASCII, without a scheme or a port
+                            rule: self.all(name, isIP(name) || name.matches('^([*][.])?[-a-zA-Z0-9._]+$'))
+                        labels:
+                          additionalProperties:
+                            maxLength: 63
+                            type: string
+                            x-kubernetes-validations:
+                            - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                              rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
+                          description: As in `service`.
+                          maxProperties: 50
+                          type: object
+                          x-kubernetes-validations:
+                          - message: >-
+                              write each key as team or example.com/team, with at most 63 letters, digits,
+                              '-', '_' and '.' after the slash
+                            rule: >-
+                              self.all(key,
+                              key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                        listeners:
+                          description: The listeners that it has ports for, such as `mqtts`. They must be enabled.
+                          items:
+                            enum:
+                            - amqp
+                            - amqps
+                            - kafka
+                            - kafkaTLS
+                            - stomp
+                            - stomps
+                            - webStomp
+                            - webStompTLS
+                            - mqtt
+                            - mqtts
+                            - webMqtt
+                            - webMqttTLS
+                            - management
+                            - managementTLS
+                            type: string
+                          maxItems: 14
+                          minItems: 1
+                          type: array
+                        loadBalancerClass:
+                          description: As in `service`.
+                          maxLength: 317
+                          minLength: 1
+                          nullable: true
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must have the form of a label key, such as example.com/name
+                            rule: >-
+                              self.matches('^(([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)$')
+                        loadBalancerSourceRanges:
+                          description: As in `service`.
+                          items:
+                            maxLength: 49
+                            minLength: 1
+                            type: string
+                          maxItems: 100
+                          type: array
+                          x-kubernetes-validations:
+                          - message: write each network as 203.0.113.0/24, and a single address as 203.0.113.7/32
+                            rule: self.all(network, isCIDR(network))
+                        name:
+                          description: The Service is named `<cluster>-<name>`.
+                          maxLength: 22
+                          minLength: 1
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                          type: string
+                        nodePorts:
+                          additionalProperties:
+                            maximum: 65535.0
+                            minimum: 1.0
+                            type: integer
+                          description: By listener, as in `service`.
+                          maxProperties: 14
+                          type: object
+                        trafficDistribution:
+                          description: As in `service`.
+                          enum:
+                          - PreferClose
+                          - PreferSameZone
+                          - PreferSameNode
+                          - null
+                          nullable: true
+                          type: string
+                        type:
+                          default: ClusterIP
+                          description: The type of a Service.
+                          enum:
+                          - ClusterIP
+                          - NodePort
+                          - LoadBalancer
+                          type: string
+                      required:
+                      - listeners
+                      - name
+                      type: object
+                      x-kubernetes-validations:
+                      - message: "the Services <cluster>-nodes and <cluster>-management are the operator's: choose another name"
+                        rule: "!(self.name in ['nodes', 'management'])"
+                      - message: "a ClusterIP has no external traffic: set type to NodePort or LoadBalancer, or remove nodePorts and externalTrafficPolicy"
+                        rule: >-
+                          self.type != 'ClusterIP' || !(has(self.externalTrafficPolicy) ||
+                          (has(self.nodePorts) && size(self.nodePorts) > 0))
+                      - message: "only a load balancer has a class and source ranges: set type to LoadBalancer, or remove them"
+                        rule: >-
+                          self.type == 'LoadBalancer' || !(has(self.loadBalancerClass) ||
+                          (has(self.loadBalancerSourceRanges) && size(self.loadBalancerSourceRanges) > 0))
+                      - message: "nodePorts names a listener that this Service does not have: add it to listeners, or remove its node port"
+                        rule: "!has(self.nodePorts) || self.nodePorts.all(key, key in self.listeners)"
+                      - message: "labels and annotations that begin with holdfast.dev/ are the operator's: use another prefix"
+                        rule: >-
+                          (!has(self.labels) || self.labels.all(key, !key.startsWith('holdfast.dev/')))
+                          && (!has(self.annotations) || self.annotations.all(key,
+                          !key.startsWith('holdfast.dev/')))
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
                   advertisedAddress:
                     description: |-
                       The address that external clients use. It goes into the connection Secret and the certificate. Default: the
@@ -4231,6 +4539,17 @@ spec:
                             nullable: true
                             type: integer
                         type: object
+                      trafficDistribution:
+                        description: |-
+                          With `PreferClose`, clients reach a member in their own zone if one is ready. It also applies to the Service
+                          `<cluster>-management`.
+                        enum:
+                        - PreferClose
+                        - PreferSameZone
+                        - PreferSameNode
+                        - null
+                        nullable: true
+                        type: string
                       type:
                         default: ClusterIP
                         description: The type of a Service.
@@ -4498,6 +4817,8 @@ spec:
                   rule: self.amqp.enabled || self.amqps.enabled
                 - message: "service.nodePorts names a listener that is not enabled: enable the listener, or remove its node port"
                   rule: "!has(self.service.nodePorts) || ((self.amqp.enabled || !has(self.service.nodePorts.amqp)) && (self.amqps.enabled || !has(self.service.nodePorts.amqps)) && (!has(self.service.nodePorts.kafka) || (has(self.kafka) && self.kafka.enabled)) && (!has(self.service.nodePorts.kafkaTLS) || (has(self.kafkaTLS) && self.kafkaTLS.enabled)) && (!has(self.service.nodePorts.stomp) || (has(self.stomp) && self.stomp.enabled)) && (!has(self.service.nodePorts.stomps) || (has(self.stomps) && self.stomps.enabled)) && (!has(self.service.nodePorts.webStomp) || (has(self.webStomp) && self.webStomp.enabled)) && (!has(self.service.nodePorts.webStompTLS) || (has(self.webStompTLS) && self.webStompTLS.enabled)) && (!has(self.service.nodePorts.mqtt) || (has(self.mqtt) && self.mqtt.enabled)) && (!has(self.service.nodePorts.mqtts) || (has(self.mqtts) && self.mqtts.enabled)) && (!has(self.service.nodePorts.webMqtt) || (has(self.webMqtt) && self.webMqtt.enabled)) && (!has(self.service.nodePorts.webMqttTLS) || (has(self.webMqttTLS) && self.webMqttTLS.enabled)) && (!has(self.management) || self.management.enabled || !(has(self.service.nodePorts.management) || has(self.service.nodePorts.managementTLS))))"
+                - message: "additionalServices names a listener that is not enabled: enable it, or remove it from the Service"
+                  rule: "!has(self.additionalServices) || self.additionalServices.all(it, it.listeners.all(key, key == 'amqp' && has(self.amqp) && self.amqp.enabled || key == 'amqps' && has(self.amqps) && self.amqps.enabled || key == 'kafka' && has(self.kafka) && self.kafka.enabled || key == 'kafkaTLS' && has(self.kafkaTLS) && self.kafkaTLS.enabled || key == 'stomp' && has(self.stomp) && self.stomp.enabled || key == 'stomps' && has(self.stomps) && self.stomps.enabled || key == 'webStomp' && has(self.webStomp) && self.webStomp.enabled || key == 'webStompTLS' && has(self.webStompTLS) && self.webStompTLS.enabled || key == 'mqtt' && has(self.mqtt) && self.mqtt.enabled || key == 'mqtts' && has(self.mqtts) && self.mqtts.enabled || key == 'webMqtt' && has(self.webMqtt) && self.webMqtt.enabled || key == 'webMqttTLS' && has(self.webMqttTLS) && self.webMqttTLS.enabled || key == 'management' && (!has(self.management) || self.management.enabled) || key == 'managementTLS' && (!has(self.management) || self.management.enabled)))"
               logLevel:
                 description: "The brokers' log level. Default: `info`. A change causes a rolling restart."
                 enum:
@@ -4686,6 +5007,16 @@ spec:
                 description: Replicas of each queue, for queues without a policy.
                 nullable: true
                 properties:
+                  compression:
+                    description: |-
+                      Compresses messages between members, which saves cross-zone traffic and costs CPU. Default: `none`. A change
+                      causes a rolling restart.
+                    enum:
+                    - none
+                    - zstd
+                    - null
+                    nullable: true
+                    type: string
                   factor:
                     description: |-
                       Replicas of each queue: 1, 3, 5 or 7. A greater number counts as 7. With fewer members than that, queues get the

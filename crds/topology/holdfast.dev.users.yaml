@@ -114,6 +114,28 @@ spec:
                     nullable: true
                     type: integer
                 type: object
+              secretTemplate:
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    maxProperties: 50
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                    maxProperties: 50
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
+                type: object
               serviceAccountName:
                 maxLength: 169
                 nullable: true
@@ -355,6 +377,48 @@ spec:
                     maximum: 2147483647.0
                     nullable: true
                     type: integer
+                type: object
+              secretTemplate:
+                description: Labels and annotations for the connection Secret.
+                nullable: true
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 4096
+                      type: string
+                    description: The same rules apply as for `labels`.
+                    maxProperties: 50
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
+                    - message: >-
+                        write each key as team or example.com/team, with at most 63 letters, digits,
+                        '-', '_' and '.' after the slash
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: "must be a label value: at most 63 letters, digits, '-', '_' and '.', with a letter or digit at both ends"
+                        rule: self.matches('^(([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?)$')
+                    description: >-
+                      The operator's own take precedence. Keys that begin with `holdfast.dev/` are
+                      rejected.
+                    maxProperties: 50
+                    type: object
+                    x-kubernetes-validations:
+                    - message: "keys that begin with holdfast.dev/ are the operator's: use another prefix"
+                      rule: self.all(key, !key.startsWith('holdfast.dev/'))
+                    - message: >-
+                        write each key as team or example.com/team, with at most 63 letters, digits,
+                        '-', '_' and '.' after the slash
+                      rule: >-
+                        self.all(key,
+                        key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?([.][a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                 type: object
               serviceAccountName:
                 description: |-
