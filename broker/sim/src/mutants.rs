@@ -661,7 +661,7 @@ impl Mutation {
             | Self::TombstoneIgnored
             | Self::AssignedBeforeRevoked => Profile::Kafka,
             #[cfg(feature = "mutants")]
-            Self::ResendNotDeduplicated | Self::MissOvertaken => Profile::Mixed,
+            Self::ResendNotDeduplicated => Profile::Mixed,
             #[cfg(feature = "mutants")]
             Self::RepairedWithHoles => Profile::Rot,
             #[cfg(feature = "mutants")]
@@ -686,6 +686,7 @@ impl Mutation {
             | Self::ConfirmedByNumber
             | Self::KeptByFailedChannel
             | Self::ReturnOvertaken
+            | Self::MissOvertaken
             | Self::PurgeTakesAll
             | Self::ReturnForgotten
             | Self::ReturnNeverExpires

@@ -52,6 +52,11 @@ impl LocalReplicas {
         {
             return Some(other);
         }
+        // The clients that know their order exactly seldom have a backlog that is long enough for a miss.
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::MissOvertaken) && at.index.is_multiple_of(4) {
+            return None;
+        }
         let is_it = |payload: &Payload| payload.group == group && payload.index == at.index;
         if !self.0.iter().any(is_it) {
             let bytes = cluster.replicas.hosts_mut()?.host_mut(group).unverified_payload(group, at.index, cx.now)?;

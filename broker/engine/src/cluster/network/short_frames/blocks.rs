@@ -116,6 +116,11 @@ impl Blocks {
 
     /// A block is forgotten at its second tick.
     pub(super) fn tick(&mut self) {
+        // Within two ticks, blocks of the same size are too rare.
+        #[cfg(feature = "mutants")]
+        if is_planted(Mutant::BlocksConfused) {
+            return;
+        }
         self.recent.retain_mut(|block| !std::mem::replace(&mut block.has_seen_tick, true));
         self.recent_bytes = self.recent.iter().map(Block::bytes).sum();
     }
