@@ -23,6 +23,8 @@ const LONGEST_WAIT: Duration = Duration::from_secs(60);
 const WINDOWS_PER_TICK: usize = 8;
 /// A waiting connection is not read any more once its inputs take this much memory.
 const WAITING_BYTES: usize = 4 << 10;
+/// It is closed instead if the inputs of all waiting connections take this much.
+const MOST_WAITING_BYTES: usize = 8 << 20;
 const WARN_EVERY: Duration = Duration::from_secs(30);
 
 struct Waiting {
@@ -35,6 +37,8 @@ struct Waiting {
 #[derive(Default)]
 pub(crate) struct Admission {
     waiting: BTreeMap<ConnId, Waiting>,
+    /// The sum of their `bytes`. A single read can bring far more than `WAITING_BYTES`.
+    waiting_bytes: usize,
     /// When each was admitted.
     newcomers: BTreeMap<ConnId, Instant>,
     /// The newcomers that take a place, and since when.
@@ -71,13 +75,16 @@ impl Admission {
                     }
                     return Some(input);
                 };
-                waiting.bytes += size_of::<Input>() + bytes.len();
+                let size = size_of::<Input>() + bytes.len();
+                (waiting.bytes, self.waiting_bytes) = (waiting.bytes + size, self.waiting_bytes + size);
                 waiting.inputs.push(input);
-                if waiting.bytes >= WAITING_BYTES {
+                if waiting.bytes >= WAITING_BYTES && self.waiting_bytes > MOST_WAITING_BYTES {
+                    self.close(conn, cx);
+                } else if waiting.bytes >= WAITING_BYTES {
                     cx.outputs.push_back(Output::ClientPause { conn, paused: true });
                 }
             }
-            Input::ClientClosed { conn } => match self.waiting.remove(&conn) {
+            Input::ClientClosed { conn } => match self.end_wait(conn) {
                 None => return Some(input),
                 // It has not given up. Some clients publish and hang up without waiting for any response.
                 Some(waiting) if cx.now.since(waiting.since) < LONG_WAIT => {
@@ -88,6 +95,14 @@ impl Admission {
             _ => return Some(input),
         }
         None
+    }
+
+    fn end_wait(&mut self, conn: ConnId) -> Option<Waiting> {
+        self.waiting.remove(&conn).inspect(|waiting| self.waiting_bytes -= waiting.bytes)
+    }
+
+    fn close(&mut self, conn: ConnId, cx: &mut Cx) {
+        cx.outputs.extend(self.end_wait(conn).map(|_| Output::ClientClose { conn }));
     }
 
     fn has_room(&self, cx: &Cx) -> bool {
@@ -114,6 +129,7 @@ impl Admission {
             let is_long = self.longest_wait(cx.now) >= LONG_WAIT;
             let next = if is_long { self.waiting.pop_last() } else { self.waiting.pop_first() };
             let Some((conn, waiting)) = next else { break };
+            self.waiting_bytes -= waiting.bytes;
             if waiting.bytes >= WAITING_BYTES {
                 cx.outputs.push_back(Output::ClientPause { conn, paused: false });
             }
@@ -146,8 +162,10 @@ impl Admission {
             );
             cx.event(Severity::Warning, text);
         }
-        while self.longest_wait(cx.now) >= LONGEST_WAIT {
-            cx.outputs.extend(self.waiting.pop_first().map(|(conn, _)| Output::ClientClose { conn }));
+        while self.longest_wait(cx.now) >= LONGEST_WAIT
+            && let Some(&oldest) = self.waiting.keys().next()
+        {
+            self.close(oldest, cx);
         }
     }
 }
@@ -180,6 +198,17 @@ mod tests {
         admission.end_round(&Connections::default(), cx);
         assert!(admission.wants_round(cx));
         admission.begin_round(cx)
+    }
+
+    #[test]
+    fn large_inputs_beyond_the_limit_close_their_connections_only() {
+        let (mut admission, mut cx) = full();
+        for (conn, size) in [(2, MOST_WAITING_BYTES - WAITING_BYTES), (3, WAITING_BYTES), (4, 3_000), (5, 3_000)] {
+            admission.pass(Input::ClientBytes { conn: ConnId(conn), bytes: vec![0; size].into() }, &mut cx);
+        }
+        assert!(matches!(cx.outputs.back(), Some(Output::ClientClose { conn: ConnId(3) })));
+        (0..3).for_each(|_| assert_eq!(next(&mut admission, &mut cx).len(), 2));
+        assert_eq!(admission.waiting_bytes, 0);
     }
 
     #[test]
