@@ -227,7 +227,7 @@ fn old_records_are_read_a_little_before_they_are_fetched() {
     assert_eq!(fetch(cluster, &reader, 0, 1), Ok(vec![0]));
     cluster.run(Duration::from_secs(1));
     cluster.slow_reader = Some((0, Vec::new()));
-    assert_eq!(fetch(cluster, &reader, 1, 4_000_000), Ok(vec![1, 2]));
+    assert_eq!(fetch(cluster, &reader, 1, 4_000_000), Ok(vec![1, 2, 3]));
     cluster.go_on_reading();
-    assert_eq!(fetch(cluster, &reader, 3, 4_000_000), Ok(vec![3, 4, 5]));
+    assert_eq!(fetch(cluster, &reader, 4, 4_000_000), Ok(vec![4, 5]));
 }

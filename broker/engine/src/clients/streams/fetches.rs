@@ -27,7 +27,7 @@ const AVOIDED_FOR: Duration = Duration::from_millis(200);
 pub(super) struct Fetch {
     of: MemberId,
     since: Instant,
-    waiting: BTreeSet<Who>,
+    pub waiting: BTreeSet<Who>,
 }
 
 /// The other members with a replica that can be reached, the best first.

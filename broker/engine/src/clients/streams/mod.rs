@@ -147,7 +147,7 @@ impl Streams {
                 }
             }
             ReaderMessage::Read(wanted) => supply.read_replica(wanted, from, cluster, cx),
-            ReaderMessage::Messages(stretch) => supply.fetched(stretch, cx),
+            ReaderMessage::Messages(stretch) => self.take_and_read_ahead(stretch, cluster, cx),
             ReaderMessage::Unreadable(place) => supply.not_fetched(&place, from, cx.now),
         }
     }

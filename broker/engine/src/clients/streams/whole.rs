@@ -12,7 +12,7 @@ use super::supply::{Cursor, Supply};
 use super::{ROUND_WORK, Streams, Who};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
-use crate::protocol::streams::{Removed, StreamId, StretchStart};
+use crate::protocol::streams::{Removed, StreamId, Stretch, StretchStart};
 use crate::seam::ConnId;
 
 pub(crate) const CURSOR_KEPT_FOR: Duration = Duration::from_secs(30);
@@ -67,6 +67,20 @@ impl Streams {
         };
         if self.whole.cursors.entry(conn).or_default().insert(stream, kept).is_none() {
             self.supply.enter((Who::Connection(conn), stream), StreamStart::Next, None, cluster, cx);
+        }
+    }
+
+    /// A connection does not look at its streams between two requests, which is when reading ahead gains most.
+    pub(super) fn take_and_read_ahead(&mut self, stretch: Stretch, cluster: &mut Cluster, cx: &mut Cx) {
+        let mut waiting = self.supply.fetches.get(&stretch.place).into_iter().flat_map(|fetch| &fetch.waiting);
+        let reader = waiting.find_map(|who| {
+            let Who::Connection(conn) = who else { return None };
+            let from = self.whole.cursors.get(conn)?.get(&stretch.place.stream)?.cursor.next;
+            Some((*who, StretchStart { from, ..stretch.place.clone() }))
+        });
+        self.supply.fetched(stretch, cx);
+        if let Some((who, place)) = reader {
+            self.supply.read_ahead(who, &place, cluster, cx);
         }
     }
 
