@@ -15,7 +15,7 @@ async fn they_are_named_and_hold_up_nothing() {
         said.contains("of listeners.mqtt have") && said.contains(": pod.nodeSelector, pod.spec.containers[0].envs;"),
         "{said}"
     );
-    assert!(world.api.warnings().iter().any(|it| *it == said), "{:?}", world.api.warnings());
+    assert!(world.api.warnings().contains(&said), "{:?}", world.api.warnings());
     world.set_spec("listeners", json!({}));
     world.run(1).await;
     assert_eq!(world.condition(ConditionType::FieldsIgnored).1, "UnknownPodField");
