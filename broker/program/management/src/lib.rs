@@ -150,7 +150,9 @@ fn router(management: Arc<Management>) -> Router {
 /// Many scripts write a slash at the end of a path, which RabbitMQ ignores.
 fn without_last_slash(mut request: Request) -> Request {
     let uri = request.uri();
-    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty()) {
+    // Here it may be an empty user name, which must not come to mean all users.
+    let frees_holdings = request.method() == axum::http::Method::DELETE && uri.path().contains("/holdfast/holdings/");
+    if let Some(path) = uri.path().strip_suffix('/').filter(|path| !path.is_empty() && !frees_holdings) {
         let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         if let Ok(shorter) = format!("{path}{query}").parse::<Uri>() {
             *request.uri_mut() = shorter;

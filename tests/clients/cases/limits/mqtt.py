@@ -92,6 +92,7 @@ class Held(Capped):
         self.fail("there is no limit")
 
     def frees(self, kind: str, *user: str) -> None:
+        self.assertEqual(self.cluster.ask("DELETE", "holdfast", "holdings", self.tenant.vhost, kind, "")[0], 404, "an empty user is not all users")
         self.assertGreater(self.held(kind), 16 * MIB)
         self.free(kind, *user)
         self.assertEqual(self.held(kind), 0)
