@@ -20,6 +20,8 @@ const CONNECTION_BYTES: u64 = 15 << 10;
 const CHANNEL_BYTES: u64 = 1 << 10;
 /// Buffers are charged in these units, so that a quiet connection causes no bookkeeping.
 const UNIT_BYTES: u64 = 4 << 10;
+/// Input counts twice up to this size, since the buffer that it was read into is kept for a while too.
+const READ_BUFFER_BYTES: u64 = 256 << 10;
 /// Smaller growth waits for the next tick.
 const SUDDEN_BYTES: u64 = 256 << 10;
 const LEAST_LIMIT_BYTES: u64 = 16 << 20;
@@ -41,7 +43,7 @@ impl Charge {
     const OF_SOCKET: Self = Self { lasting: CONNECTION_BYTES, input: 0, output: 0 };
 
     fn sum(self) -> u64 {
-        self.lasting + self.input + self.output
+        self.lasting + self.input + self.input.min(READ_BUFFER_BYTES) + self.output
     }
 }
 
