@@ -130,8 +130,10 @@ impl Clients {
 
     /// Accepts connections for ever. With `tls`, each begins with a TLS handshake.
     pub(crate) async fn serve(self, listener: TcpListener, tls: Option<CurrentTls>) {
+        let memory_bytes = crate::monitoring::memory::limit_bytes().unwrap_or(u64::MAX);
         loop {
             let (mut stream, from) = accept(&listener).await;
+            self.lobby.keep_within(memory_bytes).await;
             let Some(permit) = self.make_room().await else {
                 tracing::warn!(
                     client = %from,

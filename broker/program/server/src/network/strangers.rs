@@ -6,9 +6,15 @@ use std::collections::{BTreeMap, VecDeque};
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::task::AbortHandle;
 use tokio_util::sync::CancellationToken;
+
+/// A connection takes about 16 KiB before it has an owner, so the lobby gets a sixteenth of the memory.
+const MEMORY_PER_PLACE: u64 = 256 << 10;
+/// Leaves the core time to end the replaced connections. New ones wait in the kernel meanwhile.
+const PAUSE_WHEN_FULL: Duration = Duration::from_millis(1);
 
 /// The unproven connections of one listener.
 pub struct Strangers {
@@ -68,6 +74,17 @@ impl Lobby {
         let replaced = CancellationToken::new();
         self.waiting().insert(number, replaced.clone());
         Stranger { lobby: self.clone(), number, replaced }
+    }
+
+    /// Waits a moment if the lobby fills its share of `memory_bytes`, and then replaces the oldest if nobody has left.
+    pub async fn keep_within(&self, memory_bytes: u64) {
+        let is_full = || self.waiting().len() as u64 >= memory_bytes / MEMORY_PER_PLACE;
+        if is_full() {
+            tokio::time::sleep(PAUSE_WHEN_FULL).await;
+            if is_full() {
+                self.replace_oldest();
+            }
+        }
     }
 
     /// Asks the oldest connection to end. Returns false if there is none.
