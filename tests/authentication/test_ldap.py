@@ -175,5 +175,6 @@ class Directory(WithBroker):
         threading.Thread(target=server.serve_forever).start()
         self.addCleanup(server.shutdown)
         self.start(urls=[f"ldap://127.0.0.1:{server.server_address[1]}"], insecure=True)
-        self.assert_refused("right", "has sent more than 2 MiB", "ann")
+        self.assert_refused("right", "does not speak LDAP", "ann")
+        until(lambda: "has sent more than 2 MiB" in self.broker.process.log(), self.broker.process.log)
         self.assert_serves_stored_users()
