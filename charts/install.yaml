@@ -16,8 +16,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -39,8 +39,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 ---
 # Source: holdfast/templates/crds.yaml
 apiVersion: apiextensions.k8s.io/v1
@@ -48,7 +48,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.3.0"
+    holdfast.dev/chart: "0.4.0"
   name: messagequeueclusters.holdfast.dev
 spec:
   group: holdfast.dev
@@ -6963,7 +6963,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.3.0"
+    holdfast.dev/chart: "0.4.0"
   name: messagequeuebackups.holdfast.dev
 spec:
   group: holdfast.dev
@@ -8186,7 +8186,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.3.0"
+    holdfast.dev/chart: "0.4.0"
   name: messagequeuebackupschedules.holdfast.dev
 spec:
   group: holdfast.dev
@@ -9014,7 +9014,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.3.0"
+    holdfast.dev/chart: "0.4.0"
   name: messagequeuerestores.holdfast.dev
 spec:
   group: holdfast.dev
@@ -10531,7 +10531,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     helm.sh/resource-policy: keep
-    holdfast.dev/chart: "0.3.0"
+    holdfast.dev/chart: "0.4.0"
   name: messagequeuerecoveries.holdfast.dev
 spec:
   group: holdfast.dev
@@ -10914,8 +10914,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 rules:
 # Of clusters and schedules, the operator patches only managedFields, which would keep a rollback from working.
 - apiGroups: [holdfast.dev]
@@ -10990,8 +10990,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 rules:
 - apiGroups: [""]
   resources: [nodes]
@@ -11023,8 +11023,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11045,8 +11045,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -11069,8 +11069,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
@@ -11092,8 +11092,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -11115,8 +11115,8 @@ metadata:
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: holdfast
     app.kubernetes.io/managed-by: Helm
-    app.kubernetes.io/version: "0.3.0"
-    helm.sh/chart: holdfast-0.3.0
+    app.kubernetes.io/version: "0.4.0"
+    helm.sh/chart: holdfast-0.4.0
 spec:
   replicas: 2
   revisionHistoryLimit: 3
