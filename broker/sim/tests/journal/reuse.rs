@@ -134,7 +134,7 @@ fn a_torn_write_in_a_reused_file_is_reported_as_torn() {
 }
 
 /// A journal whose many segments have died at once.
-fn after_a_burst(disk: &SimDisk) -> Journal<SimDisk> {
+fn with_a_surplus(disk: &SimDisk) -> Journal<SimDisk> {
     let mut journal = reusing(disk, JournalConfig { low_space_bytes: 64 << 10, ..small_config(1) });
     let key = test_key(2);
     for index in 1..=60 {
@@ -144,8 +144,16 @@ fn after_a_burst(disk: &SimDisk) -> Journal<SimDisk> {
     churn(&mut journal, 1).expect("write");
     journal.write(&Batch { id: BatchId(0), ops: vec![Op::Destroy { key }] }).expect("write");
     while journal.segment_count() > 2 {
-        idle(&mut journal, 1);
+        churn(&mut journal, 1).expect("write");
     }
+    churn(&mut journal, 1).expect("write");
+    assert!(named(disk, "spare").len() > 8);
+    journal
+}
+
+/// The same a few idle seconds later.
+fn after_a_burst(disk: &SimDisk) -> Journal<SimDisk> {
+    let mut journal = with_a_surplus(disk);
     idle(&mut journal, 5);
     assert_eq!(named(disk, "spare").len(), 4);
     journal
@@ -195,5 +203,37 @@ fn spare_files_make_room_for_a_write_over_a_quota() {
         machine: vec![1; 20_000].into(),
     };
     journal.write(&Batch { id: BatchId(0), ops: vec![checkpoint] }).expect("there is room");
+    assert_eq!(named(&disk, "spare").len(), 0);
+}
+
+#[test]
+fn a_busy_journal_frees_one_piece_of_its_surplus_for_each_grant() {
+    let disk = SimDisk::default();
+    let mut journal = with_a_surplus(&disk);
+    for files in (0..named(&disk, "spare").len()).rev() {
+        journal.grant(0);
+        while holdfast_journal::conformance::run_chore(&mut journal) {}
+        assert_eq!(named(&disk, "spare").len(), files.max(4));
+    }
+}
+
+#[test]
+fn a_new_backlog_fills_the_surplus_before_the_disk() {
+    let disk = SimDisk::default();
+    let mut journal = with_a_surplus(&disk);
+    let used = disk.used_bytes();
+    for index in 1..=30 {
+        let entry = Op::Entry { key: test_key(3), index, term: 1, payload: vec![7; 3_000].into() };
+        journal.write(&Batch { id: BatchId(0), ops: vec![entry] }).expect("write");
+    }
+    assert!(disk.used_bytes() <= used);
+}
+
+#[test]
+fn a_surplus_goes_at_once_when_space_is_short() {
+    let disk = SimDisk::default();
+    let mut journal = with_a_surplus(&disk);
+    disk.set_capacity(Some(disk.used_bytes() + (100 << 10)));
+    idle(&mut journal, 1);
     assert_eq!(named(&disk, "spare").len(), 0);
 }

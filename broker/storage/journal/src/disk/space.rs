@@ -34,6 +34,8 @@ pub(crate) struct SpaceWatch {
     /// Files of dead segments that wait to be used again ([`crate::upkeep::reuse`]). They count as free space, since they are
     /// removed as soon as space is needed.
     pub(crate) spare_files: Vec<String>,
+    /// A former spare file that is [freed piece by piece](crate::upkeep::surplus).
+    pub(crate) shrunk_file: Option<String>,
 }
 
 impl SpaceWatch {
@@ -128,6 +130,11 @@ impl SpaceWatch {
         self.reserve_bytes
     }
 
+    /// The caller must remove them.
+    pub(crate) fn take_unused_files(&mut self) -> impl Iterator<Item = String> {
+        self.spare_files.drain(..).chain(self.shrunk_file.take())
+    }
+
     /// Calls `write`. If the disk is full, removes the spare files and then the reserve, and calls `write` again.
     pub(crate) fn with_room<F: FileSystem, T>(
         &mut self,
@@ -135,9 +142,10 @@ impl SpaceWatch {
         write: impl Fn() -> Result<T, JournalError>,
     ) -> Result<T, JournalError> {
         let mut written = write();
-        if matches!(written, Err(JournalError::NoSpace { .. })) && !self.spare_files.is_empty() {
+        let has_unused_files = !self.spare_files.is_empty() || self.shrunk_file.is_some();
+        if matches!(written, Err(JournalError::NoSpace { .. })) && has_unused_files {
             // The next start removes and reports a file that stays.
-            self.spare_files.drain(..).for_each(|name| drop(chore::remove(fs, &name)));
+            self.take_unused_files().for_each(|name| drop(chore::remove(fs, &name)));
             chore::sync_dir(fs)?;
             written = write();
         }

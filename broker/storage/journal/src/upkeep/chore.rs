@@ -11,10 +11,11 @@ use crate::reading::reader::{ReadError, ReadableSegment};
 use crate::recovery::set_aside;
 use crate::types::{Checkpoint, Finding, GroupKey, JournalError};
 use crate::upkeep::relocation::LiveBody;
-use crate::upkeep::reuse::{Reclaimed, reclaim, shrink};
+use crate::upkeep::reuse::{Reclaimed, reclaim};
 use crate::upkeep::scrub::{ScrubPlace, Scrubbed, scrub};
 use crate::upkeep::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
 use crate::upkeep::spare::{Piece, Spare};
+use crate::upkeep::surplus::shrink;
 use bytes::Bytes;
 use std::io;
 use std::sync::Arc;
@@ -44,8 +45,8 @@ pub(crate) enum Task<F: FileSystem> {
     Prepare(Piece),
     /// Keep the file of a dead segment for a later one.
     Reclaim { number: u32, segment: Segment<F>, size_bytes: u64 },
-    /// Remove the file of a dead segment piece by piece.
-    Shrink { number: u32, segment: Segment<F> },
+    /// Free one piece of a surplus file.
+    Shrink { name: String },
     /// Write the footer of a full segment, and cut off the space reserved behind it.
     Seal(Sealing<F>),
     /// Create the file [`crate::disk::space::RESERVE`] again, which was removed when the disk was full.
@@ -128,7 +129,7 @@ impl<F: FileSystem> Chore<F> {
             Task::Reclaim { number, segment, size_bytes } => {
                 Outcome::Reclaimed(reclaim(&fs, number, segment, size_bytes))
             }
-            Task::Shrink { number, segment } => Outcome::Reclaimed(shrink(&fs, number, segment)),
+            Task::Shrink { name } => Outcome::Reclaimed(shrink(&fs, name)),
             Task::Seal(sealing) => {
                 let Sealing { number, end, footer, segment } = &sealing;
                 let footer_bytes = seal(&segment.file, &segment_name(*number), *end, footer);

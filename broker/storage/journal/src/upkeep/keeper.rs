@@ -8,7 +8,7 @@ use crate::upkeep::aside::Aside;
 use crate::upkeep::chore::{Chore, Done, Outcome, Sealing, Task};
 use crate::upkeep::gathering::Gathering;
 use crate::upkeep::relocation::Relocation;
-use crate::upkeep::reuse::Reuse;
+use crate::upkeep::reuse::{Reuse, WANTED_FILES};
 use crate::upkeep::scrub::Scrub;
 use crate::upkeep::spare::{self, Spare};
 use crate::writing::batch_buffer::SMALL_BATCH_BYTES;
@@ -138,7 +138,12 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn next_task(&mut self) -> Option<Task<F>> {
-        if let Some(task) = self.reclaim_task().or_else(|| self.spare_task()) {
+        if self.keeper.space.spare_files.len() < WANTED_FILES
+            && let Some(task) = self.reclaim_task()
+        {
+            return Some(task);
+        }
+        if let Some(task) = self.spare_task() {
             return Some(task);
         }
         let keeper = &mut self.keeper;
@@ -147,7 +152,7 @@ impl<F: FileSystem> Journal<F> {
             return Some(Task::Seal(Sealing { number: sealed.number, end: sealed.end, footer, segment }));
         }
         // Removals and checkpoints free space, so they come before footers that were refused for lack of space.
-        if let Some(task) = self.aside_task().or_else(|| self.shrink_task()) {
+        if let Some(task) = self.aside_task().or_else(|| self.reclaim_task()) {
             return Some(task);
         }
         let keeper = &mut self.keeper;
@@ -157,7 +162,7 @@ impl<F: FileSystem> Journal<F> {
         if keeper.space.wants_reserve() {
             return Some(Task::Reserve { size_bytes: keeper.space.reserve_bytes() });
         }
-        self.relocation_task().or_else(|| self.scrub_task())
+        self.shrink_task().or_else(|| self.relocation_task()).or_else(|| self.scrub_task())
     }
 
     fn spare_task(&mut self) -> Option<Task<F>> {
@@ -248,10 +253,12 @@ impl<F: FileSystem> Journal<F> {
     }
 
     /// Allows background work to read and move this many more bytes. The caller calls this at most ten times a second.
-    /// It limits how fast old segments are scrubbed, and how fast they are emptied while nothing is written.
+    /// It limits how fast old segments are scrubbed, and how fast they are emptied while nothing is written. Each call
+    /// also frees a piece of the surplus files.
     pub fn grant(&mut self, bytes: u64) {
         self.keeper.relocation.grant(bytes);
         self.keeper.scrub.grant(bytes);
+        self.keeper.reuse.may_shrink = true;
         self.keeper.pins_rest = self.keeper.pins_rest.saturating_sub(1);
     }
 
@@ -271,6 +278,8 @@ impl<F: FileSystem> Journal<F> {
         }
         if !self.keeper.space.has_plenty() || self.keeper.idle_proof.is_long_idle() {
             self.give_up_spare_files();
+        } else if became_idle || self.keeper.idle_proof.is_idle() {
+            self.give_up_surplus();
         }
         if self.keeper.space.has_room() {
             self.keeper.retried.append(&mut self.keeper.refused);

@@ -10,6 +10,7 @@
 //! | `gathering` | keeps long-lived bodies in segments of their own |
 //! | `spare` | prepares the next segment's file |
 //! | `reuse` | uses the files of dead segments again |
+//! | `surplus` | slowly frees those that are not needed |
 //! | `scrub` | looks for damage in sealed segments |
 //! | `scrub_checkpoints` | looks for damage in checkpoints |
 //! | `unnamed` | checkpoint files that no record names |
@@ -24,4 +25,5 @@ pub(crate) mod reuse;
 pub(crate) mod scrub;
 pub(crate) mod scrub_checkpoints;
 pub(crate) mod spare;
+pub(crate) mod surplus;
 pub(crate) mod unnamed;

@@ -23,13 +23,12 @@ use crate::writing::writer::Journal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// The most files that wait to be used again. Segments die in bursts, when groups compact their logs.
-const MOST_FILES: usize = 4;
+/// So many files wait to be used again. Segments die in bursts, when groups compact their logs.
+pub(crate) const WANTED_FILES: usize = 4;
+/// The most spare files, with the [surplus](crate::upkeep::surplus). Further ones are removed at once.
+const MOST_FILES: usize = 128;
 /// A sealed segment lacks the space behind its footer, which is filled with zeros in pieces of this size.
 const PIECE_BYTES: u64 = 1 << 20;
-/// The most files that wait to be [shrunk](shrink). More are removed at once, so a purge frees its space quickly.
-const MOST_SURPLUS: usize = 16;
-const FREED_AT_ONCE: u64 = 2 << 20;
 
 pub(crate) struct Reuse<F: FileSystem> {
     /// See [`crate::Op::ReuseSegments`]. New segments get a stamp.
@@ -38,13 +37,13 @@ pub(crate) struct Reuse<F: FileSystem> {
     pub first: AtomicU32,
     /// Dead segments that a chore is to turn into spare files.
     dead: Vec<(u32, Arc<ReadableSegment<F::File>>)>,
-    /// Dead segments that are not needed as spare files.
-    surplus: Vec<(u32, Arc<ReadableSegment<F::File>>)>,
+    /// A piece of the [surplus](crate::upkeep::surplus) may be freed.
+    pub may_shrink: bool,
 }
 
 impl<F: FileSystem> Reuse<F> {
     pub(crate) fn new() -> Self {
-        Self { is_allowed: false, first: AtomicU32::new(0), dead: Vec::new(), surplus: Vec::new() }
+        Self { is_allowed: false, first: AtomicU32::new(0), dead: Vec::new(), may_shrink: false }
     }
 
     /// Neither this segment nor an older one will be used again.
@@ -53,7 +52,7 @@ impl<F: FileSystem> Reuse<F> {
     }
 
     pub(crate) fn has_work(&self) -> bool {
-        !self.dead.is_empty() || !self.surplus.is_empty()
+        !self.dead.is_empty()
     }
 }
 
@@ -61,6 +60,8 @@ impl<F: FileSystem> Reuse<F> {
 pub(crate) enum Reclaimed {
     /// The name of the spare file.
     Kept(String),
+    /// The name of a surplus file that has lost a piece.
+    Shrunk(String),
     /// The files that could not be removed.
     Removed(Vec<Finding>),
 }
@@ -80,24 +81,6 @@ fn take_over<F: FileSystem>(fs: &F, number: u32, segment: Arc<ReadableSegment<F:
 fn remove(fs: &impl FileSystem, number: u32) -> Reclaimed {
     let names = [segment_name(number), spare_name(number)];
     Reclaimed::Removed(names.iter().filter_map(|name| chore::remove(fs, name)).collect())
-}
-
-/// Removes a dead segment piece by piece. On a volume that discards freed blocks, freeing all at once would hold up
-/// every sync for tens of milliseconds. Only a failed sync is an error.
-pub(crate) fn shrink<F: FileSystem>(
-    fs: &F,
-    number: u32,
-    segment: Arc<ReadableSegment<F::File>>,
-) -> Result<Reclaimed, JournalError> {
-    if let Some(file) = take_over(fs, number, segment) {
-        // As in `reclaim`, the old name must not come back.
-        sync_dir(fs)?;
-        let lengths = (1..file.len().unwrap_or(0) / FREED_AT_ONCE).rev().map(|pieces| pieces * FREED_AT_ONCE);
-        for _ in lengths.take_while(|length| file.set_len(*length).is_ok()) {
-            file.sync_data().map_err(|error| JournalError::io("sync", &spare_name(number), error))?;
-        }
-    }
-    Ok(remove(fs, number))
 }
 
 /// Turns a dead segment into a spare file of this size, or removes it. Only a failed sync is an error.
@@ -138,10 +121,9 @@ impl<F: FileSystem> Journal<F> {
     pub(crate) fn segment_died(&mut self, number: u32, segment: Option<Arc<ReadableSegment<F::File>>>) {
         let (reuse, space) = (&mut self.keeper.reuse, &self.keeper.space);
         let may = reuse.is_allowed && number >= reuse.first.load(Ordering::Relaxed);
-        let is_wanted = space.spare_files.len() + reuse.dead.len() < MOST_FILES;
+        let has_room = space.spare_files.len() + reuse.dead.len() < MOST_FILES;
         match segment.filter(|_| may && space.has_plenty()) {
-            Some(segment) if is_wanted => reuse.dead.push((number, segment)),
-            Some(segment) if reuse.surplus.len() < MOST_SURPLUS => reuse.surplus.push((number, segment)),
+            Some(segment) if has_room => reuse.dead.push((number, segment)),
             _ => self.keeper.aside.let_segment_go(number, !space.is_low()),
         }
     }
@@ -151,16 +133,11 @@ impl<F: FileSystem> Journal<F> {
         Some(Task::Reclaim { number, segment, size_bytes: self.segment_bytes() })
     }
 
-    pub(crate) fn shrink_task(&mut self) -> Option<Task<F>> {
-        let (number, segment) = self.keeper.reuse.surplus.pop()?;
-        Some(Task::Shrink { number, segment })
-    }
-
     pub(crate) fn reclaimed(&mut self, reclaimed: Reclaimed) {
         let keeper = &mut self.keeper;
         match reclaimed {
-            Reclaimed::Kept(name) if keeper.space.spare_files.len() < MOST_FILES => keeper.space.spare_files.push(name),
-            Reclaimed::Kept(name) => keeper.aside.let_go(name),
+            Reclaimed::Kept(name) => keeper.space.spare_files.push(name),
+            Reclaimed::Shrunk(name) => keeper.space.shrunk_file = Some(name),
             Reclaimed::Removed(findings) => {
                 keeper.news.findings.extend(findings);
                 keeper.space.files_removed();
@@ -181,9 +158,8 @@ impl<F: FileSystem> Journal<F> {
     /// Lets a chore remove all files that wait to be used again.
     pub(crate) fn give_up_spare_files(&mut self) {
         let keeper = &mut self.keeper;
-        let dead =
-            keeper.reuse.dead.drain(..).chain(keeper.reuse.surplus.drain(..)).map(|(number, _)| segment_name(number));
-        dead.chain(keeper.space.spare_files.drain(..)).for_each(|name| keeper.aside.let_go(name));
+        let dead = keeper.reuse.dead.drain(..).map(|(number, _)| segment_name(number));
+        dead.chain(keeper.space.take_unused_files()).for_each(|name| keeper.aside.let_go(name));
     }
 }
 
@@ -246,21 +222,6 @@ mod tests {
             journal.file_system().remove_hold("h").unwrap();
             readable(journal, number, file)
         }));
-    }
-
-    #[test]
-    fn a_surplus_file_is_shrunk_only_if_nobody_reads_it() {
-        for (is_read, pieces_left) in [(false, 1), (true, 3)] {
-            let root = tempfile::tempdir().unwrap();
-            let fs = RealFileSystem::new(root.path()).unwrap();
-            let observed = File::create(root.path().join(segment_name(1))).unwrap();
-            observed.set_len(3 * FREED_AT_ONCE).unwrap();
-            let segment = Arc::new(ReadableSegment { file: fs.open(&segment_name(1)).unwrap(), epoch: 0 });
-            let _reader = is_read.then(|| segment.clone());
-            shrink(&fs, 1, segment).unwrap();
-            assert_eq!(observed.metadata().unwrap().len(), pieces_left * FREED_AT_ONCE);
-            assert_eq!(root.path().read_dir().unwrap().count(), 0);
-        }
     }
 
     #[test]

@@ -32,6 +32,10 @@ pub(crate) struct IdleProof {
 }
 
 impl IdleProof {
+    pub(crate) fn is_idle(&self) -> bool {
+        self.quiet >= ENOUGH
+    }
+
     pub(crate) fn is_long_idle(&self) -> bool {
         self.quiet >= LONG
     }
