@@ -29,6 +29,11 @@ Turn = Callable[[Target, str, Run | None], Run]
 Runs = dict[str, list[Run]]
 
 
+def is_compiling(run: Run) -> bool:
+    """Each new load makes Java compile other code."""
+    return run.usage.compilers_us > run.usage.brokers_us / 10
+
+
 def show_rates(part: str, runs: Runs, at_least: dict[str, float], unit: str = "records/s") -> None:
     for name, found in runs.items():
         report(f"{part}, {name}: throughput", [it.rate for it in found], unit)
@@ -56,10 +61,14 @@ class Bench:
         return [it for it in self.targets if it.name != SYNCING]
 
     def take_turns(self, targets: list[Target], turn: Turn, first: Turn | None = None) -> Runs:
-        """Each target has one topic for all rounds. Its first turn does not count."""
+        """Each target has one topic for all rounds. Its first turn does not count, nor those in which Java compiles."""
         with contextlib.ExitStack() as ending:
             topics = {it.name: ending.enter_context(self.tools.topic(it)) for it in targets}
             runs = {it.name: [(first or turn)(it, topics[it.name], None)] for it in targets}
+            for it in targets:
+                end = time.monotonic() + self.given.warm_up / 4
+                while is_compiling(runs[it.name][0]) and time.monotonic() < end:
+                    runs[it.name] = [turn(it, topics[it.name], runs[it.name][0])]
             for number in range(self.given.rounds):
                 for it in targets[:: -1 if number % 2 else 1]:
                     runs[it.name].append(turn(it, topics[it.name], runs[it.name][-1]))
@@ -188,7 +197,7 @@ def comparing(given: Given, folder: Path) -> Iterator[Measure]:
 OPTIONS = [
     Option("rounds", 3, "turns of each cluster in each part"),
     Option("seconds", 3, "of a producer's turn"),
-    Option("warm-up", 300, "seconds of load before the first part, for Java's compiler"),
+    Option("warm-up", 300, "seconds of load before the first part, for Java's compiler; up to a quarter of that before each load"),
     Option("backlog", 600_000, "records of 1 KiB on which a consumer catches up"),
     Option("producer", "", "more settings, such as 'batch.size=131072 compression.type=lz4'", str.split),
     Option("without-kafka", None, "measure only Holdfast", None),
