@@ -27,10 +27,6 @@ use crate::members::small_runtime;
 /// Separates the parts of an id. An argument of a command cannot contain it.
 const SEPARATOR: char = '\0';
 
-/// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
-const NOT_FOR_A_COPY: [&str; 5] =
-    ["x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy"];
-
 /// A queue of the archive.
 struct Wanted<'a> {
     id: QueueId,
@@ -302,9 +298,7 @@ async fn send_queues(
         }
     }
     for (info, _) in &queues {
-        let mut info = QueueInfo::clone(info);
-        info.arguments.0.retain(|(name, _)| scope.queue.is_none() || !NOT_FOR_A_COPY.contains(&name.as_str()));
-        loader.begin(&scope.target_of(&info.name, id), &info).await?;
+        loader.begin(&scope.target_of(&info.name, id), &scope.settings_of(info)).await?;
     }
     for (info, messages) in queues {
         loader.fill(&scope.target_of(&info.name, id), messages).await?;

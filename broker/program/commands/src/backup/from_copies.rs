@@ -53,7 +53,7 @@ pub async fn restore(args: &SourceArgs, scope: &Scope<'_>) -> Result<(), Failure
         loader.add_links(&scope.target(&id), meta, scope.vhost).await?;
     }
     if let Some(meta) = &metadata {
-        begin(&mut loader, meta, &wanted).await?;
+        begin(&mut loader, meta, scope, &wanted).await?;
     }
     if !streams.is_empty() && left_out.is_none() {
         stream_loader::begin(&mut loader, &scope.target(&id), layout.unwrap_or_default()).await?;
@@ -142,7 +142,12 @@ fn layout(
 }
 
 /// Creates the queues. Clients cannot use them yet.
-async fn begin(loader: &mut Loader, meta: &MetaMachine, wanted: &[Wanted<'_>]) -> Result<(), Failure> {
+async fn begin(
+    loader: &mut Loader,
+    meta: &MetaMachine,
+    scope: &Scope<'_>,
+    wanted: &[Wanted<'_>],
+) -> Result<(), Failure> {
     for Wanted { group, queue, target } in wanted {
         let info = meta.queue(QueueId(queue.id));
         let is_it = |placement| matches!(placement, Placement::Replicated { group: at } if at.0 == group.place.group);
@@ -150,7 +155,7 @@ async fn begin(loader: &mut Loader, meta: &MetaMachine, wanted: &[Wanted<'_>]) -
             return Err(being_deleted(queue));
         };
         refuse_incomplete(meta, info)?;
-        loader.begin(target, info).await?;
+        loader.begin(target, &scope.settings_of(info)).await?;
     }
     Ok(())
 }

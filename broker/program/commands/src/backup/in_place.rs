@@ -6,7 +6,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 use holdfast_queue::in_place::RestoreTarget;
-use holdfast_queue::meta::{MetaMachine, RestoreRule, Treatment, Vhost, name_in_restored_vhost};
+use holdfast_queue::meta::{MetaMachine, QueueInfo, RestoreRule, Treatment, Vhost, name_in_restored_vhost};
 use holdfast_server::admin::in_place::name_trouble;
 use holdfast_server::failure::{ExitKind, Failure};
 use serde_json::Value;
@@ -17,6 +17,10 @@ use crate::backup::loader::Loader;
 use crate::backup::origin::OriginArgs;
 use crate::backup::restore::Format;
 use crate::members::{ClusterArgs, small_runtime};
+
+/// With these, the copy of a single queue would empty itself, and send old dead letters to the queues in use.
+const NOT_FOR_A_COPY: [&str; 5] =
+    ["x-expires", "x-message-ttl", "x-dead-letter-exchange", "x-dead-letter-routing-key", "x-dead-letter-strategy"];
 
 /// Arguments of both commands.
 #[derive(Debug, Args)]
@@ -184,6 +188,13 @@ impl Scope<'_> {
             Some((asked, _)) => self.kind == Kind::Queue && asked == name,
             None => !matches!(Treatment::of(name).restore, RestoreRule::Refused { .. }),
         }
+    }
+
+    /// The settings with which one of the queues returns.
+    pub fn settings_of(&self, original: &QueueInfo) -> QueueInfo {
+        let mut info = original.clone();
+        info.arguments.0.retain(|(name, _)| self.queue.is_none() || !NOT_FOR_A_COPY.contains(&name.as_str()));
+        info
     }
 
     /// What becomes of one of the queues.

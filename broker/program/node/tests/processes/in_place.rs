@@ -329,3 +329,17 @@ async fn a_super_stream_is_found_by_its_name_and_the_consumer_groups_are_refused
         ended(&output.unwrap(), code, &words);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_copy_of_a_single_queue_sends_no_old_dead_letters() {
+    let cluster = Cluster::start().await;
+    cluster.ready().await;
+    let api = guest(cluster.members()[0].management);
+    let arguments = json!({ "x-message-ttl": 1000, "x-dead-letter-exchange": "", "x-max-length": 9 });
+    api.steps(&[("PUT", "queues/%2F/retries", json!({ "durable": true, "arguments": arguments }), 201)]).await;
+    let backup = Backup::of(&cluster, ID).await;
+    let manifest = backup.hold().join("manifest.json");
+    let args = ["queue", "--queue", "retries", "--new-name", "copy"];
+    ended(&restore(&cluster, &backup.copy, &manifest, &args).output().unwrap(), 0, &[]);
+    assert_eq!(api.get("queues/%2F/copy").await["arguments"], json!({ "x-max-length": 9 }));
+}
