@@ -66,7 +66,7 @@ impl Need {
 
 /// The folders of [`Need::Clients`], which are beside the Python environment.
 pub fn client_packages() -> [PathBuf; 2] {
-    ["dialects", "amqp1/python"].map(|name| pika::python().with_file_name("../..").join(name))
+    ["clients/python", "amqp1/python"].map(|name| pika::python().with_file_name("../..").join(name))
 }
 
 /// Whether the calling test must be left out.
