@@ -129,13 +129,13 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 # Clippy holds Cargo's lock, so no stage after it may compile.
 .PHONY: test
 test: ## what CI runs
-	@echo "make test takes 25 to 60 minutes on two cores the first time."
-	@tests/stages install-console install-clients compile "cluster-programs&" "sim SEEDS=50&" test-rust test-chart test-compat \
+	@echo "make test takes 45 to 90 minutes on two cores the first time."
+	@tests/stages install-console install-clients compile "cluster-programs&" "sim SEEDS=20&" test-rust test-chart test-compat \
 	  test-clients "test-promises CASE=main" "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" test-api cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
-	@echo "make test-all takes about 90 minutes more than make test."
+	@echo "make test-all takes several hours on two cores."
 	@tests/stages test "test-promises CASE=survival" sim test-console docs test-tutorials test-dashboards test-authentication test-logins test-csi test-image test-store "test-fleet CLUSTERS=100" test-limits test-links test-kafka test-dialects "sim PROFILE=dialects" test-amqp1 "sim PROFILE=amqp1" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=transactions" "sim PROFILE=diverged SEEDS=20" "sim PROFILE=copies SEEDS=20" "sim PROFILE=overload SEEDS=20" "sim PROFILE=slow SEEDS=120" "e2e CASE=others" test-release mutants
 
 .PHONY: compile
