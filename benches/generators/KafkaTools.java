@@ -4,11 +4,13 @@ import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.Scanner;
+import java.util.concurrent.ExecutionException;
 import java.util.function.UnaryOperator;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 import org.apache.kafka.tools.ConsumerPerformance;
 import org.apache.kafka.tools.ProducerPerformance;
@@ -32,6 +34,9 @@ public class KafkaTools {
                     var topic = new NewTopic(words[2], Integer.parseInt(words[3]), (short) 3).configs(settings);
                     try (var admin = admin(words[1])) {
                         admin.createTopics(List.of(topic)).all().get();
+                    } catch (ExecutionException error) {
+                        // Names are unique, so an earlier attempt of this request has created the topic.
+                        if (!(error.getCause() instanceof TopicExistsException)) throw error;
                     }
                 }
                 case "delete" -> {
