@@ -23,9 +23,9 @@ use crate::writing::writer::Journal;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// So many files wait to be used again. Segments die in bursts, when groups compact their logs.
+/// The number of spare files to keep. Segments die in bursts, when groups compact their logs.
 pub(crate) const WANTED_FILES: usize = 4;
-/// The most spare files, with the [surplus](crate::upkeep::surplus). Further ones are removed at once.
+/// The limit on spare files, including the [surplus](crate::upkeep::surplus). Further ones are removed at once.
 const MOST_FILES: usize = 128;
 /// A sealed segment lacks the space behind its footer, which is filled with zeros in pieces of this size.
 const PIECE_BYTES: u64 = 1 << 20;
