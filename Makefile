@@ -18,9 +18,12 @@ LTO := RUSTC_WORKSPACE_WRAPPER="$(CURDIR)/.ci/rustc-lto"
 # jemalloc aborts if the kernel's pages are larger than those it was built for. On arm64 they have up to 2^16 bytes.
 PAGES := $(if $(filter aarch64-%,$(TARGET)),JEMALLOC_SYS_WITH_LG_PAGE=16)
 COMPILE_release := $(LTO) $(PAGES) RUSTFLAGS="-C target-feature=+crt-static -C embed-bitcode=yes" cargo build --release --locked --target $(TARGET) --workspace --features jemalloc
+# BUILD=sim is only for the simulator. Planted bugs are off unless a run names them, so `mutants` shares this build.
+COMPILE_sim := cargo build --locked --profile sim -p holdfast-sim --features holdfast-sim/mutants
+BIN_sim := target/sim
 BIN_dev := target/debug
 BIN_release := target/$(TARGET)/release
-COMPILE = $(or $(COMPILE_$(BUILD)),$(error BUILD is dev or release, not $(BUILD)))
+COMPILE = $(or $(COMPILE_$(BUILD)),$(error BUILD is dev, release or sim, not $(BUILD)))
 BIN = $(BIN_$(BUILD))
 PROGRAMS := holdfast-broker holdfast-operator holdfast-csi holdfast-e2e kubectl-holdfast
 # The other names of holdfast-broker.
@@ -136,7 +139,9 @@ test: ## what CI runs
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes several hours on two cores."
-	@tests/stages test "test-promises CASE=survival" sim test-console docs test-tutorials test-dashboards test-authentication test-logins test-csi test-image test-store "test-fleet CLUSTERS=100" test-limits test-links test-kafka test-dialects "sim PROFILE=dialects" test-amqp1 "sim PROFILE=amqp1" "sim-faults SEEDS=4" "sim PROFILE=shovels" "sim PROFILE=streams" "sim PROFILE=kafka" "sim PROFILE=transactions" "sim PROFILE=diverged SEEDS=20" "sim PROFILE=copies SEEDS=20" "sim PROFILE=overload SEEDS=20" "sim PROFILE=slow SEEDS=120" "e2e CASE=others" test-release mutants
+	@tests/stages test "test-promises CASE=survival" test-console docs test-tutorials test-dashboards test-authentication test-logins \
+	  test-csi test-image test-store "test-fleet CLUSTERS=100" test-limits test-links test-kafka test-dialects test-amqp1 \
+	  "e2e CASE=others" test-release sim-all mutants
 
 .PHONY: compile
 compile:
@@ -325,6 +330,13 @@ sim: ## the simulator: SEEDS=n seeds, or one with SEED=x, or one made smaller wi
 sim-faults: ## every fault of the list that can be simulated, SEEDS=n runs each
 	$(COMPILE) --bin holdfast-sim
 	$(BIN)/holdfast-sim --faults --seeds $(SEEDS)
+
+.PHONY: sim-all
+sim-all: ## the simulator's runs of make test-all, in an optimised build
+	@BUILD=$(BUILD) tests/stages sim "sim-faults SEEDS=4" $(patsubst %,"sim PROFILE=%",dialects amqp1 shovels streams kafka transactions) \
+	  $(patsubst %,"sim PROFILE=% SEEDS=20",diverged copies overload) "sim PROFILE=slow SEEDS=120"
+
+sim-all mutants: BUILD = sim
 
 .PHONY: mutants
 mutants: ## the simulator's test of itself: within how many seeds each planted bug is found, 200 at most
