@@ -31,14 +31,22 @@ const DEPENDS_ON_THE_DISK: &str = "HoldfastSlowJournalSyncs";
 /// The value that Grafana gives to `$__rate_interval` while the dashboard shows a few hours.
 const RATE_INTERVAL: &str = "5m";
 const UNREAD: &str = "unread";
+/// These give the panels of quotas their data, and are never reached.
+const QUOTAS: &str = r#"{"max-stored-bytes": 100000000000, "max-publish-messages-per-second": 1000000}"#;
 
 pub(super) async fn run(context: &Context) -> Result<()> {
     let brokers = context.brokers().await?;
     switch_on(&context.kubernetes).await?;
+    rabbitmqctl(&["set_vhost_limits", QUOTAS]).await?;
     let outcome = observe(context, &brokers).await;
     // Switch monitoring off again for the following cases, even if this one has failed.
     Release::of_the_local_cluster().install(&context.images).await?;
-    outcome
+    outcome.and(rabbitmqctl(&["clear_vhost_limits"]).await)
+}
+
+async fn rabbitmqctl(args: &[&str]) -> Result<()> {
+    let exec = ["exec", "--namespace", NAMESPACE, &format!("svc/{CLUSTER}"), "--", "rabbitmqctl"];
+    run_program("kubectl", &[&exec, args].concat(), None).await.map(drop)
 }
 
 /// Upgrades the release with the command in docs/monitoring.md.
@@ -158,9 +166,7 @@ async fn a_queue_grows(prometheus: &Prometheus, uri: &str) -> Result<()> {
     let queues = follow_advice(&alert).await?;
     let is_listed = queues.lines().any(|line| line.starts_with(UNREAD) && line.ends_with("\t0"));
     ensure!(is_listed, "the alert's command does not show that {UNREAD} has no consumers: {queues}");
-    let service = format!("svc/{CLUSTER}");
-    let delete = ["exec", "--namespace", NAMESPACE, &service, "--", "rabbitmqctl", "delete_queue", UNREAD];
-    run_program("kubectl", &delete, None).await?;
+    rabbitmqctl(&["delete_queue", UNREAD]).await?;
     prometheus.no_alerts(DEPENDS_ON_THE_DISK, STEP).await
 }
 
