@@ -32,7 +32,7 @@ class Keycloak(WithBroker):
         tls = f"--https-certificate-file={self.site.ca}", f"--https-certificate-key-file={self.site.folder}/tls.key"
         java = "-Xmx512m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
         server = Process(self.site, home / "bin/kc.sh", "start-dev", "--import-realm", *listeners, *tls, JAVA_OPTS=java)
-        for stage in "augmentation completed", "Initializing master realm", "Listening on":
+        for stage in "augmentation completed", "Initializing database schema", "Initializing master realm", "Listening on":
             server.logs(stage)
         return f"https://127.0.0.1:{port}/realms/shop"
 
