@@ -59,6 +59,15 @@ impl Service {
 }
 
 impl Cluster {
+    /// While this is false, requests of every protocol wait if they need the metadata. Until the clocks were compared,
+    /// the time is 0, so a TTL that began then would end with the comparison.
+    pub(crate) fn takes_requests(&self, cx: &Cx) -> bool {
+        self.lease_fresh(cx)
+            && self.registered()
+            && self.time.clocks().were_compared()
+            && !self.service.is_asking_store(self.metadata(), cx)
+    }
+
     /// Refuses a change that the cluster's successor would not get.
     pub(crate) fn need_service(&self, cx: &Cx) -> Result<(), AdminError> {
         match why_closed(self.metadata()) {

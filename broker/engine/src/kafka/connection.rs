@@ -30,7 +30,7 @@ use super::login::Login;
 use super::refused::Refused;
 use super::rehearsals;
 use super::room::Charge;
-use super::serving::{Serving, Shared, User, is_fresh};
+use super::serving::{Serving, Shared, User};
 use super::sizes::Sizes;
 use super::throttling;
 use super::topics::AboutTopics;
@@ -321,7 +321,7 @@ impl Connection {
             Some(Notice::Opened(result)) => self.login.opened(result, serving)?,
             None => {}
         }
-        if is_fresh(serving.cluster, serving.cx) {
+        if serving.cluster.takes_requests(serving.cx) {
             self.login.check(serving)?;
             loop {
                 self.verify_transactions(serving);

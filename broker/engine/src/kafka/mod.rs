@@ -77,7 +77,7 @@ use arrival::Gap;
 use connection::Connection;
 use leading::Asker;
 use sent::{Done, Sender};
-use serving::{Serving, Shared, is_fresh};
+use serving::{Serving, Shared};
 
 /// Without a lease, connections are closed after this time, so that their clients reach another member.
 const CUT_OFF_AFTER: Duration = Duration::from_secs(5);
@@ -266,7 +266,7 @@ impl Kafka {
         self.touched.extend(self.shared.questions.tick(cluster, cx));
         self.awake.retain(|conn| self.connections.get(conn).is_some_and(|it| !it.can_rest()));
         self.touched.extend(self.awake.iter().filter(|conn| self.connections[conn].is_due(cx.now)));
-        if is_fresh(cluster, cx) || self.connections.is_empty() {
+        if cluster.takes_requests(cx) || self.connections.is_empty() {
             self.fresh_at = cx.now;
         } else if cx.now.since(self.fresh_at) >= CUT_OFF_AFTER {
             for conn in self.connections.keys() {

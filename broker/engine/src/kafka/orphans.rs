@@ -6,7 +6,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::forwarded::{declare_groups_queue, groups_queue};
 use super::leading::machine_of;
 use super::questions::leader_of;
-use super::serving::is_fresh;
 use crate::cluster::Cluster;
 use crate::cluster::network::peer_message::PeerMessage;
 use crate::cx::Cx;
@@ -45,7 +44,7 @@ impl Orphans {
         if holdfast_queue::mutants::is_planted(holdfast_queue::mutants::Mutant::OrphanKept) {
             return;
         }
-        if !is_fresh(cluster, cx) || cluster.is_at_rest(cx) {
+        if !cluster.takes_requests(cx) || cluster.is_at_rest(cx) {
             return;
         }
         for (vhost, open) in self.lasting(cluster) {

@@ -13,7 +13,6 @@ use holdfast_queue::{Machine, MachineVersion};
 
 use super::leading::machine_of;
 use super::questions::leader_of;
-use super::serving::is_fresh;
 use super::usage::Usage;
 use crate::clients::Clients;
 use crate::cluster::Cluster;
@@ -153,7 +152,7 @@ impl IdleProducers {
         cluster: &mut Cluster,
         cx: &Cx,
     ) {
-        let serves = are_owned(cluster) && is_fresh(cluster, cx) && !cluster.is_at_rest(cx);
+        let serves = are_owned(cluster) && cluster.takes_requests(cx) && !cluster.is_at_rest(cx);
         let (mut before, mut commands) = (std::mem::take(&mut self.watches), Vec::new());
         for partition in partitions(cluster) {
             let (mut watch, group) = (before.remove(&partition.id).unwrap_or_default(), partition.id.group);

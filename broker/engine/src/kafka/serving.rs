@@ -68,10 +68,6 @@ pub(super) struct Serving<'a> {
     pub cx: &'a mut Cx,
 }
 
-pub(super) fn is_fresh(cluster: &Cluster, cx: &Cx) -> bool {
-    cluster.lease_fresh(cx) && cluster.registered() && !cluster.service.is_asking_store(cluster.metadata(), cx)
-}
-
 impl Serving<'_> {
     /// `None` without metadata.
     pub(super) fn viewing<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<T> {

@@ -211,6 +211,28 @@ fn two_wrong_clocks_of_five_that_start_first_expire_nothing() {
     }
 }
 
+/// Guards against this bug: a transient queue took messages at time 0, and expired them when the time became known.
+#[test]
+fn nothing_expires_that_is_sent_before_the_clocks_were_compared() {
+    let mut cluster = founded(&[0; 3]);
+    cluster.lead(GroupId::META, 0);
+    cluster.kill(2);
+    cluster.stopped.extend([(0, 2), (1, 2)]);
+    cluster.restart(2, |_| {});
+    cluster.run(Duration::from_millis(200));
+    // Member 2 hears member 1, but gets no answer to the question for its clock.
+    cluster.let_through(1, 2);
+    cluster.stopped.push((1, 2));
+    cluster.let_through(0, 2);
+    cluster.wait("it is ready", |cluster| cluster.member(2).ready());
+    assert!(!cluster.member(2).metrics().has_agreed_time);
+    declare_for_an_hour(&mut cluster, 2, "transient", false);
+    publish(&mut cluster, 2, "transient", HOUR);
+    cluster.let_through(1, 2);
+    run_s(&mut cluster, 2);
+    assert_eq!(length(&mut cluster, 2, "transient"), 1);
+}
+
 #[test]
 fn a_single_member_trusts_its_clock() {
     let mut cluster = founded(&[0]);

@@ -21,14 +21,10 @@ fn needs_metadata(request: &Request) -> bool {
     matches!(request, Request::Publish(_) | Request::Call { .. } | Request::Authenticate(_) | Request::OpenVhost { .. })
 }
 
-fn is_fresh(cluster: &Cluster, cx: &Cx) -> bool {
-    cluster.lease_fresh(cx) && cluster.registered() && !cluster.service.is_asking_store(cluster.metadata(), cx)
-}
-
 impl Clients {
     /// Handles a request of a session, or holds it back while the view of the metadata may be stale.
     pub(crate) fn request(&mut self, conn: ConnId, request: Request, cluster: &mut Cluster, cx: &mut Cx) {
-        let fresh = is_fresh(cluster, cx);
+        let fresh = cluster.takes_requests(cx);
         #[cfg(feature = "mutants")]
         let fresh = fresh || is_planted(Mutant::RoutedWithoutLease) && cluster.registered();
         let Some(client) = self.connections.connected.get_mut(&conn) else { return };
@@ -57,7 +53,7 @@ impl Clients {
 
     /// Serves the requests that waited for the lease.
     pub(crate) fn release_held(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
-        if is_fresh(cluster, cx) {
+        if cluster.takes_requests(cx) {
             with_held(&self.connections).into_iter().for_each(|conn| self.serve_held(conn, cluster, cx));
         }
     }
@@ -83,7 +79,7 @@ impl Clients {
         {
             delegation.end_request();
         }
-        if is_fresh(cluster, cx) {
+        if cluster.takes_requests(cx) {
             self.serve_held(conn, cluster, cx);
         }
     }

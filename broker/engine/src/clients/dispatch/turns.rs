@@ -18,8 +18,7 @@ pub(crate) fn tick_quotas(clients: &mut Clients, transient: &QueueMachine, clust
         return;
     }
     clients.publishers.quotas.tick(transient, &mut clients.connections, &clients.commands, cluster, cx);
-    let is_fresh =
-        cluster.lease_fresh(cx) && cluster.registered() && !cluster.service.is_asking_store(cluster.metadata(), cx);
+    let is_fresh = cluster.takes_requests(cx);
     let (mut missed, mut taken) = (Vec::new(), 0);
     while taken < MOST_TURNS
         && let Some(conn) = clients.publishers.quotas.waiting.pop_front()
