@@ -59,8 +59,8 @@ impl Service {
 }
 
 impl Cluster {
-    /// While this is false, requests of every protocol wait if they need the metadata. Until the clocks were compared,
-    /// the time is 0, so a TTL that began then would end with the comparison.
+    /// Whether client requests that need the metadata are served now, or must wait. The time is 0 until the clocks have
+    /// been compared, so a message accepted before that would expire early.
     pub(crate) fn takes_requests(&self, cx: &Cx) -> bool {
         self.lease_fresh(cx)
             && self.registered()

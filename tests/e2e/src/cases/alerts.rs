@@ -31,7 +31,7 @@ const DEPENDS_ON_THE_DISK: &str = "HoldfastSlowJournalSyncs";
 /// The value that Grafana gives to `$__rate_interval` while the dashboard shows a few hours.
 const RATE_INTERVAL: &str = "5m";
 const UNREAD: &str = "unread";
-/// These give the panels of quotas their data, and are never reached.
+/// The quota panels are empty without quotas. These are too high to be reached.
 const QUOTAS: &str = r#"{"max-stored-bytes": 100000000000, "max-publish-messages-per-second": 1000000}"#;
 
 pub(super) async fn run(context: &Context) -> Result<()> {
