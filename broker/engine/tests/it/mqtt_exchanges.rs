@@ -10,6 +10,7 @@ use crate::dialects::{connect, exchange};
 use crate::test_cluster::recovery::{plan, recover, set_policy};
 use crate::test_cluster::{Client, Cluster, bind};
 
+const CONNECT: &[u8] = b"\x10\x0d\0\x04MQTT\x04\0\0\0\0\x01c";
 const PUBREC: [u8; 4] = [0x50, 2, 0, 9];
 const PUBREL: [u8; 4] = [0x62, 2, 0, 9];
 /// The group of the session's queue, which is declared after `q`.
@@ -31,7 +32,7 @@ fn add_queue(cluster: &mut Cluster, at: usize, name: &str) {
 
 fn device(cluster: &mut Cluster, at: usize) -> Client {
     let mut client = connect(cluster, at, Protocol::Mqtt);
-    assert!(matches!(exchange(cluster, &mut client, b"\x10\x0d\0\x04MQTT\x04\0\0\0\0\x01c")[..], [0x20, 2, _, 0]));
+    assert!(matches!(exchange(cluster, &mut client, CONNECT)[..], [0x20, 2, _, 0]));
     client
 }
 
@@ -59,6 +60,50 @@ fn a_message_that_one_queue_had_when_its_member_died_is_in_each_queue_once() {
     exchange(cluster, publisher, &PUBREL);
     assert_eq!(exchange(cluster, publisher, &repeated(b'x')), PUBREC);
     assert_eq!(cluster.take_all("q"), ["x"], "after PUBCOMP, even an equal message with DUP is a new one");
+}
+
+/// The client sends these bytes to a frozen member, gives up, and reconnects to another one.
+fn reconnect_after(cluster: &mut Cluster, mut old: Client, unread: &[u8]) -> Client {
+    cluster.stand_still(2);
+    old.send_bytes(cluster, unread.to_vec().into());
+    old.drop_connection(cluster);
+    let mut new = connect(cluster, 0, Protocol::Mqtt);
+    new.send_bytes(cluster, CONNECT.into());
+    cluster.run(Duration::from_secs(4));
+    assert_eq!(cluster.take_bytes(&new), [0x20, 2, 1, 0]);
+    new
+}
+
+#[test]
+fn a_connection_that_was_taken_over_opens_no_exchange() {
+    let cluster = &mut Cluster::ready(3);
+    add_queue(cluster, 0, "q");
+    let old = device(cluster, 2);
+    let publisher = &mut reconnect_after(cluster, old, &first(b'x'));
+    assert_eq!(exchange(cluster, publisher, &repeated(b'x')), PUBREC);
+    publisher.send_bytes(cluster, PUBREL.to_vec().into());
+    cluster.go_on(2);
+    cluster.run(Duration::from_secs(5));
+    assert_eq!(cluster.take_all("q"), ["x"]);
+    assert!(!publisher.is_closed(cluster));
+}
+
+#[test]
+fn a_connection_that_was_taken_over_publishes_but_does_not_unsubscribe() {
+    const SUBSCRIBE: &[u8] = b"\x82\x06\0\x01\0\x01s\0";
+    const SUBACK: [u8; 5] = [0x90, 3, 0, 1, 0];
+    let cluster = &mut Cluster::ready(3);
+    add_queue(cluster, 0, "q");
+    let mut old = device(cluster, 2);
+    assert_eq!(exchange(cluster, &mut old, SUBSCRIBE), SUBACK);
+    let (before, unsubscribe, after) = (b"\x30\x04\0\x01tx", b"\xa2\x05\0\x02\0\x01s", b"\x30\x04\0\x01uy");
+    let subscriber = &mut reconnect_after(cluster, old, &[&before[..], unsubscribe, after].concat());
+    assert_eq!(exchange(cluster, subscriber, SUBSCRIBE), SUBACK);
+    cluster.go_on(2);
+    cluster.run(Duration::from_secs(5));
+    assert_eq!(cluster.take_all("q"), ["x"]);
+    let message = b"\x30\x04\0\x01sz";
+    assert_eq!(exchange(cluster, subscriber, message), message);
 }
 
 #[test]

@@ -50,7 +50,7 @@ impl Connections {
         }
     }
 
-    /// A client that has hung up may finish its last publishes.
+    /// A client that has hung up may finish its last publishes, but no longer changes the session.
     pub(crate) fn lose_client_id(&mut self, conn: ConnId, cx: &Cx) {
         if self.connected.get(&conn).is_some_and(|client| !client.session.has_hung_up()) {
             self.close_client(conn, TAKEN_OVER, cx);

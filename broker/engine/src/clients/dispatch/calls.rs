@@ -76,6 +76,9 @@ impl Clients {
         cx: &mut Cx,
     ) -> Result<(), Refusal> {
         let gate = self.connections.gate(conn, cluster, cx);
+        if let Ok(gate) = gate {
+            self.mqtt.check_call(&call, gate)?;
+        }
         match call {
             Call::DeclareExchange { name, passive: true, .. } => {
                 exchanges::check_exists(name.as_str(), gate?)?;

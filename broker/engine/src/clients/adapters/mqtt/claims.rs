@@ -8,8 +8,8 @@ use holdfast_queue::meta::{Binding, ClientIdInKeys, Cost, Destination, MetaComma
 use holdfast_queue::queue::mqtt::{MqttRequest, OfflineLimit};
 use holdfast_queue::time::{Duration, Instant};
 use holdfast_queue::{Machine, MachineVersion};
-use holdfast_session::Refusal;
-use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, without_share};
+use holdfast_session::mqtt::{Connect, EXCHANGE, MqttReply, TAKEN_OVER, without_share};
+use holdfast_session::{Call, Refusal};
 
 use super::conversions::stored_message;
 use super::{MqttSessions, Next, declare_retained};
@@ -161,6 +161,25 @@ impl MqttSessions {
                 Next::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
             }
         })
+    }
+
+    /// Fences a connection whose client id another one has taken. If its client has hung up, it lives on to finish its
+    /// publishes, but must leave the session alone: it would open QoS 2 exchanges that the client has completed since, or
+    /// remove a subscription that the client has renewed.
+    pub(super) fn check_holder(&self, ClientGate { client, meta, .. }: ClientGate<'_>) -> Result<(), Refusal> {
+        let claim = self.claims.get(&client.id).filter(|_| !self.withheld.contains(&client.id));
+        if claim.is_some_and(|claim| meta.mqtt_session(&claim.id).is_none_or(|session| session.holder != client.id)) {
+            return Err(Refusal::new(ReplyCode::ConnectionForced, TAKEN_OVER));
+        }
+        Ok(())
+    }
+
+    /// [`Self::check_holder`] for the methods of AMQP with which a connection changes its subscriptions.
+    pub(in crate::clients) fn check_call(&self, call: &Call, gate: ClientGate<'_>) -> Result<(), Refusal> {
+        match call {
+            Call::DeclareQueue { .. } | Call::BindQueue { .. } | Call::UnbindQueue { .. } => self.check_holder(gate),
+            _ => Ok(()),
+        }
     }
 
     pub(super) fn request_to_resume(&self, holder: SessionId, meta: &MetaMachine) -> MqttRequest {

@@ -185,7 +185,10 @@ impl MqttSessions {
     ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
-        let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
+        let own = || {
+            self.check_holder(gate)?;
+            self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone)
+        };
         let ask = |queue, request, bytes, then| {
             Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
         };
