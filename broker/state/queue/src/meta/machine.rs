@@ -241,6 +241,7 @@ impl MetaMachine {
             }
             MetaCommand::DeleteExchange { vhost, name, if_unused } => self.delete_exchange(&vhost, &name, if_unused),
             MetaCommand::DropTransientExchanges => self.drop_transient_exchanges(changes),
+            MetaCommand::Bind { binding, .. } if self.is_paused_backlog(&binding.destination) => Ok(MetaReply::Done),
             MetaCommand::Bind { vhost, binding, session } => {
                 self.note_partition(&binding, changes);
                 self.bind(&vhost, binding, session)

@@ -1,10 +1,10 @@
 //! The parameters of shovels and federation: revisions, pauses, limits, and what restores make of them.
 
 use crate::support::*;
-use holdfast_queue::ids::{BootId, GroupId, MemberId};
+use holdfast_queue::ids::{BootId, GroupId, MemberId, SessionId};
 use holdfast_queue::meta::{
-    Author, Component, LinkCommand, LinkParameter, MetaCommand, MetaEffect, MetaMachine, MetaReply, NewMember,
-    ParameterName, Pause, Reborn, Recovery, Restoration, Vhost,
+    Author, Binding, Component, Destination, LinkCommand, LinkParameter, MetaCommand, MetaEffect, MetaMachine,
+    MetaReply, NewMember, ParameterName, Pause, Reborn, Recovery, Restoration, Vhost,
 };
 use holdfast_queue::{Machine, MachineVersion};
 
@@ -199,6 +199,22 @@ fn links_begin_paused_in_a_cluster_that_was_restored_before_it_could_have_any() 
         group.lead(MetaCommand::RaiseVersion { version: MachineVersion::LINKS });
         run(&mut group, put(shovel("s"), "1", None));
         assert_eq!(group.machine.links_paused_by_restore(), is_restored);
+    }
+}
+
+#[test]
+fn a_binding_that_crosses_a_pause_does_not_reach_the_backlog() {
+    let mut group = cluster_in(MetaMachine::new().of_version(MachineVersion::SHOVEL_BACKLOGS));
+    run(&mut group, put(shovel("s"), "1", None));
+    let name = group.machine.backlog_name("/", "s").unwrap();
+    group.lead(declare_queue(&name, SessionId::default()));
+    let (source, destination) = ("amq.fanout".into(), Destination::Queue { name });
+    let binding = Binding { source, destination, routing_key: "".into(), arguments: Default::default() };
+    for (command, bindings) in [(LinkCommand::Pause { only: None }, 0), (LinkCommand::Resume { only: None }, 1)] {
+        run(&mut group, command);
+        group.lead(MetaCommand::Bind { vhost: "/".into(), binding: binding.clone(), session: SessionId::default() });
+        let (_, queue) = group.machine.backlog_queues().next().unwrap();
+        assert_eq!(group.machine.bindings_of_backlog(queue).count(), bindings);
     }
 }
 

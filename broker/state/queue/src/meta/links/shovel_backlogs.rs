@@ -5,8 +5,8 @@ use crate::ids::{QueueId, SessionId};
 use crate::meta::command::{Binding, Destination};
 use crate::meta::links::parameters::Component;
 use crate::meta::machine::MetaMachine;
-use crate::meta::queue_names;
 use crate::meta::state::QueueInfo;
+use crate::meta::{InternalQueue, queue_names};
 use crate::snapshot::digest;
 use crate::version::MachineVersion;
 use std::collections::BTreeSet;
@@ -29,11 +29,21 @@ impl MetaMachine {
         self.vhost(&queue.vhost).and_then(|vhost| vhost.bindings.get(&destination)).into_iter().flatten()
     }
 
-    /// A shovel collects nothing that is published after its pause.
-    pub(in crate::meta) fn unbind_paused_backlogs(&mut self) {
+    fn paused_backlogs(&self) -> impl Iterator<Item = String> {
         let paused =
             self.link_parameters().filter(|(_, kind, _, it)| *kind == Component::Shovel && it.paused.is_some());
-        let names: BTreeSet<String> = paused.filter_map(|(vhost, _, name, _)| self.backlog_name(vhost, name)).collect();
+        paused.filter_map(|(vhost, _, name, _)| self.backlog_name(vhost, name))
+    }
+
+    /// Such a queue gets no binding. A shovel that was just starting may have asked for one before it saw the pause.
+    pub(in crate::meta) fn is_paused_backlog(&self, destination: &Destination) -> bool {
+        let Destination::Queue { name } = destination else { return false };
+        InternalQueue::named(name) == Some(InternalQueue::ShovelBacklog) && self.paused_backlogs().any(|it| it == *name)
+    }
+
+    /// A shovel collects nothing that is published after its pause.
+    pub(in crate::meta) fn unbind_paused_backlogs(&mut self) {
+        let names: BTreeSet<String> = self.paused_backlogs().collect();
         let mut bindings = Vec::new();
         for (_, queue) in self.backlog_queues().filter(|(_, queue)| names.contains(&queue.name)) {
             bindings.extend(self.bindings_of_backlog(queue).map(|binding| (queue.vhost.clone(), binding.clone())));
