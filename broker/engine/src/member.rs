@@ -14,6 +14,7 @@ mod references;
 mod replicas;
 mod service;
 mod streams;
+mod turns;
 
 use holdfast_journal::{AnyReader, EntryReader, Recovered};
 use holdfast_queue::Machine;
@@ -326,6 +327,7 @@ impl Member {
             let late = self.cx.now.since(self.next_tick);
             self.cluster.slowness.meter.ticked(late);
             self.cx.window.tick(late);
+            self.tick_turns(late);
             self.clients.logins.admission.tick(&mut self.cx);
             if late >= LATE {
                 self.cx.still_ms.add(late.as_millis() as u64, wall_ms);

@@ -43,8 +43,10 @@ pub(crate) struct Cx {
     /// For how many milliseconds this member did not do what was due, because its process got no processor time or was
     /// busy with one thing.
     pub(crate) still_ms: Meter,
-    /// How many logins may be under way, and how many idle groups may be woken for one purpose.
+    /// How much a round may take on. It shrinks while ticks are late.
     pub(crate) window: Window,
+    /// How many logins may be under way, and how many idle groups may be woken for one purpose.
+    pub(crate) turns: Window,
     /// The journal was told that it may use the files of dead segments again.
     pub(crate) reuses_segments: bool,
 }
@@ -54,6 +56,7 @@ impl Cx {
         let (outputs, metrics) = (VecDeque::new(), Metrics::default());
         Self {
             window: Window::new(config.replication.window),
+            turns: Window::new(config.replication.window),
             config,
             now,
             wall_ms,

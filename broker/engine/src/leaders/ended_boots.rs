@@ -23,9 +23,13 @@ impl Leaders {
         self.ended_boots.turns.wait(group);
     }
 
+    pub(crate) fn has_untold_boots(&self) -> bool {
+        self.ended_boots.turns.has_waiting()
+    }
+
     pub(crate) fn tell_ended_boots(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.ended_boots.turns.end_finished(cx.now, |group| !self.leaderships.is_proposing(group));
-        while let Some(group) = self.ended_boots.turns.next(cx.window.size()) {
+        while let Some(group) = self.ended_boots.turns.next(cx.turns.size()) {
             if self.tell_ended_boots_to(group, cluster, cx) {
                 self.ended_boots.turns.begin(group, cx.now);
             }

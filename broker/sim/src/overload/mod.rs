@@ -11,8 +11,7 @@ use crate::world::{MEMBERS, Speed, World};
 use fleet::Fleet;
 
 const RECOVERS_WITHIN_US: u64 = 60 * SECOND_US;
-/// The longest wait for a confirm while devices reconnect. Machines here are so slow that the first full windows
-/// alone can take three seconds.
+/// The longest wait for a confirm while devices reconnect. Machines here are far slower than real ones.
 const CONFIRMS_WITHIN_US: u64 = 5 * SECOND_US;
 /// How often the devices act.
 const STEP_US: u64 = 10_000;

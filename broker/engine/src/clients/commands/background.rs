@@ -27,8 +27,12 @@ pub(in crate::clients) struct Background {
 }
 
 impl Background {
+    pub(in crate::clients) fn has_waiting(&self) -> bool {
+        self.turns.has_waiting()
+    }
+
     pub(in crate::clients) fn is_empty(&self) -> bool {
-        !self.turns.has_waiting() && self.leaderless.is_empty()
+        !self.has_waiting() && self.leaderless.is_empty()
     }
 }
 
@@ -72,7 +76,7 @@ impl Commands {
     /// The next waiting sequence that may be sent now.
     pub(super) fn next_background_turn(&mut self, cluster: &Cluster, cx: &Cx) -> Option<GroupId> {
         loop {
-            let group = self.background.turns.next(cx.window.size())?;
+            let group = self.background.turns.next(cx.turns.size())?;
             let Some(sequence) = self.sequences.get(group).filter(|it| !is_finished(it)) else { continue };
             if has_leader(sequence, cluster) {
                 self.background.turns.begin(group, cx.now);

@@ -7,6 +7,10 @@ use crate::cluster::Cluster;
 use crate::cx::Cx;
 
 impl Clients {
+    pub(crate) fn waits_for_turns(&self) -> bool {
+        self.logins.admission.waiting_count() > 0 || self.commands.background.has_waiting()
+    }
+
     pub(crate) fn begin_round(&mut self, cluster: &mut Cluster, cx: &mut Cx) {
         self.commands.begin_round(cluster);
         self.commands.end_background_turns(cx);

@@ -106,7 +106,7 @@ impl Admission {
     }
 
     fn has_room(&self, cx: &Cx) -> bool {
-        self.working.len() < cx.window.size() && self.admitted_since_tick < WINDOWS_PER_TICK * cx.window.size()
+        self.working.len() < cx.turns.size() && self.admitted_since_tick < WINDOWS_PER_TICK * cx.turns.size()
     }
 
     fn admit(&mut self, conn: ConnId, cx: &Cx) {

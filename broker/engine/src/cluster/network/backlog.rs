@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use holdfast_queue::ids::{GroupId, MemberId};
+use holdfast_queue::time::{Duration, Instant};
 use holdfast_replica::Envelope;
 
 use crate::cluster::Cluster;
@@ -15,20 +16,32 @@ const WINDOWS_PER_ROUND: usize = 4;
 /// Beyond this, envelopes are handled however long that takes, so that the driver reads less.
 const MOST_BYTES: usize = 8 << 20;
 
-#[derive(Default)]
-pub(crate) struct Backlog {
-    waiting: VecDeque<(MemberId, Bytes)>,
-    bytes: usize,
-    handled_in_round: usize,
+struct Waiting {
+    from: MemberId,
+    envelope: Bytes,
+    since: Instant,
 }
 
-fn memory_of(envelope: &Bytes) -> usize {
-    size_of::<(MemberId, Bytes)>() + envelope.len()
+impl Waiting {
+    fn memory(&self) -> usize {
+        size_of::<Self>() + self.envelope.len()
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Backlog {
+    waiting: VecDeque<Waiting>,
+    bytes: usize,
+    handled_in_round: usize,
 }
 
 impl Backlog {
     pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
+    }
+
+    pub(crate) fn longest_wait(&self, now: Instant) -> Duration {
+        self.waiting.front().map_or(Duration::ZERO, |oldest| now.since(oldest.since))
     }
 
     pub(crate) fn end_round(&mut self) {
@@ -37,21 +50,21 @@ impl Backlog {
 
     /// Envelopes must not outlast their link: their sender may be fenced, or may return with another disk.
     pub(super) fn forget(&mut self, member: MemberId) {
-        self.waiting.retain(|(from, _)| *from != member);
-        self.bytes = self.waiting.iter().map(|(_, envelope)| memory_of(envelope)).sum();
+        self.waiting.retain(|it| it.from != member);
+        self.bytes = self.waiting.iter().map(Waiting::memory).sum();
     }
 
-    fn push(&mut self, from: MemberId, envelope: Bytes) {
-        self.bytes += memory_of(&envelope);
-        self.waiting.push_back((from, envelope));
+    fn push(&mut self, waiting: Waiting) {
+        self.bytes += waiting.memory();
+        self.waiting.push_back(waiting);
     }
 
-    fn pop(&mut self, window: usize) -> Option<(MemberId, Bytes)> {
+    fn pop(&mut self, window: usize) -> Option<Waiting> {
         let has_room = self.handled_in_round < WINDOWS_PER_ROUND * window;
-        let (from, envelope) = self.waiting.pop_front_if(|_| has_room || self.bytes > MOST_BYTES)?;
-        self.bytes -= memory_of(&envelope);
+        let first = self.waiting.pop_front_if(|_| has_room || self.bytes > MOST_BYTES)?;
+        self.bytes -= first.memory();
         self.handled_in_round += 1;
-        Some((from, envelope))
+        Some(first)
     }
 }
 
@@ -60,15 +73,15 @@ impl Cluster {
         if Envelope::group_of(&bytes).is_ok_and(|group| group == GroupId::META) {
             return self.envelope(from, bytes, cx);
         }
-        self.network.backlog.push(from, bytes);
+        self.network.backlog.push(Waiting { from, envelope: bytes, since: cx.now });
         self.work_off_envelopes(cx);
     }
 
     pub(crate) fn work_off_envelopes(&mut self, cx: &mut Cx) {
         // An envelope that the barrier keeps would return behind later ones.
         let window = if self.effect_barrier.is_paused() { usize::MAX / WINDOWS_PER_ROUND } else { cx.window.size() };
-        while let Some((from, bytes)) = self.network.backlog.pop(window) {
-            self.envelope(from, bytes, cx);
+        while let Some(Waiting { from, envelope, .. }) = self.network.backlog.pop(window) {
+            self.envelope(from, envelope, cx);
         }
     }
 }
@@ -80,13 +93,15 @@ mod tests {
     #[test]
     fn envelopes_wait_in_order_within_a_limit_of_memory() {
         let mut backlog = Backlog::default();
-        let senders = |backlog: &mut Backlog| std::iter::from_fn(|| Some(backlog.pop(1)?.0.0)).collect::<Vec<_>>();
-        (1..=10).for_each(|from| backlog.push(MemberId(from), Bytes::new()));
+        let senders = |backlog: &mut Backlog| std::iter::from_fn(|| Some(backlog.pop(1)?.from.0)).collect::<Vec<_>>();
+        let waiting = |from, envelope| Waiting { from: MemberId(from), envelope, since: Instant(from) };
+        (1..=10).for_each(|from| backlog.push(waiting(from, Bytes::new())));
         assert_eq!(senders(&mut backlog), [1, 2, 3, 4]);
+        assert_eq!(backlog.longest_wait(Instant(25)), Duration::from_micros(20));
         backlog.forget(MemberId(6));
         backlog.end_round();
         assert_eq!(senders(&mut backlog), [5, 7, 8, 9]);
-        backlog.push(MemberId(11), vec![0; MOST_BYTES].into());
+        backlog.push(waiting(11, vec![0; MOST_BYTES].into()));
         assert_eq!(senders(&mut backlog), [10, 11]);
     }
 }

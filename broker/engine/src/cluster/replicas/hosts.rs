@@ -107,6 +107,10 @@ impl Hosts {
         merged(self.all().map(Host::awake_groups))
     }
 
+    pub fn outpaces_peers(&self, now: Instant) -> bool {
+        self.all().any(|host| host.outpaces_peers(now))
+    }
+
     pub fn woken_count(&self) -> u64 {
         self.all().map(Host::woken_count).sum()
     }

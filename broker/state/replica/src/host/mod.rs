@@ -250,6 +250,11 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.running(group).is_some_and(|replica| replica.has_lease(now, &self.cx))
     }
 
+    /// Whether the other members lag behind the heartbeats of this host's many awake groups.
+    pub fn outpaces_peers(&self, now: Instant) -> bool {
+        self.cx.crowd.outpaces_peers(now)
+    }
+
     /// Returns the index up to which the group's machine here has applied the log; 0 without a running replica.
     pub fn applied(&self, group: GroupId) -> u64 {
         self.running(group).map_or(0, |group| group.applied)

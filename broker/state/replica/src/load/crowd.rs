@@ -60,6 +60,11 @@ impl Crowd {
         now < self.late_until
     }
 
+    /// Whether many groups are awake, and their heartbeats are answered late.
+    pub fn outpaces_peers(&self, now: Instant) -> bool {
+        now < self.crowded_until.min(self.peers_late_until)
+    }
+
     /// Returns those of the `awake` groups that get this tick. Group 0 gets every one.
     pub fn tick(
         &mut self,

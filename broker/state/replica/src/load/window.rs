@@ -7,6 +7,8 @@ use std::time::Duration;
 pub(crate) const TOO_LATE: Duration = Duration::from_millis(100);
 /// The smallest window is this part of the largest.
 const RANGE: usize = 16;
+/// A window that is not needed is at most this part of the largest.
+const AT_REST: usize = 4;
 
 /// Halves with each late tick, and grows slowly while ticks are on time.
 #[derive(Clone, Copy, Debug)]
@@ -30,8 +32,17 @@ impl Window {
     }
 
     pub fn tick(&mut self, late: Duration) {
-        let size = if late >= TOO_LATE { self.size / 2 } else { self.size + 1 };
-        self.size = size.clamp(self.most.div_ceil(RANGE), self.most);
+        if late >= TOO_LATE { self.halve() } else { self.size = self.most.min(self.size + 1) }
+    }
+
+    pub fn halve(&mut self) {
+        self.size = (self.size / 2).max(self.most.div_ceil(RANGE));
+    }
+
+    /// Call this while no work waits. The next burst then gets a slow start, as in TCP: ticks that are on time without
+    /// load do not show that the members could take a full window.
+    pub fn rest(&mut self) {
+        self.size = self.size.min(self.most.div_ceil(AT_REST));
     }
 }
 
@@ -47,5 +58,15 @@ mod tests {
             window.size()
         };
         assert_eq!([after(9, 99), after(1, 100), after(99, 5_000), after(10, 0), after(99, 0)], [64, 32, 4, 14, 64]);
+    }
+
+    #[test]
+    fn a_rest_makes_it_small_but_never_larger() {
+        let mut window = Window::new(64);
+        window.rest();
+        assert_eq!(window.size(), 16);
+        window.halve();
+        window.rest();
+        assert_eq!(window.size(), 8);
     }
 }
