@@ -15,6 +15,7 @@ const PUBREC: [u8; 4] = [0x50, 2, 0, 9];
 const PUBREL: [u8; 4] = [0x62, 2, 0, 9];
 /// The group of the session's queue, which is declared after `q`.
 const SESSION: GroupId = GroupId(2);
+const SESSION_QUEUE: &str = "mqtt-subscription-cqos1";
 
 fn first(body: u8) -> [u8; 8] {
     [0x34, 6, 0, 1, b't', 0, 9, body]
@@ -89,21 +90,38 @@ fn a_connection_that_was_taken_over_opens_no_exchange() {
 }
 
 #[test]
-fn a_connection_that_was_taken_over_publishes_but_does_not_unsubscribe() {
-    const SUBSCRIBE: &[u8] = b"\x82\x06\0\x01\0\x01s\0";
-    const SUBACK: [u8; 5] = [0x90, 3, 0, 1, 0];
+fn a_connection_that_was_taken_over_publishes_but_does_not_subscribe() {
     let cluster = &mut Cluster::ready(3);
     add_queue(cluster, 0, "q");
-    let mut old = device(cluster, 2);
-    assert_eq!(exchange(cluster, &mut old, SUBSCRIBE), SUBACK);
-    let (before, unsubscribe, after) = (b"\x30\x04\0\x01tx", b"\xa2\x05\0\x02\0\x01s", b"\x30\x04\0\x01uy");
-    let subscriber = &mut reconnect_after(cluster, old, &[&before[..], unsubscribe, after].concat());
-    assert_eq!(exchange(cluster, subscriber, SUBSCRIBE), SUBACK);
+    let old = device(cluster, 2);
+    let (subscribe, publish) = (b"\x82\x06\0\x01\0\x01s\0", b"\x30\x04\0\x01tx");
+    reconnect_after(cluster, old, &[&publish[..], subscribe].concat());
     cluster.go_on(2);
     cluster.run(Duration::from_secs(5));
     assert_eq!(cluster.take_all("q"), ["x"]);
-    let message = b"\x30\x04\0\x01sz";
-    assert_eq!(exchange(cluster, subscriber, message), message);
+    assert_eq!(cluster.queue_counts(SESSION_QUEUE), None);
+}
+
+#[test]
+fn a_connection_that_was_given_up_before_connack_leaves_the_session_alone() {
+    let clean_start = b"\x10\x0d\0\x04MQTT\x04\x02\0\0\0\x01c";
+    for late in [CONNECT, clean_start] {
+        let cluster = &mut Cluster::ready(3);
+        add_queue(cluster, 0, "q");
+        let mut old = connect(cluster, 2, Protocol::Mqtt);
+        let publisher = &mut device(cluster, 0);
+        assert_eq!(exchange(cluster, publisher, &repeated(b'x')), PUBREC);
+        exchange(cluster, publisher, &PUBREL);
+        // Its bytes were delayed. The member sees them together with their end.
+        cluster.stand_still(2);
+        old.send_bytes(cluster, [late, &first(b'x')].concat().into());
+        old.drop_connection(cluster);
+        cluster.run(Duration::from_secs(4));
+        cluster.go_on(2);
+        cluster.run(Duration::from_secs(5));
+        assert_eq!(cluster.take_all("q"), ["x"]);
+        assert!(cluster.queue_counts(SESSION_QUEUE).is_some());
+    }
 }
 
 #[test]

@@ -41,12 +41,15 @@ pub(super) struct Claim {
     offline_limit: OfflineLimit,
     since: Instant,
     stage: Stage,
+    /// The client had hung up before this connection resumed its session. It may have used a later connection since.
+    is_abandoned: bool,
 }
 
 impl Claim {
     fn new(id: ClientId, wish: &Connect, stage: Stage, since: Instant) -> Self {
         let offline_limit = OfflineLimit { messages: wish.offline.most_messages, bytes: wish.offline.most_bytes };
-        Self { id, most_backlog_bytes: wish.most_backlog_bytes, idle_deletions: 0, offline_limit, since, stage }
+        let most_backlog_bytes = wish.most_backlog_bytes;
+        Self { id, most_backlog_bytes, idle_deletions: 0, offline_limit, since, stage, is_abandoned: false }
     }
 }
 
@@ -65,6 +68,13 @@ fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
     gate.client.endpoint.identity.delegation().is_some()
         || gate.allows(Operation::Publish, Resource::SomeTopic)
         || (gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
+}
+
+fn abandoned() -> Refusal {
+    Refusal::new(
+        ReplyCode::ConnectionForced,
+        "the client has hung up before CONNACK, so its stored session is kept as it is",
+    )
 }
 
 /// Whoever has a client id can read and delete its queue.
@@ -144,6 +154,7 @@ impl MqttSessions {
         Ok(match meta.mqtt_session(&id) {
             Some(own) if own.holder == client.id => {
                 claim.stage = Stage::Granted;
+                claim.is_abandoned = own.is_resumed && client.session.has_hung_up();
                 let bindings = subscriptions(&id, meta)
                     .filter_map(|it| Some((ShortStr::new(it.routing_key.clone()).ok()?, table_of(&it.arguments))));
                 let bindings = meta.mqtt_queue(&id).filter(|_| own.is_resumed).map(|_| bindings.collect());
@@ -155,6 +166,10 @@ impl MqttSessions {
             }
             Some(old) if !is_forced && old.is_released && old.will.as_ref().is_some_and(|will| will.delay_s == 0) => {
                 Next::Wait
+            }
+            // The stored session may be that of a later connection.
+            Some(old) if wish.clean_start && old.expiry_s > 0 && client.session.has_hung_up() => {
+                return Err(abandoned());
             }
             _ => {
                 let command = command_to_claim(&id, wish, is_forced, gate, cx)?;
@@ -174,10 +189,18 @@ impl MqttSessions {
         Ok(())
     }
 
-    /// [`Self::check_holder`] for the methods of AMQP with which a connection changes its subscriptions.
+    /// Whether a connection may change the session's subscriptions or exchanges.
+    pub(super) fn check_change(&self, gate: ClientGate<'_>) -> Result<(), Refusal> {
+        if self.claims.get(&gate.client.id).is_some_and(|claim| claim.is_abandoned) {
+            return Err(abandoned());
+        }
+        self.check_holder(gate)
+    }
+
+    /// [`Self::check_change`] for the methods of AMQP that an MQTT connection uses.
     pub(in crate::clients) fn check_call(&self, call: &Call, gate: ClientGate<'_>) -> Result<(), Refusal> {
         match call {
-            Call::DeclareQueue { .. } | Call::BindQueue { .. } | Call::UnbindQueue { .. } => self.check_holder(gate),
+            Call::DeclareQueue { .. } | Call::BindQueue { .. } | Call::UnbindQueue { .. } => self.check_change(gate),
             _ => Ok(()),
         }
     }

@@ -185,10 +185,7 @@ impl MqttSessions {
     ) -> Result<Next, Refusal> {
         let ClientGate { client, meta, .. } = gate;
         let (holder, retained) = (client.id, meta.retained_queue(&client.endpoint.vhost));
-        let own = || {
-            self.check_holder(gate)?;
-            self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone)
-        };
+        let own = || self.claims.get(&holder).and_then(|claim| meta.mqtt_queue(&claim.id)).ok_or_else(queue_is_gone);
         let ask = |queue, request, bytes, then| {
             Next::Queue(queue, vec![Order { command: QueueCommand::Mqtt { queue, request }, bytes, copies: 0, then }])
         };
@@ -196,6 +193,7 @@ impl MqttSessions {
             MqttCall::Claim(wish) => self.claim(wish, gate, cluster, cx)?,
             MqttCall::Release { .. } => Next::Reply(MqttReply::Done),
             MqttCall::Resume => {
+                self.check_holder(gate)?;
                 let queue = own()?;
                 claims::check_queue(queue, gate)?;
                 let group = group_of(meta, queue).and_then(|group| meta.group(group));
@@ -206,6 +204,7 @@ impl MqttSessions {
                 ask(queue, self.request_to_resume(holder, meta), 0, MqttThen::Resume(storage))
             }
             MqttCall::Store(steps) => {
+                self.check_change(gate)?;
                 let request = MqttRequest::Store { holder, steps: stored_steps(steps, meta) };
                 let queue = own()?;
                 self.memory.admit_steps(queue, steps, cluster, cx)?;
