@@ -287,7 +287,8 @@ impl Dialect for Mqtt {
             Event::Mqtt(reply) => self.replied(reply, session),
             // A server cannot end one subscription, so the client must reconnect to learn what is left of its session.
             Event::Cancelled { .. } if self.stage != Stage::Leaving => {
-                return Err(Refusal::new(ReplyCode::ConnectionForced, "the queue of a subscription is gone"));
+                let text = "the session was taken over, or the queue of a subscription is gone";
+                return Err(Refusal::new(ReplyCode::ConnectionForced, text));
             }
             Event::ChannelFailed { channel, refusal } => self.call_failed(channel, refusal, session)?,
             Event::Failed(refusal) => self.write_error(self.reason.unwrap_or(Reason::of(&refusal)), refusal, session),

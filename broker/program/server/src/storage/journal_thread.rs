@@ -377,7 +377,7 @@ fn tell_if_slow(what: &str, began: Instant, bytes: u64) {
     if took >= SLOW {
         tracing::warn!(
             "the disk was slow: {what} took {} ms ({bytes} bytes), and confirms waited for it; look at what else uses \
-             this disk, and at holdfast_disk_sync_seconds",
+             this disk, and at holdfast_disk_sync_seconds; a paused process has the same effect",
             took.as_millis()
         );
     }
