@@ -155,10 +155,12 @@ impl World {
         let steps = STEPS_OF_A_ROUND + of_inputs + steps_so_far(running.member.counters()) - before;
         let works_us = steps * process.speed.map_or(1, |it| it.step_us) + process.extra_round_us;
         running.core.used.cpu_us += works_us;
-        let takes_us = works_us + process.stops_in_round_us.take().unwrap_or(0);
         process.unfinished_round_us = Some(now.0);
+        if let Some(for_us) = process.stops_in_round_us.take() {
+            self.stop(member, for_us);
+        }
         self.touched[member] = true;
-        self.schedule(now.0 + takes_us, Event::Round { member, life });
+        self.schedule(now.0 + works_us, Event::Round { member, life });
         self.invariants.leases.check(member, &self.processes[member], now.0)
     }
 }

@@ -37,7 +37,7 @@ impl World {
         }
     }
 
-    fn stop(&mut self, member: usize, for_us: u64) {
+    pub(super) fn stop(&mut self, member: usize, for_us: u64) {
         let until = self.now_us + for_us;
         let process = &mut self.processes[member];
         process.paused_until_us = process.paused_until_us.max(until);
