@@ -68,7 +68,7 @@ async fn upgrade_skips_deleted_namespaces(namespace: &str) -> Result<()> {
 
 /// Leaves out the objects of other projects, whose CRDs are not installed.
 async fn accepts(example: &str, namespace: &str) -> Result<()> {
-    let foreign = ["cert-manager.io/v1", "argoproj.io/v1", "fluxcd.io/v", "keda.sh/v1"];
+    let foreign = ["cert-manager.io/v1", "argoproj.io/v1", "fluxcd.io/v", "keda.sh/v1", "gateway.networking.k8s.io/v1"];
     let is_foreign = |text: &str| foreign.iter().any(|it| text.contains(it));
     let known: Vec<&str> = example.split("\n---\n").filter(|text| !is_foreign(text)).collect();
     if !known.is_empty() {
