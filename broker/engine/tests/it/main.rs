@@ -47,6 +47,7 @@ mod messages;
 mod monitoring;
 mod mqtt_exchanges;
 mod mqtt_limits;
+mod mqtt_takeovers;
 mod named_consumers;
 mod next_incarnation;
 mod paged_out;

@@ -49,7 +49,9 @@ fn claim(user: &str, id: usize, will_bytes: usize) -> MetaCommand {
     let message = Message { body: vec![0; will_bytes].into(), ..Message::default() };
     let will = Some(Will { message, retain: false, delay_s: 9, user: Some(user.into()) }.into());
     let terms = Terms { user: user.into(), skips_qos_0: true };
-    of_session(id, SessionCommand::ClaimWith { terms, clean_start: false, expiry_s: 9, will, is_forced: false })
+    let claim =
+        SessionCommand::ClaimWith { terms, clean_start: false, expiry_s: 9, will, is_forced: false, predecessor: None };
+    of_session(id, claim)
 }
 
 fn held(group: &Group<MetaMachine>, kind: MetaHolding, user: &str) -> u64 {

@@ -40,16 +40,28 @@ pub(super) struct Claim {
     pub idle_deletions: u32,
     offline_limit: OfflineLimit,
     since: Instant,
+    /// Who had the id at `since`.
+    predecessor: Option<SessionId>,
     stage: Stage,
     /// The client had hung up before this connection resumed its session. It may have used a later connection since.
     is_abandoned: bool,
 }
 
 impl Claim {
-    fn new(id: ClientId, wish: &Connect, stage: Stage, since: Instant) -> Self {
+    fn new(id: ClientId, wish: &Connect, stage: Stage, meta: &MetaMachine, since: Instant) -> Self {
+        let predecessor = meta.mqtt_session(&id).map(|session| session.holder);
         let offline_limit = OfflineLimit { messages: wish.offline.most_messages, bytes: wish.offline.most_bytes };
         let most_backlog_bytes = wish.most_backlog_bytes;
-        Self { id, most_backlog_bytes, idle_deletions: 0, offline_limit, since, stage, is_abandoned: false }
+        Self {
+            id,
+            most_backlog_bytes,
+            idle_deletions: 0,
+            offline_limit,
+            since,
+            predecessor,
+            stage,
+            is_abandoned: false,
+        }
     }
 }
 
@@ -105,7 +117,7 @@ pub(super) fn check(wish: &Connect, id: &ClientId, gate: ClientGate<'_>) -> Resu
 
 /// Checks the room here too, so that a refused will is not written to the log.
 fn command_to_claim(
-    id: &ClientId,
+    &Claim { ref id, predecessor, .. }: &Claim,
     wish: &Connect,
     is_forced: bool,
     ClientGate { client, meta, .. }: ClientGate<'_>,
@@ -129,7 +141,7 @@ fn command_to_claim(
     {
         return Err(refusal_of(refusal));
     }
-    Ok(SessionCommand::ClaimWith { terms: new.terms, clean_start, expiry_s, will: new.will, is_forced })
+    Ok(SessionCommand::ClaimWith { terms: new.terms, clean_start, expiry_s, will: new.will, is_forced, predecessor })
 }
 
 impl MqttSessions {
@@ -149,7 +161,8 @@ impl MqttSessions {
         if wish.will.as_ref().is_some_and(|will| will.retain) && meta.retained_queue(&id.vhost).is_none() {
             return Ok(declare_retained(client, cluster));
         }
-        let claim = self.claims.entry(client.id).or_insert_with(|| Claim::new(id.clone(), wish, Stage::Asked, cx.now));
+        let claim =
+            self.claims.entry(client.id).or_insert_with(|| Claim::new(id.clone(), wish, Stage::Asked, meta, cx.now));
         let is_forced = cx.now.since(claim.since) >= WILL_WITHIN;
         Ok(match meta.mqtt_session(&id) {
             Some(own) if own.holder == client.id => {
@@ -172,7 +185,7 @@ impl MqttSessions {
                 return Err(abandoned());
             }
             _ => {
-                let command = command_to_claim(&id, wish, is_forced, gate, cx)?;
+                let command = command_to_claim(claim, wish, is_forced, gate, cx)?;
                 Next::Metadata(Box::new(MetaCommand::Mqtt { id, holder: client.id, command }))
             }
         })
@@ -244,7 +257,7 @@ impl MqttSessions {
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
         let private = ClientId { name: format!("auto-{:x}-{}", client.id.boot.0, client.id.conn), ..id.clone() };
-        self.claims.insert(client.id, Claim::new(id, wish, Stage::Released, cx.now));
+        self.claims.insert(client.id, Claim::new(id, wish, Stage::Released, meta, cx.now));
         self.withheld.insert(client.id);
         Ok(Next::Reply(MqttReply::Withheld { queue: ShortStr::truncated(&private.queue_name()) }))
     }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::holdings::{Ledger, Owner};
 use crate::ids::{QueueId, SessionId};
+use crate::meta::command::{Destination, MetaCommand};
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::queue_names;
@@ -83,6 +84,8 @@ pub enum SessionCommand {
         expiry_s: u32,
         will: Option<Box<Will>>,
         is_forced: bool,
+        /// The holder when the `CONNECT` was handled. The session of a later one is neither cleared nor shortened.
+        predecessor: Option<SessionId>,
     },
     /// Leaves a shared subscription. `subscriber` is as in [`crate::meta::Charged`].
     Unsubscribe {
@@ -109,7 +112,7 @@ codec_enum!(SessionCommand, "command for an MQTT session" {
     2 => Release { keeps_will, expiry_s },
     3 => WillSent,
     4 => Expire,
-    5 => ClaimWith { terms, clean_start, expiry_s, will, is_forced },
+    5 => ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor },
     6 => Unsubscribe { queue, subscriber },
 });
 
@@ -208,6 +211,13 @@ impl MqttSession {
 
     fn will_user(&self) -> Option<&str> {
         self.will.as_ref()?.user.as_deref()
+    }
+}
+
+fn taken_meanwhile(client_id: &str) -> Refusal {
+    Refusal {
+        code: 320,
+        text: format!("another connection has taken client id '{client_id}' meanwhile: connect again"),
     }
 }
 
@@ -335,11 +345,12 @@ impl MetaMachine {
         let own = self.mqtt_session(&id).filter(|session| session.holder == holder).cloned();
         let session = match (command, own) {
             (SessionCommand::Claim { clean_start, expiry_s, will, is_forced }, _) => {
-                let claim =
-                    SessionCommand::ClaimWith { terms: Terms::default(), clean_start, expiry_s, will, is_forced };
+                let (terms, predecessor) = (Terms::default(), self.mqtt_session(&id).map(|session| session.holder));
+                let claim = SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor };
                 return self.run_mqtt(id, holder, claim, changes);
             }
-            (SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced }, None) => {
+            (SessionCommand::ClaimWith { terms, clean_start, expiry_s, will, is_forced, predecessor }, None) => {
+                self.check_overtaken_claim(&id, predecessor, if clean_start { 0 } else { expiry_s })?;
                 let will = will.filter(|will| will.user.as_ref().is_none_or(|user| self.user(user).is_some()));
                 let is_resumed = !clean_start && self.is_mqtt_session_kept(&id);
                 return self.claim_client_id(
@@ -369,6 +380,34 @@ impl MetaMachine {
             self.mqtt.put(id, session)
         }
         Ok(MetaReply::Done)
+    }
+
+    /// A member that was cut off delivers a claim late. By then, its client may have a session from another connection,
+    /// with acknowledged messages. The claim would keep those for `keeps_for_s`.
+    fn check_overtaken_claim(
+        &self,
+        id: &ClientId,
+        predecessor: Option<SessionId>,
+        keeps_for_s: u32,
+    ) -> Result<(), Refusal> {
+        let later = self.mqtt_session(id).filter(|session| Some(session.holder) != predecessor);
+        if later.is_some_and(|session| keeps_for_s < session.expiry_s) && self.mqtt_queue(id).is_some() {
+            return Err(taken_meanwhile(&id.name));
+        }
+        Ok(())
+    }
+
+    /// Refuses a subscription or its removal, if it arrives after another connection has taken the session.
+    pub(in crate::meta) fn check_subscriber(&self, command: &MetaCommand) -> Result<(), Refusal> {
+        if let MetaCommand::Bind { vhost, binding, session } | MetaCommand::Unbind { vhost, binding, session } = command
+            && let Destination::Queue { name: queue } = &binding.destination
+            && let Some(name) = queue_names::client_id(queue)
+            && let Some(stored) = self.mqtt_session(&ClientId { vhost: vhost.clone(), name: name.to_owned() })
+            && stored.holder != *session
+        {
+            return Err(taken_meanwhile(name));
+        }
+        Ok(())
     }
 
     /// Returns how many bytes the session adds that need room.

@@ -140,6 +140,9 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Outcome {
         self.check_charged(&charged)?;
+        if charged.subscriber.is_some() {
+            self.check_subscriber(&charged.command)?;
+        }
         let joining = self.begin_joining(&charged);
         self.accounts.creator = charged.user;
         let outcome = self.run(meta, charged.command, changes);
