@@ -178,6 +178,9 @@ async fn a_stream_is_watched_reset_and_trimmed_through_any_member() {
 
     // The active consumer continues at the new offset, after the two messages that it holds.
     assert_eq!(root.call("PUT", OF_NAME, json!({"to": 1})).await.body, json!({"offset": 1}));
+    // Its member can learn of the reset after the one that has responded.
+    let offsets = json!([{"offset": 1}, {"offset": 2}, {}]);
+    comes_to_be(&root, "consumers?columns=offset&sort=activity_status", offsets).await;
     take(&mut named, 3..5).await;
     take(&mut named, 1..2).await;
     for connection in [spare, worker] {
