@@ -1,9 +1,12 @@
 //! The lines that tell where clients connect: one for each protocol.
 
+use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use holdfast_server::config::listeners::{KAFKA, ListenerKind};
+
 use super::dialects;
-use super::layout::MemberPlan;
+use super::layout::{MemberPlan, RABBITMQ_PORTS};
 
 pub(super) fn lines(members: &[MemberPlan]) -> Vec<String> {
     let mut lines = vec![
@@ -23,7 +26,18 @@ pub(super) fn lines(members: &[MemberPlan]) -> Vec<String> {
             lines.push(line(name, "", addresses.into_iter()));
         }
     }
+    if let Some(first) = members.first().filter(|first| first.amqp.port() == RABBITMQ_PORTS.0) {
+        let listeners = first.kafka.map(|at| (&KAFKA, at)).into_iter().chain(first.listeners.iter().copied());
+        lines.extend(listeners.filter_map(|(kind, at)| note_on_usual_port(kind, at)));
+    }
     lines
+}
+
+/// A client with default settings would reach the other program, such as a local Mosquitto.
+fn note_on_usual_port(kind: &ListenerKind, own: SocketAddr) -> Option<String> {
+    let usual = SocketAddr::new(own.ip(), kind.port);
+    (own != usual && holdfast_os::check_free(usual).is_err_and(|error| error.kind() == ErrorKind::AddrInUse))
+        .then(|| format!("note: another program has port {}, so use port {} for {}", kind.port, own.port(), kind.key))
 }
 
 fn line(name: &str, prefix: &str, addresses: impl Iterator<Item = SocketAddr>) -> String {
@@ -31,5 +45,20 @@ fn line(name: &str, prefix: &str, addresses: impl Iterator<Item = SocketAddr>) -
     match addresses.is_empty() {
         true => format!("{name:11} off, since its ports are in use: choose another --port"),
         false => format!("{name:11} {prefix}{}", addresses.join(",")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_usual_port_is_named_if_another_program_has_it() {
+        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let usual = listener.local_addr().unwrap();
+        let kind = ListenerKind { port: usual.port(), ..KAFKA };
+        let expected = format!("note: another program has port {}, so use port 5682 for kafka", usual.port());
+        assert_eq!(note_on_usual_port(&kind, SocketAddr::new(usual.ip(), 5682)), Some(expected));
+        assert_eq!(note_on_usual_port(&kind, usual), None);
     }
 }

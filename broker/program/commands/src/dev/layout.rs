@@ -29,7 +29,7 @@ const KAFKA_OFFSET: u16 = 10;
 /// Distance to the ports of the management API. If the first AMQP port is RabbitMQ's, RabbitMQ's management port is
 /// used instead.
 const MANAGEMENT_OFFSET: u16 = 130;
-const RABBITMQ_PORTS: (u16, u16) = (5672, 15672);
+pub(super) const RABBITMQ_PORTS: (u16, u16) = (5672, 15672);
 /// Number of ports that a cluster uses, from its first one on.
 const BLOCK_PORTS: u16 = 140;
 /// Where `--port 0` looks for free ports. Systems use higher ports for outgoing connections, and such a connection

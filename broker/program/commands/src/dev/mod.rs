@@ -30,7 +30,7 @@ pub struct DevArgs {
     /// Number of members.
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=7))]
     pub members: u16,
-    /// AMQP port of the first member; the others follow. 0 chooses free ports.
+    /// AMQP port of the first member. The other listeners take ports up to 140 above it. 0 chooses free ports.
     #[arg(long, default_value_t = 5672)]
     pub port: u16,
     /// Address to listen on.
@@ -45,8 +45,8 @@ pub struct DevArgs {
     /// Restart a member whose process exits unexpectedly.
     #[arg(long)]
     pub respawn: bool,
-    /// Listeners that must start, separated by commas, on ports counted from --port. Default: MQTT and STOMP, if their
-    /// ports are free. Without a login, their clients on loopback are `guest`.
+    /// Listeners that must start, separated by commas, on ports counted from --port. MQTT and STOMP also start
+    /// without it, if their ports are free. Without a login, their clients on loopback are `guest`.
     #[arg(long, value_name = "NAMES", value_delimiter = ',', value_parser = dialects::names())]
     pub listeners: Vec<String>,
     #[command(flatten)]
