@@ -14,7 +14,7 @@ globalThis.stompEcho = ({ url, host, from, to, body }) =>
       brokerURL: url,
       connectHeaders: { host, login: "guest", passcode: "guest" },
       splitLargeFrames: true,
-      onStompError: (frame) => fail(new Error(frame.body)),
+      onStompError: (frame) => fail(new Error(`${frame.headers.message} ${frame.body}`)),
     });
     const withReceipt = (send) =>
       new Promise((done) => {

@@ -25,6 +25,8 @@ public class Chat implements WebSocketMessageBrokerConfigurer {
   @Override
   public void configureMessageBroker(MessageBrokerRegistry registry) {
     registry.setApplicationDestinationPrefixes("/app");
+    // Otherwise, Spring's error for the closed connection can overtake the receipt of DISCONNECT.
+    registry.setPreservePublishOrder(true);
     registry.enableStompBrokerRelay("/topic", "/queue")
         .setRelayHost("127.0.0.1")
         .setRelayPort(Integer.getInteger("port"))
