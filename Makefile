@@ -53,6 +53,16 @@ MAIN_CASES := ready management leader-kill roll backup
 # Those that start an S3 server.
 S3_CASES := archive archive-outage standby failback
 
+# The tests in Rust that only `make test-all` runs, by parts of their names: they are slow, and rarely fail. The first
+# line kills the operator after each of its calls. The others are long scenarios, most of them in the simulator.
+SLOW_TESTS := killed:: a_new_operator_completes \
+  nothing_is_lost_when_replication_policies a_joining_member_gets_its_share_of_busy queues_with_two_replicas_recover \
+  a_disk_that_was_copied_later copies_of_the_disks_do_not_harm runs_with_lost_disks_find \
+  a_barrier_is_consistent_over_all_queues every_point_of_an_archive_is_consistent leaders_do_not_wander \
+  ending_sessions_takes_linear_time a_thousand_idle_groups whose_replicas_have_all_diverged a_failover_its_lost_messages
+TESTS_main := $(SLOW_TESTS:%=--skip %)
+TESTS_others := $(SLOW_TESTS)
+
 # The browser tests of `make test`. They open every page of the console.
 MAIN_PAGES := test_console.LogIn test_console.Pages
 
@@ -133,13 +143,13 @@ check: lint ## format, lints, and every test that needs no process and no cluste
 .PHONY: test
 test: ## what CI runs
 	@echo "make test takes 45 to 90 minutes on two cores the first time."
-	@tests/stages install-console install-clients compile "cluster-programs&" "sim SEEDS=20&" test-rust test-chart test-compat \
-	  test-clients "test-promises CASE=main" "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" test-api cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
+	@tests/stages install-console install-clients compile "cluster-programs&" "sim SEEDS=10&" "test-rust CASE=main" test-chart test-compat \
+	  test-clients "test-promises CASE=main" "test-console CASE=main" "test-authentication CASE=test_tokens.Logins" cluster-images "lint&" "e2e-again STRIKES=3 CASE=main"
 
 .PHONY: test-all
 test-all: ## make test, and the parts that CI leaves out; each can be run by itself
 	@echo "make test-all takes several hours on two cores."
-	@tests/stages test "test-promises CASE=survival" test-console docs test-tutorials test-dashboards test-authentication test-logins \
+	@tests/stages test "test-rust CASE=others" test-api "test-promises CASE=survival" test-console docs test-tutorials test-dashboards test-authentication test-logins \
 	  test-csi test-image test-store "test-fleet CLUSTERS=100" test-limits test-links test-kafka test-dialects test-amqp1 \
 	  "e2e CASE=others" test-release sim-all mutants
 
@@ -148,8 +158,8 @@ compile:
 	cargo build --locked --workspace --bins --tests
 
 .PHONY: test-rust
-test-rust: ## all tests in Rust
-	cargo test --locked --workspace --no-fail-fast --tests
+test-rust: ## the tests in Rust: all, or CASE=part-of-a-name; CASE=main are those of make test, CASE=others the rest
+	cargo test --locked --workspace --no-fail-fast --tests -- $(or $(TESTS_$(CASE)),$(CASE))
 
 .PHONY: test-processes
 test-processes: ## real broker processes: kills, bad input, lost and locked data directories
