@@ -21,10 +21,14 @@ class Quotas(Capped):
         login = self.tenant.user()
         self.tenant.declare("q")
         frames = b"SEND\ndestination:/amq/queue/q\n\nx\0" * 20_000
+        clients = []
         for _ in range(100):
             client = self.enterContext(socket.create_connection((HOST, login.ports["stomp"]), TIMEOUT))
             client.sendall(f"CONNECT\naccept-version:1.2\nhost:{login.vhost}\nlogin:{login.user}\npasscode:{login.password}\n\n\0".encode())
-            self.assertTrue(client.recv(1000).startswith(b"CONNECTED"))
+            self.assertRegex(client.recv(1000), b"^CONNECTED")
+            clients.append(client)
+        # Only now, since a virtual host that has made memory short gets no new connections.
+        for client in clients:
             client.setblocking(False)
             with contextlib.suppress(BlockingIOError):
                 client.sendall(frames)
