@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::model::{Model, Workload, recovered_equals};
 use holdfast_journal::conformance::{
-    check_all, check_full_disk, check_holds, check_power_loss, run_chore, small_config, test_key,
+    check_all, check_full_disk, check_holds, check_power_loss, recount, run_chore, small_config, test_key,
 };
 use holdfast_journal::{
     Batch, BatchId, CheckpointStored, Chore, EntryReader as _, FileSystem, Journal, JournalError, Op, Scrutiny,
@@ -379,6 +379,7 @@ fn keep_up(
         *chore = journal.next_chore();
     }
     let upkeep = journal.upkeep()?.unwrap_or_default();
+    recount(journal);
     for CheckpointStored { key, id, stored } in upkeep.checkpoints {
         assert!(stored, "the disk has room");
         model.stored(key, id);

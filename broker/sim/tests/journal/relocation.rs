@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{small_config, test_key};
+use holdfast_journal::conformance::{recount, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, GroupKey, Journal, JournalConfig, Location, Op, Recovered, StoredFile,
     Upkeep,
@@ -190,6 +190,7 @@ impl Scene {
     }
 
     fn check_bodies(&mut self, journal: &Journal<SimDisk>) {
+        recount(journal);
         let reader = journal.reader();
         for (index, (location, payload)) in self.replicas.values().flat_map(|replica| &replica.bodies) {
             assert_eq!(reader.read(*location).as_ref(), Ok(payload), "body {index} at its known place");

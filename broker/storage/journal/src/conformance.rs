@@ -1,6 +1,8 @@
 //! Checks for every [`FileSystem`], and for a journal on it. The real and the simulated file system run the same
 //! checks. Each check panics if it fails.
 
+pub use crate::upkeep::accounting::recount::recount;
+
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::disk::hold::{HeldView, HoldingFileSystem};
 use crate::reading::reader::{EntryReader, ReadError};

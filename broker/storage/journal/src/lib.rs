@@ -47,6 +47,8 @@
 pub mod conformance;
 mod disk;
 mod format;
+#[cfg(test)]
+mod growth_tests;
 mod indexes;
 mod reading;
 mod recovery;

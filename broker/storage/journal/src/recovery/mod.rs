@@ -39,6 +39,7 @@ use crate::format::footer::{Footer, FooterBuilder, is_elsewhere};
 use crate::format::record::{Mark, Record, corrupt_record};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name, segment_number};
 use crate::indexes::entry_run::EntryRun;
+use crate::indexes::large_map::LargeMap;
 use crate::reading::reader::{JournalReader, ReadableSegment, Segments};
 use crate::reading::scan::{ScanLimit, ScanPlan, Scanned, ScannedBatch, scan};
 use crate::reading::whole_segment::{self, WholeSegment};
@@ -80,7 +81,7 @@ pub(crate) struct Recovery<F: FileSystem> {
     accounting: Accounting,
     segments: Segments<F::File>,
     /// Segments that stay. The new header will list them.
-    kept: BTreeMap<u32, SealedSegment>,
+    kept: LargeMap<u32, SealedSegment>,
     /// The sizes of valid footers, by segment.
     footers: BTreeMap<u32, u32>,
     /// Intact segments without a valid footer.
@@ -125,7 +126,7 @@ impl<F: FileSystem> Recovery<F> {
             replay: Replay::default(),
             accounting: Accounting::default(),
             segments: Segments::new(),
-            kept: BTreeMap::new(),
+            kept: LargeMap::default(),
             footers: BTreeMap::new(),
             unsealed: Vec::new(),
             leftovers: Vec::new(),
@@ -181,7 +182,6 @@ impl<F: FileSystem> Recovery<F> {
             reader,
             accounting: std::mem::take(&mut self.accounting),
             older: std::mem::take(&mut self.kept),
-            footers: std::mem::take(&mut self.footers),
             unsealed: std::mem::take(&mut self.unsealed),
             next_segment: numbers.last().map_or(1, |number| number + 1),
             next_sequence: last_sequence + 1,
@@ -527,7 +527,8 @@ impl<F: FileSystem> Recovery<F> {
     /// Lists the segment in the next header, and registers it in the accounting, even if it has no valid record.
     /// Otherwise the journal would never remove the segment, and every start would report it as damaged.
     fn keep(&mut self, sealed: SealedSegment) {
-        self.accounting.found(sealed.number);
+        self.accounting.sealed(&sealed);
+        self.accounting.set_footer(sealed.number, self.footers.get(&sealed.number).copied().unwrap_or(0));
         self.kept.insert(sealed.number, sealed);
     }
 

@@ -45,9 +45,10 @@ impl<F: FileSystem> Journal<F> {
             None => is_wasteful && self.keeper.gathering.written_bytes >= size_bytes,
         };
         let live_bytes = |number: u32| self.accounting().usage(number).live_bytes;
-        let sparse = || self.movable().filter(|number| self.live_part(*number) < SPARSE);
-        let is_enough = || left_bytes.is_some() || sparse().map(live_bytes).sum::<u64>() >= size_bytes / LEAST_PART;
-        let next = if goes_on && self.keeper.space.has_plenty() && is_enough() { sparse().next() } else { None };
+        let segments = self.accounting().segments();
+        let oldest = || segments.oldest_movable(SPARSE, self.active_number()).min();
+        let is_enough = || left_bytes.is_some() || segments.movable_bytes(SPARSE) >= size_bytes / LEAST_PART;
+        let next = if goes_on && self.keeper.space.has_plenty() && is_enough() { oldest() } else { None };
         let left_then =
             next.map(|number| left_bytes.unwrap_or(MOST_SEGMENTS * size_bytes).saturating_sub(live_bytes(number)));
         let gathering = &mut self.keeper.gathering;

@@ -15,7 +15,7 @@ use crate::writing::batch_buffer::SMALL_BATCH_BYTES;
 use crate::writing::idle_proof::IdleProof;
 use crate::writing::open_segment::NewFile;
 use crate::writing::writer::{Journal, Unsealed};
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
 /// A segment is mostly dead if its live part is below this many thousandths.
 pub(crate) const MOSTLY_DEAD: u64 = 500;
@@ -47,8 +47,6 @@ pub(crate) struct Keeper<F: FileSystem> {
     refused: Vec<Sealing<F>>,
     /// Refused footers that are tried again because there is space now.
     retried: Vec<Sealing<F>>,
-    /// The sizes of existing footers, by segment.
-    pub(crate) footers: BTreeMap<u32, u32>,
     pub(crate) space: SpaceWatch,
     pub(crate) aside: Aside,
     pub(crate) relocation: Relocation,
@@ -66,12 +64,7 @@ pub(crate) struct Keeper<F: FileSystem> {
 }
 
 impl<F: FileSystem> Keeper<F> {
-    pub(crate) fn new(
-        space: SpaceWatch,
-        next_number: u32,
-        footers: BTreeMap<u32, u32>,
-        unsealed: Vec<Unsealed<F>>,
-    ) -> Self {
+    pub(crate) fn new(space: SpaceWatch, next_number: u32, unsealed: Vec<Unsealed<F>>) -> Self {
         Self {
             busy: false,
             spare: None,
@@ -82,7 +75,6 @@ impl<F: FileSystem> Keeper<F> {
             unsealed: unsealed.into(),
             refused: Vec::new(),
             retried: Vec::new(),
-            footers,
             space,
             aside: Aside::default(),
             relocation: Relocation::default(),
@@ -112,7 +104,6 @@ impl<F: FileSystem> Keeper<F> {
     }
 
     pub(crate) fn removed(&mut self, number: u32) {
-        self.footers.remove(&number);
         self.unsealed.retain(|unsealed| unsealed.sealed.number != number);
         self.refused.retain(|sealing| sealing.number != number);
         self.retried.retain(|sealing| sealing.number != number);
@@ -226,9 +217,7 @@ impl<F: FileSystem> Journal<F> {
             Outcome::Sealed { sealing, footer_bytes } => match footer_bytes? {
                 _ if !self.older().contains_key(&sealing.number) => {}
                 0 => self.keeper.refused.push(sealing),
-                footer_bytes => {
-                    self.keeper.footers.insert(sealing.number, footer_bytes);
-                }
+                footer_bytes => self.accounting_mut().set_footer(sealing.number, footer_bytes),
             },
             Outcome::Stored { name, stored } => self.aside_stored(name, stored)?,
             Outcome::ReadBack { key, mark, checkpoint } => self.was_read_back(key, mark, checkpoint),
@@ -317,9 +306,7 @@ impl<F: FileSystem> Journal<F> {
 
     /// The newest mostly dead segment that log entries keep.
     pub(crate) fn newest_pinned(&self) -> Option<u32> {
-        let pinned =
-            |number: &u32| self.accounting().usage(*number).entries > 0 && self.live_part(*number) < MOSTLY_DEAD;
-        self.older().keys().rev().copied().find(pinned)
+        self.accounting().segments().newest_pinned(MOSTLY_DEAD)
     }
 
     /// Groups whose log keeps a mostly dead segment.

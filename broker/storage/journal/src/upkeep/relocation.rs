@@ -77,8 +77,6 @@ pub(crate) struct Relocation {
     last_id: u64,
     /// Moves that the caller has not confirmed, with their old segments.
     awaited: BTreeMap<u64, u32>,
-    /// Segments that could not be emptied, with the number of bodies left in them.
-    stuck: BTreeMap<u32, u64>,
     leaving: Vec<LiveBody>,
 }
 
@@ -91,7 +89,6 @@ impl Default for Relocation {
             earned: 0,
             last_id: 0,
             awaited: BTreeMap::new(),
-            stuck: BTreeMap::new(),
             leaving: Vec::new(),
         }
     }
@@ -109,7 +106,6 @@ impl Relocation {
     }
 
     pub(crate) fn removed(&mut self, segment: u32) {
-        self.stuck.remove(&segment);
         if self.segment == segment {
             self.step = Step::Idle;
         }
@@ -166,43 +162,25 @@ impl<F: FileSystem> Journal<F> {
         Some(Task::Open { segment, sealed })
     }
 
-    /// Chooses the segment to empty next: the one with the smallest live part.
+    /// Chooses the segment to empty next: the oldest of those with about the smallest live part.
     ///
     /// While groups are asked to release a mostly dead segment, that is the cheaper way to free space. Segments that are
     /// mostly live wait for it if the disk allows.
     fn victim(&self) -> Option<u32> {
-        let victim = self.movable().min_by_key(|number| self.live_part(*number))?;
-        let may_wait = self.live_part(victim) >= MOSTLY_DEAD && self.keeper.space.has_plenty();
+        let victim = self.accounting().segments().oldest_movable(NEARLY_ALL_LIVE, self.active_number()).next()?;
+        let may_wait = self.accounting().usage(victim).live_part() >= MOSTLY_DEAD && self.keeper.space.has_plenty();
         (!may_wait || self.newest_pinned().is_none()).then_some(victim)
-    }
-
-    /// The segments that have no log entries and are worth emptying, oldest first.
-    pub(crate) fn movable(&self) -> impl Iterator<Item = u32> + '_ {
-        let relocation = &self.keeper.relocation;
-        self.keeper.footers.keys().copied().filter(|number| {
-            let used = self.accounting().usage(*number);
-            used.entries == 0
-                && used.bodies > 0
-                && self.live_part(*number) < NEARLY_ALL_LIVE
-                && relocation.stuck.get(number) != Some(&used.bodies)
-                && !relocation.awaited.values().any(|awaited| awaited == number)
-        })
     }
 
     /// Whether the log uses much more space than its live records. It may use 75 % more and one segment. While the disk
     /// is nearly full, it may use at most two segments more, because publishers wait for that space.
     pub(crate) fn is_wasteful(&self) -> bool {
-        let live = self.accounting().live_bytes();
+        let totals = self.accounting().segments().totals();
+        let live = totals.live_bytes;
         let most_when_low = if self.keeper.space.is_low() { 2 * self.segment_bytes() } else { u64::MAX };
         let tolerated = (live / 4 * 3).saturating_add(self.segment_bytes()).min(most_when_low);
-        let emptied: u64 = self.keeper.relocation.awaited.values().map(|number| self.segment_bytes_of(*number)).sum();
-        let used = self.used_bytes().saturating_sub(emptied);
+        let used = self.used_bytes() - totals.awaited_bytes;
         used > live.saturating_add(tolerated)
-    }
-
-    /// In thousandths of the segment's size.
-    pub(crate) fn live_part(&self, number: u32) -> u64 {
-        self.accounting().usage(number).live_bytes * 1000 / self.segment_bytes_of(number).max(1)
     }
 
     /// Called when a chore has read the footer.
@@ -275,12 +253,8 @@ impl<F: FileSystem> Journal<F> {
     /// Called when nothing more can be moved out of the segment.
     fn relocation_ended(&mut self) {
         let segment = self.keeper.relocation.segment;
-        let left = self.accounting().usage(segment).bodies;
-        let relocation = &mut self.keeper.relocation;
-        relocation.step = Step::Idle;
-        if left > 0 {
-            relocation.stuck.insert(segment, left);
-        }
+        self.accounting_mut().set_stuck(segment);
+        self.keeper.relocation.step = Step::Idle;
     }
 
     /// Called when a chore has read payloads. Unreadable payloads stay where they are, and are reported.

@@ -108,7 +108,12 @@ impl<F: FileSystem> Journal<F> {
     /// allows. [`Journal::upkeep`] reports damage. Does nothing while a scrub is under way.
     pub fn begin_scrub(&mut self) {
         if !self.keeper.scrub.is_under_way() {
-            self.keeper.scrub.todo = self.keeper.footers.keys().copied().collect();
+            self.keeper.scrub.todo = self
+                .older()
+                .keys()
+                .copied()
+                .filter(|number| self.accounting().usage(*number).footer_bytes > 0)
+                .collect();
             self.keeper.scrub.checkpoints = self.checkpoints_in_files().collect();
         }
     }

@@ -3,11 +3,11 @@
 use crate::disk::filesystem::{DIRECT_ALIGNMENT, FileSystem, StoredFile};
 use crate::format::footer::FooterBuilder;
 use crate::format::segment::{SealedSegment, SegmentHeader, Stamp, align_up, file_epoch, segment_name};
+use crate::indexes::large_map::LargeMap;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::types::{JournalConfig, JournalError};
 use crate::upkeep::chore::sync_dir;
 use crate::upkeep::keeper::Keeper;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// A segment that is created on a full disk has this many blocks more than its first batch needs.
@@ -70,7 +70,7 @@ pub(crate) fn begin_segment<F: FileSystem>(
     reader: &JournalReader<F>,
     NewFile { number, file, spare_name }: NewFile<F>,
     first_sequence: u64,
-    older: &BTreeMap<u32, SealedSegment>,
+    older: &LargeMap<u32, SealedSegment>,
 ) -> Result<Active<F>, JournalError> {
     let name = segment_name(number);
     let epoch = file_epoch(config.nonce, number);

@@ -11,6 +11,7 @@ use crate::format::record::{
 };
 use crate::format::segment::{SealedSegment, SegmentHeader, align_up, segment_name};
 use crate::indexes::kept_bodies::KeptBodies;
+use crate::indexes::large_map::LargeMap;
 use crate::indexes::runs::Runs;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::recovery;
@@ -40,7 +41,7 @@ pub struct Journal<F: FileSystem> {
     reader: JournalReader<F>,
     accounting: Accounting,
     active: Active<F>,
-    older: BTreeMap<u32, SealedSegment>,
+    older: LargeMap<u32, SealedSegment>,
     next_sequence: u64,
     identity_changes: u64,
     pub(crate) buffer: BatchBuffer,
@@ -64,9 +65,7 @@ pub(crate) struct Resume<F: FileSystem> {
     pub space: SpaceWatch,
     pub reader: JournalReader<F>,
     pub accounting: Accounting,
-    pub older: BTreeMap<u32, SealedSegment>,
-    /// The sizes of existing footers, by segment.
-    pub footers: BTreeMap<u32, u32>,
+    pub older: LargeMap<u32, SealedSegment>,
     pub unsealed: Vec<Unsealed<F>>,
     pub next_segment: u32,
     pub next_sequence: u64,
@@ -99,7 +98,7 @@ impl<F: FileSystem> Journal<F> {
         let Resume { fs, mut config, mut space, reader, accounting, older, next_segment, next_sequence, .. } = resume;
         config.segment_bytes = config.segment_bytes.min(MAX_BATCH_BYTES);
         space.begin(&fs)?;
-        let mut keeper = Keeper::new(space, next_segment, resume.footers, resume.unsealed);
+        let mut keeper = Keeper::new(space, next_segment, resume.unsealed);
         keeper.aside.keep(resume.unnamed, resume.unread);
         let needed_bytes = resume.first_bytes + SegmentHeader::bytes_for(older.len(), config.block_bytes);
         let file = create_file(&fs, &config, &mut keeper, needed_bytes)?;
@@ -160,13 +159,12 @@ impl<F: FileSystem> Journal<F> {
 
     /// Size of an older segment, including its footer.
     pub(crate) fn segment_bytes_of(&self, number: u32) -> u64 {
-        let end = self.older.get(&number).map_or(0, |sealed| sealed.end);
-        u64::from(end) + u64::from(self.keeper.footers.get(&number).copied().unwrap_or(0))
+        self.accounting.usage(number).size_bytes()
     }
 
     /// Size of all segments, without reserved space.
     pub fn used_bytes(&self) -> u64 {
-        self.older.keys().map(|number| self.segment_bytes_of(*number)).sum::<u64>() + self.active.position
+        self.accounting.segments().totals().sealed_bytes + self.active.position
     }
 
     fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
@@ -399,12 +397,13 @@ impl<F: FileSystem> Journal<F> {
             self.reader.remove(sealed.number);
             self.keeper.aside.let_go(segment_name(sealed.number));
         } else {
+            self.accounting.sealed(&sealed);
             self.keeper.unsealed.push_back(Unsealed { sealed, segment, footer });
         }
         Ok(())
     }
 
-    pub(crate) fn older(&self) -> &BTreeMap<u32, SealedSegment> {
+    pub(crate) fn older(&self) -> &LargeMap<u32, SealedSegment> {
         &self.older
     }
 

@@ -1,0 +1,58 @@
+//! Counts the steps in [large maps](crate::indexes::large_map), at one and ten times a size.
+
+use crate::conformance::{recount, run_chore, small_config, test_key};
+use crate::indexes::large_map::steps_of;
+use crate::{Batch, BatchId, Journal, JournalConfig, Op, RealFileSystem};
+use bytes::Bytes;
+
+const SEGMENT_BYTES: usize = 256 << 10;
+
+fn entry(group: u64, index: u64, bytes: usize) -> Op {
+    Op::Entry { key: test_key(group), index, term: 1, payload: Bytes::from(vec![7; bytes]) }
+}
+
+fn compact(group: u64, up_to: u64, live: Vec<u64>) -> Op {
+    Op::Compact { key: test_key(group), above: 0, up_to, live }
+}
+
+/// One round of the journal's thread. Returns the response to moved bodies.
+fn round(journal: &mut Journal<RealFileSystem>, ops: Vec<Op>) -> Option<Op> {
+    journal.write(&Batch { id: BatchId(0), ops }).unwrap();
+    journal.has_work();
+    journal.grant(1 << 20);
+    while run_chore(journal) {}
+    journal.upkeep().unwrap()?.moves.map(|moves| Op::MovesTaken { id: moves.id })
+}
+
+/// The steps of 30 small writes and 30 idle rounds, while segments are emptied and removed. Each old segment has a
+/// group with a body, a tombstone, and much garbage. A log entry keeps every other one.
+fn steps_beside(segments: u64) -> u64 {
+    let root = tempfile::tempdir().unwrap();
+    let config = JournalConfig { segment_bytes: SEGMENT_BYTES as u64, ..small_config(2) };
+    let (mut journal, _) = Journal::open(RealFileSystem::new(root.path()).unwrap(), config).unwrap();
+    journal.make_no_spares();
+    for number in 1..=segments {
+        let (kept, destroyed) = (1_000 + number, 2_000 + number);
+        let mut ops =
+            vec![entry(kept, 1, 10), entry(destroyed, 1, SEGMENT_BYTES / 2), Op::Destroy { key: test_key(destroyed) }];
+        ops.extend((number % 2 == 0).then(|| compact(kept, 1, vec![1])));
+        journal.write(&Batch { id: BatchId(0), ops }).unwrap();
+    }
+    while run_chore(&mut journal) {}
+    let mut response = None;
+    let steps = steps_of(|| {
+        for index in 1..=60 {
+            let ops = (index <= 30).then(|| entry(1, index, 10)).into_iter().chain(response.take());
+            response = round(&mut journal, ops.collect());
+        }
+    });
+    recount(&journal);
+    assert!(journal.segment_count() as u64 <= segments - 10, "segments were emptied");
+    steps
+}
+
+#[test]
+fn writes_and_maintenance_take_no_more_steps_beside_ten_times_the_segments_and_groups() {
+    let (few, many) = (steps_beside(50), steps_beside(500));
+    assert!(many <= few + few / 20, "{few} steps became {many}");
+}

@@ -1,0 +1,284 @@
+//! Tracks which segments still hold records that a replay needs.
+//!
+//! Each segment counts its live records: log entries above their group's prefix, and bodies below the prefix that are
+//! still needed. A segment without live records can be removed. Before that, two kinds of records are written again:
+//! - a [`Summary`] of each group that has records in the segment. The segment may hold the record that truncated the
+//!   group's log. Without a summary, the truncated entries would come back at the next start.
+//! - the tombstone (`Destroy` record) of each destroyed group that has records in an older segment.
+//!
+//! | file | holds |
+//! |---|---|
+//! | `group` | the live records of one group |
+//! | `segment_table` | what is live in each segment, with totals and ordered sets |
+//! | `presence` | which groups have records in which segments |
+//! | `recount` | checks all of these in tests |
+
+mod group;
+mod presence;
+pub(crate) mod recount;
+mod segment_table;
+
+use self::group::GroupAccount;
+use self::presence::Presence;
+use self::segment_table::{SegmentTable, SegmentUse};
+use crate::format::record::{
+    HardStatePayload, Kind, ListedGroup, Mark, Record, Summary, bare_record, corrupt_record, corruption_of, indexes_of,
+    indexes_record,
+};
+use crate::format::segment::SealedSegment;
+use crate::indexes::entry_run::EntryRun;
+use crate::indexes::large_map::LargeMap;
+use crate::indexes::live_set::RecordSize;
+use crate::indexes::runs::Runs;
+use crate::types::{Corruption, GroupKey, Incarnation};
+use std::collections::BTreeSet;
+
+/// Marks records about the journal itself.
+pub(crate) const JOURNAL_KEY: GroupKey =
+    GroupKey { group: u64::MAX, incarnation: Incarnation { counter: 0, nonce: 0 } };
+
+/// The maximum number of segments that are removed with one batch. The batch needs a summary of every group in these
+/// segments, so more segments would make it too large.
+const MAX_REMOVALS_PER_BATCH: usize = 4;
+
+#[derive(Debug, Default)]
+pub(crate) struct Accounting {
+    groups: LargeMap<GroupKey, GroupAccount>,
+    /// Destroyed groups that may still have records on disk.
+    tombstones: LargeMap<GroupKey, Tombstone>,
+    segments: SegmentTable,
+    presence: Presence,
+    /// The groups that have log entries, by the segment of their first one.
+    log_starts: BTreeSet<(u32, GroupKey)>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Tombstone {
+    segment: u32,
+    /// The key is in use again, because a replica has left this member and returned, and older segments have records of
+    /// the earlier use. The tombstone's segment must stay, or a replay would give these records to the present replica.
+    separates: bool,
+}
+
+impl Accounting {
+    /// Registers a full segment, even if it has no readable record.
+    pub(crate) fn sealed(&mut self, sealed: &SealedSegment) {
+        self.segments.add(sealed.number);
+        self.segments.update(sealed.number, |used| used.content_bytes = sealed.end);
+    }
+
+    pub(crate) fn set_footer(&mut self, segment: u32, footer_bytes: u32) {
+        self.segments.update(segment, |used| used.footer_bytes = footer_bytes);
+    }
+
+    pub(crate) fn entries(&mut self, run: &EntryRun, segment: u32) {
+        self.change_group(run.key, segment, |group, segments| group.entries(run, segment, segments));
+    }
+
+    fn note_presence(&mut self, key: GroupKey, segment: u32) {
+        if self.presence.insert(key, segment) {
+            self.segments.add(segment);
+        }
+    }
+
+    /// Changes a group because of a record in `segment`. Creates the group if it is new.
+    fn change_group(&mut self, key: GroupKey, segment: u32, change: impl FnOnce(&mut GroupAccount, &mut SegmentTable)) {
+        self.note_presence(key, segment);
+        let known = self.groups.len();
+        let group = self.groups.entry(key).or_default();
+        change(group, &mut self.segments);
+        let log_start = group.log.first_segment();
+        if log_start != group.log_start {
+            if let Some(old) = std::mem::replace(&mut group.log_start, log_start) {
+                self.log_starts.remove(&(old, key));
+            }
+            self.log_starts.extend(log_start.map(|new| (new, key)));
+        }
+        if self.groups.len() > known {
+            self.review_tombstone(key);
+        }
+    }
+
+    fn destroy(&mut self, key: GroupKey, segment: u32) {
+        self.note_presence(key, segment);
+        if let Some(group) = self.groups.remove(&key) {
+            group.release_all(&mut self.segments);
+            if let Some(start) = group.log_start {
+                self.log_starts.remove(&(start, key));
+            }
+        }
+        self.review_tombstone(key);
+        self.tombstones.insert(key, Tombstone { segment, separates: false });
+    }
+
+    /// Updates [`Tombstone::separates`]. Called when a group begins or ends, and when one of its segments is removed.
+    fn review_tombstone(&mut self, key: GroupKey) {
+        let Some(tombstone) = self.tombstones.get_mut(&key) else { return };
+        let separates =
+            self.groups.contains_key(&key) && self.presence.segments_of(key, tombstone.segment).next().is_some();
+        let separated = std::mem::replace(&mut tombstone.separates, separates);
+        self.segments.update(tombstone.segment, |used| {
+            used.separators = used.separators + u32::from(separates) - u32::from(separated);
+        });
+    }
+
+    /// Counts a record that is in `segment`, or about to be written there. Records come in log order. `len` is the size
+    /// of the payload. It is an argument because entries and bodies from a footer come without their payload.
+    pub(crate) fn apply(&mut self, record: &Record, segment: u32, len: u32) {
+        if record.key == JOURNAL_KEY {
+            return;
+        }
+        if record.kind == Kind::Destroy {
+            return self.destroy(record.key, segment);
+        }
+        let size = RecordSize::of_payload(len);
+        self.change_group(record.key, segment, |group, segments| match record.kind {
+            Kind::Entry => group.entry(record.index, segment, size, segments),
+            Kind::Body => group.body(record.index, segment, size, segments),
+            Kind::HardState => group.hard_state = HardStatePayload::decode(record).map(|payload| payload.0),
+            Kind::Mark => group.mark = Mark::decode(record),
+            Kind::Compact => {
+                let live = indexes_of(record).unwrap_or_default();
+                group.compact(record.index, &live, segments);
+            }
+            Kind::Dead => {
+                group.drop_bodies(&indexes_of(record).unwrap_or_default(), segments);
+            }
+            Kind::Reset => group.reset(record.index, segments),
+            Kind::Summary => {
+                if let Some(summary) = Summary::decode(record) {
+                    group.hard_state = summary.hard_state;
+                    group.mark = summary.mark;
+                    group.truncate(summary.last.saturating_add(1), segments);
+                    group.keep_bodies(&summary.live_bodies, u64::MAX, segments);
+                    group.compact(summary.compacted, &summary.live_bodies, segments);
+                    group.last = summary.last;
+                    group.summary_in = Some(segment);
+                }
+            }
+            Kind::Corrupt => group.corruption = corruption_of(record).filter(|found| *found != Corruption::default()),
+            Kind::Destroy | Kind::Removed => {}
+        });
+    }
+
+    /// Counts the damaged records of a group in a batch. `listed` comes from the batch header.
+    pub(crate) fn damaged(&mut self, listed: &ListedGroup, segment: u32) {
+        self.change_group(listed.key, segment, |group, segments| {
+            if let Some((first, last)) = listed.entries {
+                group.truncate(first, segments);
+                group.last = last;
+            }
+            if listed.hard_state.is_some() {
+                group.hard_state = listed.hard_state;
+            }
+        });
+    }
+
+    /// Returns the segments older than `active` that can be removed, and the records that must be written first.
+    pub(crate) fn retirement(&self, active: u32) -> (Vec<u32>, Vec<Record>) {
+        let going: Vec<u32> = self.segments.removable(active).take(MAX_REMOVALS_PER_BATCH).collect();
+        let mut records = Vec::new();
+        if going.is_empty() {
+            return (going, records);
+        }
+        let keys: BTreeSet<GroupKey> = going.iter().flat_map(|number| self.presence.groups_in(*number)).collect();
+        for key in keys {
+            self.carry_forward(key, &going, &mut records);
+        }
+        let numbers = going.iter().map(|number| u64::from(*number)).collect();
+        records.push(indexes_record(Kind::Removed, JOURNAL_KEY, 0, &numbers));
+        (going, records)
+    }
+
+    fn carry_forward(&self, key: GroupKey, going: &[u32], records: &mut Vec<Record>) {
+        if let Some(group) = self.groups.get(&key) {
+            let newest = going.iter().rev().find(|number| self.presence.contains(key, **number));
+            if group.summary_in <= newest.copied() {
+                records.push(group.summary().record(key));
+                records.extend(group.corruption.as_ref().map(|corruption| corrupt_record(key, corruption)));
+            }
+        } else if let Some(tombstone) = self.tombstones.get(&key)
+            && going.contains(&tombstone.segment)
+        {
+            let older_remains = self.presence.segments_of(key, tombstone.segment).any(|older| !going.contains(&older));
+            if older_remains {
+                records.push(bare_record(Kind::Destroy, key, 0, 0));
+            }
+        }
+    }
+
+    /// Forgets a segment whose file was removed, or is about to be.
+    pub(crate) fn removed(&mut self, segment: u32) {
+        self.segments.remove(segment);
+        for key in self.presence.remove(segment) {
+            if self.tombstones.get(&key).is_some_and(|tombstone| tombstone.segment == segment) {
+                self.tombstones.remove(&key);
+            }
+            self.review_tombstone(key);
+        }
+    }
+
+    /// Keeps a segment even if nothing in it is live, because a reader may still use the old place of a moved body.
+    pub(crate) fn hold(&mut self, segment: u32, hold: bool) {
+        self.segments.update(segment, |used| used.is_awaited = hold);
+    }
+
+    /// Notes that the bodies which are still in the segment cannot be moved.
+    pub(crate) fn set_stuck(&mut self, segment: u32) {
+        self.segments.update(segment, |used| used.stuck_bodies = used.bodies);
+    }
+
+    /// Whether a segment older than `active` can be removed. The journal removes it with its next batch.
+    pub(crate) fn can_retire(&self, active: u32) -> bool {
+        self.segments.removable(active).next().is_some()
+    }
+
+    pub(crate) fn usage(&self, segment: u32) -> SegmentUse {
+        self.segments.get(segment)
+    }
+
+    pub(crate) fn segments(&self) -> &SegmentTable {
+        &self.segments
+    }
+
+    /// Whether the live body of the index is in `segment`, in a record of this kind. If the segment has several such
+    /// records, the last of them is meant.
+    pub(crate) fn is_live_body(&self, kind: Kind, key: GroupKey, index: u64, segment: u32) -> bool {
+        self.groups.get(&key).is_some_and(|group| {
+            let as_body = group.installed.contains(index);
+            index <= group.compacted
+                && kind == if as_body { Kind::Body } else { Kind::Entry }
+                && group.bodies.live.contains(index)
+                && group.bodies.segment_of(index) == Some(segment)
+        })
+    }
+
+    /// As [`Accounting::is_live_body`], but also for log entries above the prefix.
+    pub(crate) fn is_live(&self, kind: Kind, key: GroupKey, index: u64, segment: u32) -> bool {
+        let in_log = self.groups.get(&key).is_some_and(|group| {
+            kind == Kind::Entry && group.log.live.contains(index) && group.log.segment_of(index) == Some(segment)
+        });
+        in_log || self.is_live_body(kind, key, index, segment)
+    }
+
+    /// Groups that have log entries above their prefix in this segment or an older one.
+    pub(crate) fn groups_pinning(&self, segment: u32) -> Vec<GroupKey> {
+        let pinning = self.log_starts.iter().take_while(|(start, _)| *start <= segment);
+        let mut keys: Vec<GroupKey> = pinning.map(|(_, key)| *key).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    pub(crate) fn marks(&self) -> impl Iterator<Item = (GroupKey, &Mark)> {
+        self.groups.iter().filter_map(|(key, group)| Some((*key, group.mark.as_ref()?)))
+    }
+
+    /// The group's live bodies, including those written for indexes above the prefix.
+    pub(crate) fn bodies(&self, key: GroupKey) -> Runs {
+        self.groups.get(&key).map_or_else(Runs::default, |group| group.bodies.live.indexes())
+    }
+
+    pub(crate) fn mark(&self, key: GroupKey) -> Option<&Mark> {
+        self.groups.get(&key)?.mark.as_ref()
+    }
+}

@@ -1,0 +1,195 @@
+//! What is live in each segment, with running totals and ordered sets, so that no question walks all segments.
+
+use crate::indexes::large_map::LargeMap;
+use std::collections::BTreeSet;
+
+/// Segments are sorted into bands by their live part. A band is this many thousandths wide, and the limits that
+/// callers name are rounded down to a multiple of it.
+const BAND_WIDTH: u64 = 25;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct SegmentUse {
+    /// Live log entries above their group's prefix. They cannot be moved.
+    pub entries: u64,
+    /// Live bodies below their group's prefix. They can be moved.
+    pub bodies: u64,
+    /// Approximate size of these entries and bodies.
+    pub live_bytes: u64,
+    /// The size without the footer; 0 while the segment is open.
+    pub content_bytes: u32,
+    /// 0 while there is no footer.
+    pub footer_bytes: u32,
+    /// Bodies were moved out, and a reader may still use their old places.
+    pub is_awaited: bool,
+    /// The number of tombstones here that keep two uses of a group's key apart.
+    pub separators: u32,
+    /// The number of bodies that were left after an attempt to empty the segment. There is no further attempt until one
+    /// of them dies.
+    pub stuck_bodies: u64,
+}
+
+/// What can be done to free a segment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Class {
+    Removable,
+    Movable {
+        band: u64,
+    },
+    /// Groups must compact their logs first.
+    Pinned {
+        band: u64,
+    },
+}
+
+impl SegmentUse {
+    pub(crate) fn size_bytes(&self) -> u64 {
+        u64::from(self.content_bytes) + u64::from(self.footer_bytes)
+    }
+
+    /// In thousandths of the segment's size.
+    pub(crate) fn live_part(&self) -> u64 {
+        self.live_bytes * 1000 / self.size_bytes().max(1)
+    }
+
+    fn class(&self) -> Option<Class> {
+        let band = || self.live_part().min(1000) / BAND_WIDTH;
+        if self.entries > 0 {
+            (self.content_bytes > 0).then(|| Class::Pinned { band: band() })
+        } else if self.is_awaited {
+            None
+        } else if self.bodies > 0 {
+            (self.footer_bytes > 0 && self.stuck_bodies != self.bodies).then(|| Class::Movable { band: band() })
+        } else {
+            (self.separators == 0).then_some(Class::Removable)
+        }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Totals {
+    pub live_bytes: u64,
+    /// The size of all segments but the open one.
+    pub sealed_bytes: u64,
+    /// The size of the segments with [`SegmentUse::is_awaited`].
+    pub awaited_bytes: u64,
+}
+
+#[derive(Debug, Default, PartialEq)]
+struct Members {
+    numbers: BTreeSet<u32>,
+    live_bytes: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct SegmentTable {
+    segments: LargeMap<u32, SegmentUse>,
+    /// No class is empty.
+    classes: LargeMap<Class, Members>,
+    totals: Totals,
+}
+
+impl SegmentTable {
+    pub(crate) fn get(&self, number: u32) -> SegmentUse {
+        self.segments.get(&number).copied().unwrap_or_default()
+    }
+
+    pub(crate) fn totals(&self) -> Totals {
+        self.totals
+    }
+
+    /// Does nothing if the segment is known.
+    pub(crate) fn add(&mut self, number: u32) {
+        if !self.segments.contains_key(&number) {
+            self.segments.insert(number, SegmentUse::default());
+            self.changed(number, None, Some(SegmentUse::default()));
+        }
+    }
+
+    /// Does nothing if the segment is not known.
+    pub(crate) fn update(&mut self, number: u32, change: impl FnOnce(&mut SegmentUse)) {
+        let Some(segment) = self.segments.get_mut(&number) else { return };
+        let before = *segment;
+        change(segment);
+        let after = *segment;
+        self.changed(number, Some(before), Some(after));
+    }
+
+    pub(crate) fn remove(&mut self, number: u32) {
+        let before = self.segments.remove(&number);
+        self.changed(number, before, None);
+    }
+
+    fn changed(&mut self, number: u32, before: Option<SegmentUse>, after: Option<SegmentUse>) {
+        let (left, joined) = (before.and_then(|used| used.class()), after.and_then(|used| used.class()));
+        let (before, after) = (before.unwrap_or_default(), after.unwrap_or_default());
+        let awaited = |used: SegmentUse| if used.is_awaited { used.size_bytes() } else { 0 };
+        self.totals = Totals {
+            live_bytes: self.totals.live_bytes + after.live_bytes - before.live_bytes,
+            sealed_bytes: self.totals.sealed_bytes + after.size_bytes() - before.size_bytes(),
+            awaited_bytes: self.totals.awaited_bytes + awaited(after) - awaited(before),
+        };
+        if let Some(class) = joined {
+            let members = self.classes.entry(class).or_default();
+            members.live_bytes += after.live_bytes;
+            if left != joined {
+                members.numbers.insert(number);
+            }
+        }
+        if let Some(class) = left
+            && let Some(members) = self.classes.get_mut(&class)
+        {
+            members.live_bytes -= before.live_bytes;
+            if left != joined && members.numbers.remove(&number) && members.numbers.is_empty() {
+                self.classes.remove(&class);
+            }
+        }
+    }
+
+    /// The segments older than `before` that nothing needs, oldest first.
+    pub(crate) fn removable(&self, before: u32) -> impl Iterator<Item = u32> {
+        self.classes
+            .get(&Class::Removable)
+            .into_iter()
+            .flat_map(move |members| members.numbers.range(..before))
+            .copied()
+    }
+
+    fn movable(&self, below_part: u64) -> impl Iterator<Item = &Members> {
+        let bands = Class::Movable { band: 0 }..Class::Movable { band: below_part / BAND_WIDTH };
+        self.classes.range(bands).map(|(_, members)| members)
+    }
+
+    /// Of the segments older than `before` that can be emptied, the oldest of each band. The sparsest comes first.
+    pub(crate) fn oldest_movable(&self, below_part: u64, before: u32) -> impl Iterator<Item = u32> {
+        self.movable(below_part).filter_map(move |members| members.numbers.range(..before).next().copied())
+    }
+
+    /// The live bytes of the segments that can be emptied.
+    pub(crate) fn movable_bytes(&self, below_part: u64) -> u64 {
+        self.movable(below_part).map(|members| members.live_bytes).sum()
+    }
+
+    /// The newest full segment that log entries keep.
+    pub(crate) fn newest_pinned(&self, below_part: u64) -> Option<u32> {
+        let bands = Class::Pinned { band: 0 }..Class::Pinned { band: below_part / BAND_WIDTH };
+        self.classes.range(bands).filter_map(|(_, members)| members.numbers.last().copied()).max()
+    }
+
+    /// For tests: panics unless the totals and sets match a full recount. Returns all segments.
+    pub(crate) fn recount(&self) -> impl Iterator<Item = (&u32, &SegmentUse)> {
+        let mut classes = LargeMap::<Class, Members>::default();
+        for (number, used) in self.segments.iter() {
+            let Some(class) = used.class() else { continue };
+            let members = classes.entry(class).or_default();
+            members.numbers.insert(*number);
+            members.live_bytes += used.live_bytes;
+        }
+        let totals = Totals {
+            live_bytes: self.segments.values().map(|used| used.live_bytes).sum(),
+            sealed_bytes: self.segments.values().map(SegmentUse::size_bytes).sum(),
+            awaited_bytes: self.segments.values().filter(|used| used.is_awaited).map(SegmentUse::size_bytes).sum(),
+        };
+        assert_eq!((&self.classes, self.totals), (&classes, totals));
+        self.segments.iter()
+    }
+}
