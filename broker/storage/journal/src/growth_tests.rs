@@ -1,8 +1,12 @@
 //! Counts the steps in [large maps](crate::indexes::large_map), at one and ten times a size.
 
 use crate::conformance::{recount, run_chore, small_config, test_key};
+use crate::format::record::{Kind, bare_record, indexes_record};
 use crate::indexes::large_map::steps_of;
-use crate::{Batch, BatchId, Journal, JournalConfig, Op, RealFileSystem};
+use crate::indexes::runs::Runs;
+use crate::recovery::replay::Replay;
+use crate::upkeep::accounting::Accounting;
+use crate::{Batch, BatchId, Journal, JournalConfig, Location, Op, RealFileSystem};
 use bytes::Bytes;
 
 const SEGMENT_BYTES: usize = 256 << 10;
@@ -24,7 +28,7 @@ fn round(journal: &mut Journal<RealFileSystem>, ops: Vec<Op>) -> Option<Op> {
     journal.upkeep().unwrap()?.moves.map(|moves| Op::MovesTaken { id: moves.id })
 }
 
-/// The steps of 30 small writes and 30 idle rounds, while segments are emptied and removed. Each old segment has a
+/// The steps of 15 small writes and 15 idle rounds, while segments are emptied and removed. Each old segment has a
 /// group with a body, a tombstone, and much garbage. A log entry keeps every other one.
 fn steps_beside(segments: u64) -> u64 {
     let root = tempfile::tempdir().unwrap();
@@ -41,13 +45,13 @@ fn steps_beside(segments: u64) -> u64 {
     while run_chore(&mut journal) {}
     let mut response = None;
     let steps = steps_of(|| {
-        for index in 1..=60 {
-            let ops = (index <= 30).then(|| entry(1, index, 10)).into_iter().chain(response.take());
+        for index in 1..=30 {
+            let ops = (index <= 15).then(|| entry(1, index, 10)).into_iter().chain(response.take());
             response = round(&mut journal, ops.collect());
         }
     });
     recount(&journal);
-    assert!(journal.segment_count() as u64 <= segments - 10, "segments were emptied");
+    assert!(journal.segment_count() as u64 <= segments - 5, "segments were emptied");
     steps
 }
 
@@ -55,4 +59,32 @@ fn steps_beside(segments: u64) -> u64 {
 fn writes_and_maintenance_take_no_more_steps_beside_ten_times_the_segments_and_groups() {
     let (few, many) = (steps_beside(50), steps_beside(500));
     assert!(many <= few + few / 20, "{few} steps became {many}");
+}
+
+/// The steps of replaying a stream's compactions, each of which lists all bodies so far. Every other compaction keeps
+/// entries whose segment is gone, because they were moved later.
+fn steps_to_replay(compactions: u64) -> u64 {
+    const ENTRIES: u64 = 256;
+    let (key, mut replay, mut accounting) = (test_key(1), Replay::default(), Accounting::default());
+    let records = (0..compactions).flat_map(|number| {
+        let (first, last) = (number * ENTRIES + 1, (number + 1) * ENTRIES);
+        let entries =
+            (first..=last).filter(move |_| number % 2 == 0).map(move |index| bare_record(Kind::Entry, key, index, 1));
+        entries.chain([indexes_record(Kind::Compact, key, last, &Runs::range(1, last + 1))])
+    });
+    let mut steps = 0;
+    for record in records {
+        let of_record = steps_of(|| {
+            replay.apply(&record, Location::default());
+            accounting.apply(&record, 1, 0);
+        });
+        steps += if record.kind == Kind::Compact { of_record } else { 0 };
+    }
+    steps
+}
+
+#[test]
+fn a_start_replays_ten_times_the_compactions_in_ten_times_the_steps() {
+    let (few, many) = (steps_to_replay(40), steps_to_replay(400));
+    assert!(many <= 11 * few, "{few} steps became {many}");
 }

@@ -1,12 +1,12 @@
 //! A map from Raft indexes. It is compact and fast for long runs of neighbours that are added in ascending order.
 
+use crate::indexes::large_map::LargeMap;
 use crate::indexes::runs::Runs;
-use std::collections::BTreeMap;
 
 /// Blocks of 256 indexes, each a sorted list. Empty blocks are dropped.
 #[derive(Clone, Debug)]
 pub(crate) struct Blocks<V> {
-    blocks: BTreeMap<u64, Vec<(u8, V)>>,
+    blocks: LargeMap<u64, Vec<(u8, V)>>,
     len: u64,
 }
 
@@ -14,7 +14,7 @@ const BLOCK: u64 = 256;
 
 impl<V> Default for Blocks<V> {
     fn default() -> Self {
-        Self { blocks: BTreeMap::new(), len: 0 }
+        Self { blocks: LargeMap::default(), len: 0 }
     }
 }
 
@@ -120,8 +120,7 @@ impl<V: Copy> Blocks<V> {
 
     /// Removes the indexes at or below `up_to` that are not `listed`.
     pub(crate) fn keep_up_to(&mut self, up_to: u64, listed: &Runs) {
-        let partly = |block: &u64| !listed.covers(block * BLOCK, (block + 1) * BLOCK);
-        let blocks: Vec<u64> = self.blocks.range(..=up_to / BLOCK).map(|(block, _)| *block).filter(partly).collect();
+        let blocks: Vec<u64> = listed.uncovered(&self.blocks, BLOCK, up_to).map(|(block, _)| block).collect();
         for block in blocks {
             self.retain_in_block(block, |index| index > up_to || listed.contains(index));
         }
@@ -145,6 +144,7 @@ impl<V: Copy> Blocks<V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     #[test]
     fn blocks_match_a_btreemap() {

@@ -1,16 +1,28 @@
 //! The live indexes of a group, and the approximate size of each record.
 
 use crate::format::record::RECORD_HEADER_BYTES;
+use crate::indexes::large_map::LargeMap;
 use crate::indexes::runs::Runs;
-use std::collections::BTreeMap;
 
-/// The approximate size of a record, in one byte: the binary exponent and three more bits. The error is at most a
-/// sixteenth.
+/// The approximate size of a record, in one byte: the binary exponent and three more bits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RecordSize(u8);
 
 impl RecordSize {
-    pub(crate) fn of_payload(bytes: u32) -> Self {
+    /// Rounds to one of the two nearest sizes, depending on the index, so that the errors of many equal records cancel
+    /// out. Otherwise their sum could be off by a sixteenth, which is most of the garbage on a full volume.
+    pub(crate) fn dithered(index: u64, payload_bytes: u32) -> Self {
+        let bytes = u64::from(payload_bytes) + RECORD_HEADER_BYTES as u64;
+        let nearest = Self::of_payload(payload_bytes);
+        let other = Self(if nearest.bytes() > bytes { nearest.0 - 1 } else { nearest.0.saturating_add(1) });
+        // Multiples of the golden ratio are spread evenly.
+        let fraction = index.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 48;
+        let drawn = (fraction * other.bytes().abs_diff(nearest.bytes())) >> 16;
+        if drawn < bytes.abs_diff(nearest.bytes()) { other } else { nearest }
+    }
+
+    /// The error is at most a sixteenth.
+    fn of_payload(bytes: u32) -> Self {
         let bytes = bytes.saturating_add(RECORD_HEADER_BYTES as u32).max(8);
         let exponent = bytes.ilog2();
         Self((exponent * 8 + ((bytes >> (exponent - 3)) & 7)) as u8)
@@ -25,7 +37,7 @@ impl RecordSize {
 /// Blocks of 64 indexes. Empty blocks are dropped.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LiveSet {
-    blocks: BTreeMap<u64, Block>,
+    blocks: LargeMap<u64, Block>,
 }
 
 #[derive(Clone, Debug)]
@@ -181,7 +193,7 @@ impl LiveSet {
 
     pub(crate) fn indexes(&self) -> Runs {
         let mut indexes = Runs::default();
-        for (number, block) in &self.blocks {
+        for (number, block) in self.blocks.iter() {
             let (mut bits, mut start) = (block.bits, number * 64);
             while bits != 0 {
                 start += u64::from(bits.trailing_zeros());
@@ -197,9 +209,8 @@ impl LiveSet {
 
     /// The indexes at or below `up_to` that are not `listed`, ascending.
     pub(crate) fn unlisted(&self, up_to: u64, listed: &Runs) -> Vec<u64> {
-        let blocks = self.blocks.range(..=up_to / 64);
-        let partly = blocks.filter(|(number, _)| !listed.covers(**number * 64, (**number + 1) * 64));
-        let indexes = partly.flat_map(|(number, block)| block.iter(*number).map(|(index, _)| index));
+        let partly = listed.uncovered(&self.blocks, 64, up_to);
+        let indexes = partly.flat_map(|(number, block)| block.iter(number).map(|(index, _)| index));
         indexes.filter(|index| *index <= up_to && !listed.contains(*index)).collect()
     }
 }
@@ -207,6 +218,7 @@ impl LiveSet {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     #[test]
     fn a_coded_record_size_is_off_by_at_most_a_sixteenth() {
@@ -214,6 +226,15 @@ mod tests {
             let true_bytes = u64::from(payload.saturating_add(RECORD_HEADER_BYTES as u32));
             let coded = RecordSize::of_payload(payload).bytes();
             assert!(coded.abs_diff(true_bytes) * 16 <= true_bytes + 16, "{true_bytes} became {coded}");
+        }
+    }
+
+    #[test]
+    fn the_sum_of_equal_records_is_off_by_less_than_a_thousandth() {
+        for payload in (0..3_000).step_by(7).chain([16 << 10, 1 << 20, (1 << 20) - 57, 1 << 30]) {
+            let true_bytes = 1_000 * (u64::from(payload) + RECORD_HEADER_BYTES as u64);
+            let sum: u64 = (1..=1_000).map(|index| RecordSize::dithered(index, payload).bytes()).sum();
+            assert!(sum.abs_diff(true_bytes) < true_bytes / 1_000, "{true_bytes} became {sum}");
         }
     }
 

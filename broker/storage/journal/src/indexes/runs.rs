@@ -1,5 +1,7 @@
 //! Sets of Raft indexes. They are small and fast for long runs of neighbours.
 
+use crate::indexes::large_map::LargeMap;
+
 /// Ascending, disjoint ranges with excluded ends. The live indexes of a long queue are often a single range. Comparing
 /// ten million indexes then costs next to nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -89,6 +91,33 @@ impl Runs {
     /// Whether all of `start..end` are in the set.
     pub(crate) fn covers(&self, start: u64, end: u64) -> bool {
         self.run_from(start).is_some_and(|run| run.0 <= start && run.1 >= end)
+    }
+
+    /// Of blocks with `width` indexes each, those up to the index `up_to` that are not completely in the set. It skips
+    /// a run in one step, however many blocks the run covers.
+    pub(crate) fn uncovered<'a, B>(
+        &self,
+        blocks: &'a LargeMap<u64, B>,
+        width: u64,
+        up_to: u64,
+    ) -> impl Iterator<Item = (u64, &'a B)> {
+        let mut rest = blocks.range(0..);
+        std::iter::from_fn(move || {
+            loop {
+                let (number, block) = rest.next().filter(|(number, _)| **number <= up_to / width)?;
+                match self.run_from(number * width) {
+                    Some((start, end)) if start <= number * width && end / width > *number => {
+                        rest = blocks.range(end / width..)
+                    }
+                    _ => return Some((*number, block)),
+                }
+            }
+        })
+    }
+
+    /// The indexes above `index`.
+    pub(crate) fn above(&self, index: u64) -> impl Iterator<Item = u64> + '_ {
+        self.0.iter().flat_map(move |(start, end)| index.saturating_add(1).max(*start)..*end)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = u64> + '_ {

@@ -100,15 +100,28 @@ impl ReplayGroup {
                 }
             }
         }
-        // Listed bodies that are not here were lost. Usually there are none.
-        if self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to) {
-            for index in live.iter() {
-                if !self.bodies.contains(index) {
-                    self.bodies.insert(index, None);
-                }
-            }
+        // Listed bodies that are not here were moved to a later segment, or lost. Earlier compactions have noted those
+        // below the old prefix, so the whole list is rarely needed.
+        if self.may_lack_bodies(up_to, live) {
+            self.expect_bodies(live.above(self.compacted));
+        }
+        if self.may_lack_bodies(up_to, live) {
+            self.expect_bodies(live.iter());
         }
         self.compacted = self.compacted.max(up_to);
+    }
+
+    /// All bodies at or below `up_to` must be in `live`.
+    fn may_lack_bodies(&self, up_to: u64, live: &Runs) -> bool {
+        self.bodies.len() != live.len() || self.bodies.last().is_some_and(|last| last > up_to)
+    }
+
+    fn expect_bodies(&mut self, indexes: impl Iterator<Item = u64>) {
+        for index in indexes {
+            if !self.bodies.contains(index) {
+                self.bodies.insert(index, None);
+            }
+        }
     }
 
     fn reset(&mut self, index: u64) {

@@ -150,7 +150,7 @@ impl GroupAccount {
     }
 
     pub fn entries(&mut self, run: &EntryRun, segment: u32, segments: &mut SegmentTable) {
-        let sizes = || run.iter().map(|(index, location)| (index, RecordSize::of_payload(location.len)));
+        let sizes = || run.iter().map(|(index, location)| (index, RecordSize::dithered(index, location.len)));
         if run.first <= self.compacted {
             sizes().for_each(|(index, size)| self.entry(index, segment, size, segments));
             return;

@@ -131,7 +131,7 @@ impl Accounting {
         if record.kind == Kind::Destroy {
             return self.destroy(record.key, segment);
         }
-        let size = RecordSize::of_payload(len);
+        let size = RecordSize::dithered(record.index, len);
         self.change_group(record.key, segment, |group, segments| match record.kind {
             Kind::Entry => group.entry(record.index, segment, size, segments),
             Kind::Body => group.body(record.index, segment, size, segments),
