@@ -56,6 +56,7 @@ struct State {
     /// The number of calls that succeed before the disk dies; `None` for no limit.
     calls_left: Option<u64>,
     syncs: u64,
+    written_bytes: u64,
     /// Syncs of the log succeed and do nothing.
     skips_syncs: bool,
     /// The number of syncs that succeed before one fails.
@@ -102,6 +103,12 @@ impl SimDisk {
     #[must_use]
     pub fn syncs(&self) -> u64 {
         self.lock().syncs
+    }
+
+    /// Bytes written so far, without the zeros that prepare a new segment.
+    #[must_use]
+    pub fn written_bytes(&self) -> u64 {
+        self.lock().written_bytes
     }
 
     /// Makes the next sync of a file fail (EIO). As on Linux, its unwritten pages then count as clean.
@@ -418,6 +425,7 @@ impl StoredFile for SimFile {
         let (start, end) = (offset as usize, offset as usize + data.len());
         let grows_by = end.saturating_sub(state.inode(self.inode)?.bytes.len());
         state.room_for(grows_by)?;
+        state.written_bytes += data.len() as u64;
         let inode = state.inode(self.inode)?;
         inode.last_write = offset;
         if inode.bytes.len() < end {
@@ -460,6 +468,10 @@ impl StoredFile for SimFile {
 
     fn len(&self) -> io::Result<u64> {
         Ok(self.disk.lock().inode(self.inode)?.bytes.len() as u64)
+    }
+
+    fn is_linked(&self) -> bool {
+        !self.is_private()
     }
 
     fn is_private(&self) -> bool {

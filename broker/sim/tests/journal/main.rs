@@ -8,6 +8,7 @@ mod damage;
 mod full_disk;
 mod gathering;
 mod model;
+mod pressure;
 mod relocation;
 mod reuse;
 mod sealed;

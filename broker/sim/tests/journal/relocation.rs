@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use holdfast_journal::conformance::{recount, small_config, test_key};
+use holdfast_journal::conformance::{recount, run_chore, small_config, test_key};
 use holdfast_journal::{
     Batch, BatchId, EntryReader, FileSystem, GroupKey, Journal, JournalConfig, Location, Op, Recovered, StoredFile,
     Upkeep,
@@ -269,6 +269,7 @@ fn an_emptied_segment_stays_until_the_new_places_are_known() {
     scene.answers.push(Op::MovesTaken { id: u64::MAX });
     scene.step(&mut journal, old);
     scene.keep_up(&mut journal);
+    while run_chore(&mut journal) {}
     assert_ne!(segments(&scene.disk), oldest);
 }
 

@@ -64,7 +64,7 @@ pub use recovery::inspection::{Inspection, Scrutiny, SegmentReport, inspect, ins
 pub use types::{
     Batch, BatchId, Checkpoint, CheckpointStored, Corruption, Damage, Finding, GroupKey, HardState, Incarnation,
     JournalConfig, JournalError, Location, MovedBody, Moves, Op, Recovered, RecoveredEntry, RecoveredGroup, Space,
-    Upkeep, Written, WrittenRecord,
+    Upkeep, Usage, Written, WrittenRecord,
 };
 pub use upkeep::chore::{Chore, Done};
 pub use writing::writer::Journal;

@@ -168,6 +168,17 @@ pub struct Upkeep {
     pub findings: Vec<Finding>,
 }
 
+/// What the segments hold; see [`crate::Journal::usage`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Log entries and bodies that are still needed, with their headers. An estimate.
+    pub live_bytes: u64,
+    /// The rest of the segments: dead records, and also padding, headers and footers.
+    pub reclaimable_bytes: u64,
+    /// Bodies that were moved to another segment since the journal was opened.
+    pub relocated_bytes: u64,
+}
+
 /// The outcome of an [`Op::CheckpointAside`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct CheckpointStored {

@@ -35,6 +35,9 @@ const FIRST_SCRUB: Duration = Duration::from_secs(3600);
 const UPKEEP_EVERY: Duration = Duration::from_millis(10);
 const SMALL_BYTES: u64 = 64 << 10;
 
+/// While space is running out, the next write waits up to this long for relocation to catch up.
+const MAX_CATCH_UP: Duration = Duration::from_millis(100);
+
 /// A write that takes this long is logged. It is half the time that a failover may take.
 const SLOW: Duration = Duration::from_millis(500);
 
@@ -262,7 +265,7 @@ impl<F: HoldingFileSystem> Writer<F> {
                 continue;
             }
             kept_up_at = began;
-            if !self.keep_up()? {
+            if !self.keep_up()? || (!pauses && !self.catch_up(began + MAX_CATCH_UP)?) {
                 return Ok(());
             }
             self.metrics.journal_upkeep_seconds.observe(began.elapsed().as_secs_f64());
@@ -338,6 +341,23 @@ impl<F: HoldingFileSystem> Writer<F> {
         }
         self.pause.wait_while_paused();
         Ok(())
+    }
+
+    /// Does only background work while relocation is behind, until the deadline. Returns false if the core has ended.
+    fn catch_up(&mut self, deadline: Instant) -> Result<bool, JournalError> {
+        while self.journal.is_relocation_behind()
+            && let Some(left) = deadline.checked_duration_since(Instant::now())
+        {
+            if self.busy > 0 {
+                let Ok(done) = self.chores.done.recv_timeout(left) else { break };
+                self.busy -= 1;
+                self.journal.chore_done(done)?;
+            }
+            if !self.keep_up()? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Does the journal's background work, and reports its state to the core. Returns false if the core has ended.

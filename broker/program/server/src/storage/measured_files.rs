@@ -182,6 +182,10 @@ impl StoredFile for MeasuredFile {
         StoredFile::len(&self.file)
     }
 
+    fn is_linked(&self) -> bool {
+        self.file.is_linked()
+    }
+
     fn is_private(&self) -> bool {
         self.file.is_private()
     }

@@ -88,6 +88,10 @@ pub trait StoredFile: Send + Sync + 'static {
     fn is_private(&self) -> bool {
         false
     }
+    /// Whether the file is known to have a second name, as in a hold. Removing one name then frees no space.
+    fn is_linked(&self) -> bool {
+        false
+    }
     /// Truncates the file, or extends it with zero bytes.
     fn set_len(&self, size_bytes: u64) -> io::Result<()>;
     /// Writes zero bytes over a part of a new file that was not written yet, and syncs them. Later syncs of this part
@@ -391,6 +395,10 @@ impl StoredFile for File {
     fn is_private(&self) -> bool {
         self.metadata().is_ok_and(|found| found.nlink() == 1)
             && fs::flock(self, FlockOperation::NonBlockingLockExclusive).is_ok()
+    }
+
+    fn is_linked(&self) -> bool {
+        self.metadata().is_ok_and(|found| found.nlink() > 1)
     }
 
     fn set_len(&self, size_bytes: u64) -> io::Result<()> {

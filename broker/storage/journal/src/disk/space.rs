@@ -105,6 +105,16 @@ impl SpaceWatch {
         !self.low && self.seen.free_bytes >= self.low_bytes.saturating_mul(2).saturating_add(self.segment_bytes)
     }
 
+    /// What can still be written before publishers are blocked. Unlimited if the file system does not tell its size.
+    pub(crate) fn headroom_bytes(&self) -> u64 {
+        let free_bytes = self.seen.free_bytes.saturating_add(self.spare_files.len() as u64 * self.segment_bytes);
+        match self.seen.total_bytes {
+            0 => u64::MAX,
+            _ if self.low => 0,
+            _ => free_bytes.saturating_sub(self.low_bytes),
+        }
+    }
+
     /// Whether there is enough space to retry operations that failed for lack of space.
     pub(crate) fn has_room(&self) -> bool {
         self.seen.free_bytes >= self.low_bytes.max(1)

@@ -6,7 +6,7 @@
 //! writes meanwhile is about a third of the segments in between. They stay mostly live, and have the bodies of a group
 //! in long ascending runs. They are ordinary segments in every other way.
 //!
-//! Nothing is gathered on a disk that is getting full, where freeing space comes first.
+//! Nothing is gathered on a disk that is getting full, where [freeing space](crate::upkeep::pressure) comes first.
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::JournalError;
@@ -30,6 +30,11 @@ pub(crate) struct Gathering {
 }
 
 impl Gathering {
+    /// Called when a [pass](crate::upkeep::pressure) begins or ends. It ends a gathering, and wants a new segment too.
+    pub(crate) fn interrupt(&mut self) {
+        *self = Self { wants_new_segment: true, ..Self::default() };
+    }
+
     pub(crate) fn is_under_way(&self) -> bool {
         self.left_bytes.is_some()
     }
@@ -59,10 +64,10 @@ impl<F: FileSystem> Journal<F> {
         next
     }
 
-    /// Begins a new segment if a gathering has begun or ended. Without space for one, the open segment stays in use.
+    /// Begins a new segment if a gathering or a pass has begun or ended, unless that could raise the disk alarm.
     pub(crate) fn separate_gathered(&mut self) -> Result<(), JournalError> {
         let is_wanted = std::mem::take(&mut self.keeper.gathering.wants_new_segment);
-        if !is_wanted || self.active_batches() == 0 || !self.keeper.space.has_plenty() {
+        if !is_wanted || self.active_batches() == 0 || self.keeper.space.headroom_bytes() < 2 * self.segment_bytes() {
             return Ok(());
         }
         self.poison();

@@ -7,6 +7,7 @@ use crate::types::{GroupKey, JournalError, Upkeep};
 use crate::upkeep::aside::Aside;
 use crate::upkeep::chore::{Chore, Done, Outcome, Sealing, Task};
 use crate::upkeep::gathering::Gathering;
+use crate::upkeep::pressure::Pressure;
 use crate::upkeep::relocation::Relocation;
 use crate::upkeep::reuse::{Reuse, WANTED_FILES};
 use crate::upkeep::scrub::Scrub;
@@ -26,6 +27,9 @@ pub(crate) const MOSTLY_DEAD: u64 = 500;
 /// After the second report, groups drop log entries even if a slow follower still lacks them. The pause gives the
 /// follower some seconds to fetch them.
 const GRANTS_BETWEEN_CALLS: u32 = 30;
+
+/// While publishers are blocked, a pass gets this many times the granted bytes, since they leave the disk unused.
+const GRANTS_DURING_ALARM: u64 = 4;
 
 pub(crate) struct Keeper<F: FileSystem> {
     /// A chore is running.
@@ -51,6 +55,7 @@ pub(crate) struct Keeper<F: FileSystem> {
     pub(crate) aside: Aside,
     pub(crate) relocation: Relocation,
     pub(crate) gathering: Gathering,
+    pub(crate) pressure: Pressure,
     pub(crate) reuse: Reuse<F>,
     pub(crate) scrub: Scrub,
     pub(crate) idle_proof: IdleProof,
@@ -79,6 +84,7 @@ impl<F: FileSystem> Keeper<F> {
             aside: Aside::default(),
             relocation: Relocation::default(),
             gathering: Gathering::default(),
+            pressure: Pressure::default(),
             reuse: Reuse::new(),
             scrub: Scrub::default(),
             idle_proof: IdleProof::default(),
@@ -172,7 +178,7 @@ impl<F: FileSystem> Journal<F> {
         let keeper = &self.keeper;
         let moves = keeper.relocation.is_picking() || keeper.relocation.has_bodies() || self.is_wasteful();
         let footers = !keeper.unsealed.is_empty() || !keeper.retried.is_empty();
-        let moves = moves || keeper.gathering.is_under_way();
+        let moves = moves || keeper.gathering.is_under_way() || keeper.pressure.is_in_pass();
         moves || keeper.scrub.is_under_way() || footers || keeper.aside.has_work() || keeper.reuse.has_work()
     }
 
@@ -245,7 +251,9 @@ impl<F: FileSystem> Journal<F> {
     /// It limits how fast old segments are scrubbed, and how fast they are emptied while nothing is written. Each call
     /// also frees a piece of the surplus files.
     pub fn grant(&mut self, bytes: u64) {
-        self.keeper.relocation.grant(bytes);
+        let pace = self.keeper.pressure.pace();
+        let times = if pace.is_some() && self.keeper.space.is_low() { GRANTS_DURING_ALARM } else { 1 };
+        self.keeper.relocation.grant(bytes.saturating_mul(times), pace);
         self.keeper.scrub.grant(bytes);
         self.keeper.reuse.may_shrink = true;
         self.keeper.pins_rest = self.keeper.pins_rest.saturating_sub(1);
@@ -286,7 +294,8 @@ impl<F: FileSystem> Journal<F> {
     /// blocked, so no group applies enough entries to compact its log by itself. Without the report the publishers
     /// would stay blocked for ever.
     fn name_pinning(&mut self, became_idle: bool) {
-        let in_new_segment = self.keeper.pins_told_in != self.active_number();
+        // A pass fills segments so quickly that followers would have no time between two reports.
+        let in_new_segment = self.keeper.pins_told_in != self.active_number() && !self.keeper.pressure.is_in_pass();
         if in_new_segment {
             self.keeper.pins_told.clear();
         }
@@ -294,11 +303,16 @@ impl<F: FileSystem> Journal<F> {
             self.keeper.pins_rest = GRANTS_BETWEEN_CALLS;
             let newest = self.older().keys().next_back().copied();
             self.keeper.news.pinning = newest.map_or_else(Vec::new, |newest| self.accounting().groups_pinning(newest));
+        } else if let Some(pinning) = self.pinning_under_pressure() {
+            self.keeper.news.pinning = pinning;
         } else if (in_new_segment || became_idle) && self.is_wasteful() {
             let untold = self.pinning().into_iter().filter(|key| !self.keeper.pins_told.contains(key));
             self.keeper.news.pinning = untold.collect();
         } else {
             return;
+        }
+        if !self.keeper.news.pinning.is_empty() {
+            self.keeper.pressure.written_since_pinning = 0;
         }
         self.keeper.pins_told.extend(&self.keeper.news.pinning);
         self.keeper.pins_told_in = self.active_number();

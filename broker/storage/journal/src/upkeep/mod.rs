@@ -8,6 +8,7 @@
 //! | `accounting` | which segments are still needed |
 //! | `relocation` | moves live bodies out of old segments |
 //! | `gathering` | keeps long-lived bodies in segments of their own |
+//! | `pressure` | frees space faster as the volume fills |
 //! | `spare` | prepares the next segment's file |
 //! | `reuse` | uses the files of dead segments again |
 //! | `surplus` | slowly frees those that are not needed |
@@ -20,6 +21,7 @@ pub(crate) mod aside;
 pub(crate) mod chore;
 pub(crate) mod gathering;
 pub(crate) mod keeper;
+pub(crate) mod pressure;
 pub(crate) mod relocation;
 pub(crate) mod reuse;
 pub(crate) mod scrub;

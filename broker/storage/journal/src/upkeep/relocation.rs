@@ -30,9 +30,11 @@ const MOST_CREDIT_BYTES: u64 = 4 << 20;
 /// How many bytes may be moved for each byte that the caller writes. At this rate, segments that are two thirds live
 /// are emptied as fast as new segments are filled.
 const EARNED_PER_BYTE: u64 = 2;
+/// During a pass, the credit may grow to this many bytes for each unit of its pace.
+const MAX_CREDIT_PER_PACE: u64 = 4 << 20;
 /// Segments with a larger live part, in thousandths, are not emptied. Emptying them would write nine times what it
 /// frees.
-const NEARLY_ALL_LIVE: u64 = 900;
+pub(crate) const NEARLY_ALL_LIVE: u64 = 900;
 
 /// A live body in the segment that is being emptied.
 #[derive(Clone, Copy, Debug)]
@@ -78,6 +80,8 @@ pub(crate) struct Relocation {
     /// Moves that the caller has not confirmed, with their old segments.
     awaited: BTreeMap<u64, u32>,
     leaving: Vec<LiveBody>,
+    /// See [`crate::Usage::relocated_bytes`].
+    pub moved_bytes: u64,
 }
 
 impl Default for Relocation {
@@ -90,19 +94,27 @@ impl Default for Relocation {
             last_id: 0,
             awaited: BTreeMap::new(),
             leaving: Vec::new(),
+            moved_bytes: 0,
         }
     }
 }
 
 impl Relocation {
-    pub(crate) fn earn(&mut self, written_bytes: u64) {
-        let bytes = written_bytes.saturating_mul(EARNED_PER_BYTE);
+    /// `pace` is that of the [pass](crate::upkeep::pressure) under way.
+    pub(crate) fn earn(&mut self, written_bytes: u64, pace: Option<u64>) {
+        let bytes = written_bytes.saturating_mul(pace.unwrap_or(EARNED_PER_BYTE));
         self.earned = self.earned.saturating_add(bytes);
-        self.grant(bytes);
+        self.grant(bytes, pace);
     }
 
-    pub(crate) fn grant(&mut self, bytes: u64) {
-        self.credit = self.credit.saturating_add(bytes).min(MOST_CREDIT_BYTES);
+    pub(crate) fn grant(&mut self, bytes: u64, pace: Option<u64>) {
+        let limit = pace.map_or(MOST_CREDIT_BYTES, |pace| pace * MAX_CREDIT_PER_PACE);
+        self.credit = self.credit.saturating_add(bytes).min(limit);
+    }
+
+    /// A pass begins without the credit of earlier writes, which would make the next write wait for it.
+    pub(crate) fn forfeit_credit(&mut self) {
+        self.credit = 0;
     }
 
     pub(crate) fn removed(&mut self, segment: u32) {
@@ -136,6 +148,23 @@ impl Relocation {
 }
 
 impl<F: FileSystem> Journal<F> {
+    /// Whether space is running out, and relocation has not kept pace with the writes. The caller should then run chores
+    /// and [`Journal::upkeep`] for a moment before it writes again. That delays publishers less than the disk alarm would.
+    pub fn is_relocation_behind(&self) -> bool {
+        let relocation = &self.keeper.relocation;
+        let waits = self.keeper.own_refused || matches!(relocation.step, Step::Idle) && self.pass_awaits_caller();
+        self.keeper.pressure.is_in_pass() && !waits && relocation.credit >= self.step_bytes()
+    }
+
+    fn step_bytes(&self) -> u64 {
+        if self.keeper.pressure.is_in_pass() {
+            // A step that does not fit ends the open segment early.
+            return LARGEST_STEP_BYTES.min(self.segment_bytes() / 8);
+        }
+        let largest = if self.keeper.gathering.is_under_way() { LARGEST_STEP_BYTES } else { STEP_BYTES };
+        self.keeper.relocation.earned.clamp(STEP_BYTES, largest)
+    }
+
     /// Continues relocation until a chore is needed, and returns that chore's task.
     pub(crate) fn relocation_task(&mut self) -> Option<Task<F>> {
         match std::mem::replace(&mut self.keeper.relocation.step, Step::Idle) {
@@ -153,8 +182,12 @@ impl<F: FileSystem> Journal<F> {
     }
 
     fn begin_relocation(&mut self) -> Option<Task<F>> {
+        if self.pass_awaits_caller() {
+            return None;
+        }
         let is_wasteful = self.is_wasteful();
-        let victim = self.segment_to_gather(is_wasteful).or_else(|| is_wasteful.then(|| self.victim())?)?;
+        let victim = self.next_of_pass().or_else(|| self.segment_to_gather(is_wasteful));
+        let victim = victim.or_else(|| is_wasteful.then(|| self.victim())?)?;
         let sealed = *self.older().get(&victim)?;
         let segment = self.open_segment(victim)?;
         let relocation = &mut self.keeper.relocation;
@@ -172,13 +205,13 @@ impl<F: FileSystem> Journal<F> {
         (!may_wait || self.newest_pinned().is_none()).then_some(victim)
     }
 
-    /// Whether the log uses much more space than its live records. It may use 75 % more and one segment. While the disk
+    /// Whether the log uses much more space than its live records. It may use 80 % more and one segment. While the disk
     /// is nearly full, it may use at most two segments more, because publishers wait for that space.
     pub(crate) fn is_wasteful(&self) -> bool {
         let totals = self.accounting().segments().totals();
         let live = totals.live_bytes;
         let most_when_low = if self.keeper.space.is_low() { 2 * self.segment_bytes() } else { u64::MAX };
-        let tolerated = (live / 4 * 3).saturating_add(self.segment_bytes()).min(most_when_low);
+        let tolerated = (live / 5 * 4).saturating_add(self.segment_bytes()).min(most_when_low);
         let used = self.used_bytes() - totals.awaited_bytes;
         used > live.saturating_add(tolerated)
     }
@@ -220,8 +253,7 @@ impl<F: FileSystem> Journal<F> {
     fn read_next(&mut self, mut todo: VecDeque<LiveBody>) -> Option<Task<F>> {
         let mut bodies = Vec::new();
         let mut bytes = 0;
-        let largest = if self.keeper.gathering.is_under_way() { LARGEST_STEP_BYTES } else { STEP_BYTES };
-        let step_bytes = self.keeper.relocation.earned.clamp(STEP_BYTES, largest);
+        let step_bytes = self.step_bytes();
         while bytes < step_bytes.min(self.keeper.relocation.credit)
             && let Some(body) = todo.pop_front()
         {
@@ -312,6 +344,7 @@ impl<F: FileSystem> Journal<F> {
         news.id = relocation.last_id;
         for (body, to) in leaving.into_iter().zip(locations) {
             let LiveBody { key, index, location: from, .. } = body;
+            relocation.moved_bytes += u64::from(to.len);
             news.bodies.push(MovedBody { key, index, from, to: *to });
         }
     }

@@ -17,9 +17,10 @@ impl<F: FileSystem> Journal<F> {
 
     /// Called when the caller has written no batch for a while.
     pub(crate) fn write_own_records(&mut self) -> Result<(), JournalError> {
+        let is_urgent = self.keeper.relocation.has_bodies() && self.is_relocation_behind();
         let bodies_waited = self.keeper.relocation.waited_long_enough();
         let marks_waited = self.keeper.aside.waited_long_enough();
-        if bodies_waited || marks_waited || self.accounting().can_retire(self.active_number()) {
+        if is_urgent || bodies_waited || marks_waited || self.accounting().can_retire(self.active_number()) {
             self.poison();
             self.append_own_records()?;
             self.unpoison();

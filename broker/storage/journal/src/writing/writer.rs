@@ -16,8 +16,8 @@ use crate::indexes::runs::Runs;
 use crate::reading::reader::{JournalReader, ReadableSegment};
 use crate::recovery;
 use crate::types::{
-    Batch, Checkpoint, Corruption, GroupKey, HardState, JournalConfig, JournalError, Location, Op, Recovered, Written,
-    WrittenRecord,
+    Batch, Checkpoint, Corruption, GroupKey, HardState, JournalConfig, JournalError, Location, Op, Recovered, Usage,
+    Written, WrittenRecord,
 };
 use crate::upkeep::accounting::Accounting;
 use crate::upkeep::chore;
@@ -167,6 +167,16 @@ impl<F: FileSystem> Journal<F> {
         self.accounting.segments().totals().sealed_bytes + self.active.position
     }
 
+    pub fn usage(&self) -> Usage {
+        let used_bytes = self.used_bytes();
+        let live_bytes = self.accounting.segments().totals().live_bytes.min(used_bytes);
+        Usage {
+            live_bytes,
+            reclaimable_bytes: used_bytes - live_bytes,
+            relocated_bytes: self.keeper.relocation.moved_bytes,
+        }
+    }
+
     fn plan(&self, batches: &[Batch]) -> Result<Plan, JournalError> {
         let records = Vec::with_capacity(batches.iter().map(|batch| batch.ops.len()).sum());
         let mut plan = Plan { records, ..Plan::default() };
@@ -271,7 +281,8 @@ impl<F: FileSystem> Journal<F> {
         self.marks_written();
         // Only the caller's records allow further bodies to be moved. If moved bodies did so too, relocation would
         // never end.
-        self.keeper.relocation.earn(asked_bytes);
+        self.keeper.relocation.earn(asked_bytes, self.keeper.pressure.pace());
+        self.keeper.pressure.note_written(asked_bytes);
         self.keeper.gathering.written_bytes += asked_bytes;
         for number in going {
             let segment = self.reader.remove(number);

@@ -164,6 +164,11 @@ impl SegmentTable {
         self.movable(below_part).filter_map(move |members| members.numbers.range(..before).next().copied())
     }
 
+    /// The newest segment older than `before` that can be emptied.
+    pub(crate) fn newest_movable(&self, below_part: u64, before: u32) -> Option<u32> {
+        self.movable(below_part).filter_map(|members| members.numbers.range(..before).next_back().copied()).max()
+    }
+
     /// The live bytes of the segments that can be emptied.
     pub(crate) fn movable_bytes(&self, below_part: u64) -> u64 {
         self.movable(below_part).map(|members| members.live_bytes).sum()
