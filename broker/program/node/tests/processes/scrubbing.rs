@@ -60,6 +60,10 @@ async fn a_scrub_finds_damage_on_a_running_member_and_peers_repair_it() {
     let http = members.members[1].http;
     let mended = || async { metric(http, "holdfast_journal_mended_total ").await.filter(|mended| *mended > 0) };
     assert_eq!(eventually("the scrub to find it, and peers to give it back", mended).await, 1);
+    let live_bytes = metric(http, "holdfast_journal_live_bytes ").await.unwrap();
+    assert!((1_000_000..4_000_000).contains(&live_bytes), "{live_bytes}");
+    assert!(metric(http, "holdfast_journal_reclaimable_bytes ").await > Some(0));
+    assert!(metric(http, "holdfast_journal_relocated_bytes_total ").await.is_some());
     let expected: Vec<u32> = [rotten].into_iter().chain(numbers(0..COUNT)).collect();
     assert_eq!(members.drain(1, QUEUE).await, expected, "every message is there, in order");
 }

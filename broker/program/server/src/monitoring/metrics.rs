@@ -11,6 +11,7 @@ use crate::monitoring::log_output::DROPPED_LINES;
 use crate::security::providers::status::ProviderStatus;
 use crate::storage::measured_files::DiskMeter;
 use holdfast_engine::{Metrics, PeerTraffic, Sizes};
+use holdfast_journal::Usage;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric, text::encode, text::encode_registry};
 use prometheus_client::metrics::MetricType;
@@ -48,6 +49,8 @@ pub struct NodeMetrics {
     pub worker_rounds: Counter,
     /// Bytes sent to the journal's thread and not durable yet.
     pub journal_backlog_bytes: AtomicU64,
+    /// `None` until the journal's thread runs.
+    pub journal_usage: Mutex<Option<Usage>>,
     /// When the core thread last finished a round, in milliseconds of its clock.
     pub last_round_ms: AtomicU64,
     /// Publishers are blocked while the disk has less free space than this.
@@ -91,6 +94,7 @@ impl NodeMetrics {
             journal_writes: Counter::default(),
             journal_write_us: Counter::default(),
             journal_backlog_bytes: AtomicU64::new(0),
+            journal_usage: Mutex::default(),
             last_round_ms: AtomicU64::new(0),
             disk_free_limit_bytes: AtomicU64::new(0),
             certificate_expires_s: AtomicU64::new(0),
@@ -152,6 +156,22 @@ pub fn render_identity(metrics: &NodeMetrics, endpoint: Endpoint) -> Result<Stri
     Ok(out)
 }
 
+fn register_journal_usage(registry: &mut Registry, usage: Usage) {
+    for (name, help, bytes) in [
+        ("holdfast_journal_live", "Log entries and messages that are still needed", usage.live_bytes),
+        ("holdfast_journal_reclaimable", "The rest of the journal's segments", usage.reclaimable_bytes),
+    ] {
+        registry.register_with_unit(name, help, Unit::Bytes, ConstGauge::new(bytes as i64));
+    }
+    let relocated = ConstCounter::new(usage.relocated_bytes);
+    registry.register_with_unit(
+        "holdfast_journal_relocated",
+        "Written again to free old segments",
+        Unit::Bytes,
+        relocated,
+    );
+}
+
 /// All metrics in Prometheus' text format. Those of single queues are added by the caller.
 pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoint) -> Result<String, fmt::Error> {
     let mut registry = Registry::default();
@@ -193,6 +213,9 @@ pub fn render(metrics: &Arc<NodeMetrics>, disk_free_bytes: u64, endpoint: Endpoi
         Unit::Bytes,
         m.disk.written_bytes.clone(),
     );
+    if let Some(usage) = *m.journal_usage.lock().unwrap_or_else(PoisonError::into_inner) {
+        register_journal_usage(&mut registry, usage);
+    }
     m.providers.register(&mut registry);
     if let Some(point_ms) = m.standby_point() {
         let lag = ConstGauge::new(crate::clock::wall_ms().saturating_sub(point_ms) as f64 / 1000.0);

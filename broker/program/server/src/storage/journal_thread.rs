@@ -1,8 +1,8 @@
 //! The journal's thread: makes everything that has arrived durable with one `fdatasync`, then reports to the core.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
+use std::sync::{Arc, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -380,7 +380,9 @@ impl<F: HoldingFileSystem> Writer<F> {
             let _ = self.chores.todo.send(chore);
             self.busy += 1;
         }
-        let Some(upkeep) = self.journal.upkeep()? else { return Ok(true) };
+        let upkeep = self.journal.upkeep()?;
+        *self.metrics.journal_usage.lock().unwrap_or_else(PoisonError::into_inner) = Some(self.journal.usage());
+        let Some(upkeep) = upkeep else { return Ok(true) };
         if let Some(space) = upkeep.space {
             self.is_low = space.low;
             if space.low {
