@@ -10,6 +10,7 @@ mod gathering;
 mod model;
 mod pressure;
 mod relocation;
+mod resumed_scrub;
 mod reuse;
 mod sealed;
 mod unreadable;

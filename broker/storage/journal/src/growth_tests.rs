@@ -28,7 +28,7 @@ fn round(journal: &mut Journal<RealFileSystem>, ops: Vec<Op>) -> Option<Op> {
     journal.upkeep().unwrap()?.moves.map(|moves| Op::MovesTaken { id: moves.id })
 }
 
-/// The steps of 15 small writes and 15 idle rounds, while segments are emptied and removed. Each old segment has a
+/// The steps of 15 small writes and 15 idle rounds, while segments are emptied, removed and scrubbed. Each old segment has a
 /// group with a body, a tombstone, and much garbage. A log entry keeps every other one.
 fn steps_beside(segments: u64) -> u64 {
     let root = tempfile::tempdir().unwrap();
@@ -45,6 +45,7 @@ fn steps_beside(segments: u64) -> u64 {
     while run_chore(&mut journal) {}
     let mut response = None;
     let steps = steps_of(|| {
+        journal.begin_scrub();
         for index in 1..=30 {
             let ops = (index <= 15).then(|| entry(1, index, 10)).into_iter().chain(response.take());
             response = round(&mut journal, ops.collect());

@@ -162,6 +162,7 @@ pub fn start<F: HoldingFileSystem>(
             scrub_interval,
             scrub_at,
         };
+        writer.journal.resume_scrub();
         if let Err(error) = writer.work(&work).and_then(|()| writer.journal.close()) {
             failed(Failure::new(
                 ExitKind::Io,

@@ -14,6 +14,7 @@ use crate::upkeep::relocation::LiveBody;
 use crate::upkeep::reuse::{Reclaimed, reclaim};
 use crate::upkeep::scrub::{ScrubPlace, Scrubbed, scrub};
 use crate::upkeep::scrub_checkpoints::{CheckpointPlace, CheckpointScrubbed, scrub_checkpoint};
+use crate::upkeep::scrub_progress::ScrubProgress;
 use crate::upkeep::spare::{Piece, Spare};
 use crate::upkeep::surplus::shrink;
 use bytes::Bytes;
@@ -63,10 +64,10 @@ pub(crate) enum Task<F: FileSystem> {
     Open { segment: Segment<F>, sealed: SealedSegment },
     /// Read the bodies that are to be moved.
     Read { segment: Segment<F>, bodies: Vec<LiveBody> },
-    /// Read the next part of a segment, and check it.
-    Scrub { segment: Segment<F>, place: ScrubPlace },
+    /// Read the next part of a segment, and check it. The scrub's progress is saved before a file's first part.
+    Scrub { segment: Segment<F>, place: ScrubPlace, save: Option<ScrubProgress> },
     /// Read the next part of a checkpoint file, and check it.
-    ScrubCheckpoint(CheckpointPlace),
+    ScrubCheckpoint { place: CheckpointPlace, save: Option<ScrubProgress> },
 }
 
 pub(crate) enum Outcome<F: FileSystem> {
@@ -153,10 +154,14 @@ impl<F: FileSystem> Chore<F> {
             Task::Read { segment, bodies } => {
                 Outcome::Read(bodies.into_iter().map(|body| (body, segment.read(body.location))).collect())
             }
-            Task::Scrub { segment, place } => {
+            Task::Scrub { segment, place, save } => {
+                save.inspect(|progress| progress.save(&fs));
                 Outcome::Scrubbed { number: place.sealed.number, found: scrub(&segment, place) }
             }
-            Task::ScrubCheckpoint(place) => Outcome::CheckpointScrubbed(scrub_checkpoint(&fs, place)),
+            Task::ScrubCheckpoint { place, save } => {
+                save.inspect(|progress| progress.save(&fs));
+                Outcome::CheckpointScrubbed(scrub_checkpoint(&fs, place))
+            }
         })
     }
 }

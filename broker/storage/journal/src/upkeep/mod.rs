@@ -14,6 +14,7 @@
 //! | `surplus` | slowly frees those that are not needed |
 //! | `scrub` | looks for damage in sealed segments |
 //! | `scrub_checkpoints` | looks for damage in checkpoints |
+//! | `scrub_progress` | lets a scrub resume after a restart |
 //! | `unnamed` | checkpoint files that no record names |
 
 pub(crate) mod accounting;
@@ -26,6 +27,7 @@ pub(crate) mod relocation;
 pub(crate) mod reuse;
 pub(crate) mod scrub;
 pub(crate) mod scrub_checkpoints;
+pub(crate) mod scrub_progress;
 pub(crate) mod spare;
 pub(crate) mod surplus;
 pub(crate) mod unnamed;

@@ -9,8 +9,9 @@ use crate::reading::reader::ReadableSegment;
 use crate::types::{Damage, Finding, GroupKey, Location};
 use crate::upkeep::chore::Task;
 use crate::upkeep::scrub_checkpoints::CheckpointPlace;
+use crate::upkeep::scrub_progress::{PROGRESS_FILE, ScrubProgress};
 use crate::writing::writer::Journal;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
 /// Bytes read by one chore ([`crate::upkeep::chore`]).
 pub(crate) const STEP_BYTES: u64 = 1 << 20;
@@ -20,6 +21,15 @@ pub(crate) const STEP_BYTES: u64 = 1 << 20;
 pub(crate) struct ScrubPlace {
     pub sealed: SealedSegment,
     offset: u64,
+    crc: u32,
+    /// Kept from the first step, since a footer may be larger than a step.
+    expected: Option<Content>,
+}
+
+/// What a footer says about its segment.
+#[derive(Clone, Copy, Debug)]
+struct Content {
+    bytes: u64,
     crc: u32,
 }
 
@@ -40,10 +50,9 @@ pub(crate) struct BadRecord {
 
 #[derive(Default)]
 pub(crate) struct Scrub {
-    todo: VecDeque<u32>,
+    /// `None` while no scrub is under way.
+    pub(crate) progress: Option<ScrubProgress>,
     at: Option<ScrubPlace>,
-    /// Groups whose checkpoints are read after the segments.
-    pub(crate) checkpoints: VecDeque<GroupKey>,
     pub(crate) checkpoint: Option<CheckpointPlace>,
     /// The number of bytes that may be read now.
     credit: u64,
@@ -55,38 +64,40 @@ impl Scrub {
     }
 
     pub(crate) fn is_under_way(&self) -> bool {
-        let segments = self.at.is_some() || !self.todo.is_empty();
-        segments || self.checkpoint.is_some() || !self.checkpoints.is_empty()
+        self.progress.is_some()
     }
 }
 
 pub(crate) fn scrub<F: StoredFile>(segment: &ReadableSegment<F>, mut place: ScrubPlace) -> Scrubbed {
     let sealed = place.sealed;
-    let Some(footer) = Footer::load(&segment.file, sealed.end).filter(|footer| footer.belongs_to(&sealed)) else {
+    let footer = || Footer::load(&segment.file, sealed.end).filter(|footer| footer.belongs_to(&sealed));
+    let damaged = |what| Scrubbed::Damaged {
+        what,
+        records: footer().map_or_else(Vec::new, |footer| bad_records(segment, &footer)),
+    };
+    let content = |footer: Footer| Content { bytes: u64::from(footer.content_bytes), crc: footer.content_crc };
+    place.expected = place.expected.or_else(|| footer().map(content));
+    let Some(expected) = place.expected else {
         let what = "its footer is damaged; the next start reads the whole segment".to_owned();
         return Scrubbed::Damaged { what, records: Vec::new() };
     };
-    let content_bytes = u64::from(footer.content_bytes);
-    let mut buffer = vec![0; STEP_BYTES.min(content_bytes - place.offset) as usize];
+    let mut buffer = vec![0; STEP_BYTES.min(expected.bytes - place.offset) as usize];
     let trouble = match segment.file.read_at(place.offset, &mut buffer) {
         Ok(count) if count == buffer.len() => None,
         Ok(_) => Some("it was truncated".to_owned()),
         Err(error) => Some(format!("reading it at byte {} failed: {error}", place.offset)),
     };
     if let Some(what) = trouble {
-        return Scrubbed::Damaged { what, records: bad_records(segment, &footer) };
+        return damaged(what);
     }
     place.crc = crc32c::crc32c_append(place.crc, &buffer);
     place.offset += buffer.len() as u64;
-    if place.offset < content_bytes {
+    if place.offset < expected.bytes {
         return Scrubbed::Further(place);
     }
-    match place.crc == footer.content_crc {
+    match place.crc == expected.crc {
         true => Scrubbed::Sound,
-        false => Scrubbed::Damaged {
-            what: "its contents have changed since they were written".to_owned(),
-            records: bad_records(segment, &footer),
-        },
+        false => damaged("its contents have changed since they were written".to_owned()),
     }
 }
 
@@ -107,15 +118,18 @@ impl<F: FileSystem> Journal<F> {
     /// Starts comparing all sealed segments and checkpoints with their checksums, at the rate that [`Journal::grant`]
     /// allows. [`Journal::upkeep`] reports damage. Does nothing while a scrub is under way.
     pub fn begin_scrub(&mut self) {
-        if !self.keeper.scrub.is_under_way() {
-            self.keeper.scrub.todo = self
-                .older()
-                .keys()
-                .copied()
-                .filter(|number| self.accounting().usage(*number).footer_bytes > 0)
-                .collect();
-            self.keeper.scrub.checkpoints = self.checkpoints_in_files().collect();
-        }
+        let all = ScrubProgress { next_segment: 0, end_segment: self.active_number(), next_group: GroupKey::default() };
+        self.keeper.scrub.progress.get_or_insert(all);
+    }
+
+    /// Continues the scrub that the last stop has interrupted, if there was one.
+    pub fn resume_scrub(&mut self) {
+        self.keeper.scrub.progress = self.keeper.scrub.progress.or_else(|| ScrubProgress::load(self.file_system()));
+    }
+
+    pub(crate) fn end_scrub(&mut self) {
+        self.keeper.scrub.progress = None;
+        self.keeper.aside.let_go(PROGRESS_FILE.to_owned());
     }
 
     pub fn is_scrubbing(&self) -> bool {
@@ -131,28 +145,28 @@ impl<F: FileSystem> Journal<F> {
         Some(task)
     }
 
+    /// Continues with the present segment unless it was removed, or begins the next one.
     fn scrub_segment_task(&mut self) -> Option<Task<F>> {
-        let place = loop {
-            match self.keeper.scrub.at.take() {
-                Some(place) => break place,
-                None => {
-                    let number = self.keeper.scrub.todo.pop_front()?;
-                    let sealed = self.older().get(&number).copied();
-                    self.keeper.scrub.at = sealed.map(|sealed| ScrubPlace { sealed, offset: 0, crc: 0 });
-                }
-            }
-        };
-        let segment = self.open_segment(place.sealed.number)?;
-        self.keeper.scrub.at = Some(place);
-        Some(Task::Scrub { segment, place })
+        if let Some(place) = self.keeper.scrub.at.take()
+            && let Some(segment) = self.open_segment(place.sealed.number)
+        {
+            return Some(Task::Scrub { segment, place, save: None });
+        }
+        let progress = self.keeper.scrub.progress?;
+        let rest = self.older().range(progress.next_segment..).map(|(_, sealed)| *sealed);
+        let sealed = rest
+            .take_while(|sealed| sealed.number < progress.end_segment)
+            .find(|sealed| self.accounting().usage(sealed.number).footer_bytes > 0)?;
+        self.keeper.scrub.progress = Some(ScrubProgress { next_segment: sealed.number + 1, ..progress });
+        let place = ScrubPlace { sealed, offset: 0, crc: 0, expected: None };
+        Some(Task::Scrub { segment: self.open_segment(sealed.number)?, place, save: Some(progress) })
     }
 
     pub(crate) fn scrub_done(&mut self, number: u32, found: Scrubbed) {
         match found {
             Scrubbed::Further(place) => self.keeper.scrub.at = Some(place),
-            Scrubbed::Sound => self.keeper.scrub.at = None,
+            Scrubbed::Sound => {}
             Scrubbed::Damaged { what, records } => {
-                self.keeper.scrub.at = None;
                 // The segment may have been removed meanwhile.
                 if self.older().contains_key(&number) {
                     self.report_damage(number, what, records);

@@ -4,10 +4,15 @@
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::format::checkpoint::{CHECKPOINT_CRC_AT, checkpoint_name};
 use crate::types::{Finding, GroupKey};
+use crate::upkeep::accounting::JOURNAL_KEY;
 use crate::upkeep::chore::Task;
 use crate::upkeep::scrub::STEP_BYTES;
+use crate::upkeep::scrub_progress::ScrubProgress;
 use crate::writing::writer::Journal;
 use std::io;
+
+/// One step looks at this many groups for a checkpoint file.
+const STEP_GROUPS: usize = 256;
 
 /// How far a checkpoint file was read.
 #[derive(Clone, Debug)]
@@ -69,30 +74,30 @@ impl CheckpointPlace {
 }
 
 impl<F: FileSystem> Journal<F> {
-    pub(crate) fn checkpoints_in_files(&self) -> impl Iterator<Item = GroupKey> {
-        let in_file = |(key, mark)| checkpoint_name(key, mark).map(|_| key);
-        self.accounting().marks().filter_map(in_file)
-    }
-
-    /// Continues with the present checkpoint, or begins the next one.
+    /// Continues with the present checkpoint, or begins the next one. Ends the scrub after the last one.
     pub(crate) fn scrub_checkpoint_task(&mut self) -> Option<Task<F>> {
-        let place = match self.keeper.scrub.checkpoint.take() {
-            Some(place) => place,
-            None => loop {
-                let key = self.keeper.scrub.checkpoints.pop_front()?;
-                // The checkpoint may be in the log now, or its group may be gone.
-                let name = self.accounting().mark(key).and_then(|mark| checkpoint_name(key, mark));
-                if let Some(name) = name {
-                    break CheckpointPlace { key, name, offset: 0, crc: 0, stated: 0 };
-                }
-            },
-        };
-        self.keeper.scrub.checkpoint = Some(place.clone());
-        Some(Task::ScrubCheckpoint(place))
+        if let Some(place) = self.keeper.scrub.checkpoint.take() {
+            return Some(Task::ScrubCheckpoint { place, save: None });
+        }
+        for _ in 0..STEP_GROUPS {
+            let progress = self.keeper.scrub.progress?;
+            let Some(key) = self.accounting().groups_from(progress.next_group).next() else {
+                self.end_scrub();
+                break;
+            };
+            // The journal's own key is above those of all groups.
+            let next_group = self.accounting().groups_from(key).nth(1).unwrap_or(JOURNAL_KEY);
+            self.keeper.scrub.progress = Some(ScrubProgress { next_group, ..progress });
+            // Small checkpoints are in the log.
+            if let Some(name) = self.accounting().mark(key).and_then(|mark| checkpoint_name(key, mark)) {
+                let place = CheckpointPlace { key, name, offset: 0, crc: 0, stated: 0 };
+                return Some(Task::ScrubCheckpoint { place, save: Some(progress) });
+            }
+        }
+        None
     }
 
     pub(crate) fn checkpoint_scrubbed(&mut self, found: CheckpointScrubbed) {
-        self.keeper.scrub.checkpoint = None;
         match found {
             CheckpointScrubbed::Further(place) => self.keeper.scrub.checkpoint = Some(place),
             CheckpointScrubbed::Sound => {}

@@ -269,6 +269,10 @@ impl Accounting {
         keys
     }
 
+    pub(crate) fn groups_from(&self, first: GroupKey) -> impl Iterator<Item = GroupKey> {
+        self.groups.range(first..).map(|(key, _)| *key)
+    }
+
     pub(crate) fn marks(&self) -> impl Iterator<Item = (GroupKey, &Mark)> {
         self.groups.iter().filter_map(|(key, group)| Some((*key, group.mark.as_ref()?)))
     }

@@ -103,6 +103,7 @@ impl<F: FileSystem> ArchiveRestore<F> {
     /// [`SourceError::Outdated`] if the journal is damaged, or of no unfinished restore: see [`is_finished`].
     pub fn open(mut journal: Journal<F>, recovered: Recovered, nonce: u64) -> Result<Self, SourceError> {
         journal.make_no_spares();
+        journal.resume_scrub();
         let damage = recovered.groups.iter().find_map(|group| Some(group.corruption.as_ref()?.why.clone()));
         if let Some(why) = damage.or(recovered.forgetful.then(|| "records are lost".into())) {
             return Err(SourceError::Outdated(format!("the disk is damaged: {why}")));
