@@ -248,33 +248,35 @@ fn the_planted_bug_of_unsynced_moves_is_found() {
     assert!((0..20).any(|seed| interrupt_passes(seed, true).is_err()));
 }
 
-/// Returns how many messages are moved out of the segments of a hold, which frees nothing.
-fn moved_out_of_a_hold(hides_links: bool) -> usize {
+/// Moving messages out of the segments of a hold would free nothing.
+fn publish_during_a_hold(hides_links: bool) -> Result<(), String> {
     let mut scene = Scene::filled(Volume { segments: 64, ..SMALL });
     if hides_links {
         scene.disk.hide_links();
     }
+    scene.publish_until_a_pass();
     let (hold, files) = scene.journal.hold("backup").expect("a hold");
-    scene.restart(1).expect("the hold outlives the process");
+    scene.restart(1)?;
     let mut held = scene.places.clone();
     // A start copies the last batch to a new segment.
     held.retain(|_, place| hold.open(&format!("segment-{:010}.log", place.segment)).is_ok());
-    scene.publish(2 * MESSAGES_PER_SEGMENT).expect("there is space");
+    let has_moved =
+        |scene: &Scene| held.iter().any(|(index, old)| scene.places.get(index).is_some_and(|new| new != old));
+    scene.publish(MESSAGES_PER_SEGMENT).map_err(|error| error.to_string())?;
+    if has_moved(&scene) || scene.alarms > 0 {
+        return Err(format!("held messages were moved, with {} alarms", scene.alarms));
+    }
     assert!(!inspect(&HeldView::new(hold, files), Scrutiny::EveryByte).expect("look").is_damaged);
-    let has_moved = |scene: &Scene| {
-        held.iter().filter(|(index, old)| scene.places.get(index).is_some_and(|new| new != *old)).count()
-    };
-    let while_held = has_moved(&scene);
     scene.disk.remove_hold("backup").expect("remove");
     scene.publish(2 * MESSAGES_PER_SEGMENT).expect("there is space");
-    assert!(has_moved(&scene) > 0, "they are moved once the hold is gone");
-    while_held
+    assert!(has_moved(&scene), "they are moved once the hold is gone");
+    scene.check_messages()
 }
 
 #[test]
 fn a_pass_leaves_the_segments_of_a_hold_alone() {
-    assert_eq!(moved_out_of_a_hold(false), 0);
-    assert!(moved_out_of_a_hold(true) > 0, "the planted bug is found");
+    assert_eq!(publish_during_a_hold(false), Ok(()));
+    assert!(publish_during_a_hold(true).is_err(), "the planted bug is found");
 }
 
 #[test]

@@ -22,7 +22,10 @@ fn scrubbing() -> (SimDisk, Journal<SimDisk>) {
             Op::Checkpoint { key, index: 1, term: 1, conf: vec![1].into(), machine: vec![1].into() },
         ];
         let at = journal.write(&Batch { id: BatchId(0), ops }).expect("write").records[0].location;
-        assert!(group == SEGMENTS || disk.rot(at.segment, at.offset, at.len, &mut Rng::new(1)));
+        if group < SEGMENTS {
+            let segment = disk.open(&format!("segment-{:010}.log", at.segment)).expect("open");
+            segment.write_at(u64::from(at.offset + at.len), &[0]).and_then(|()| segment.sync_data()).expect("write");
+        }
         while run_chore(&mut journal) {}
     }
     journal.begin_scrub();

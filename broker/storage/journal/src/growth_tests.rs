@@ -30,6 +30,8 @@ fn round(journal: &mut Journal<RealFileSystem>, ops: Vec<Op>) -> Option<Op> {
 
 /// The steps of 15 small writes and 15 idle rounds, while segments are emptied, removed and scrubbed. Each old segment has a
 /// group with a body, a tombstone, and much garbage. A log entry keeps every other one.
+///
+/// No segment begins meanwhile: its header would list all older ones.
 fn steps_beside(segments: u64) -> u64 {
     let root = tempfile::tempdir().unwrap();
     let config = JournalConfig { segment_bytes: SEGMENT_BYTES as u64, ..small_config(2) };
@@ -38,7 +40,7 @@ fn steps_beside(segments: u64) -> u64 {
     for number in 1..=segments {
         let (kept, destroyed) = (1_000 + number, 2_000 + number);
         let mut ops =
-            vec![entry(kept, 1, 10), entry(destroyed, 1, SEGMENT_BYTES / 2), Op::Destroy { key: test_key(destroyed) }];
+            vec![entry(kept, 1, 0), entry(destroyed, 1, SEGMENT_BYTES / 2), Op::Destroy { key: test_key(destroyed) }];
         ops.extend((number % 2 == 0).then(|| compact(kept, 1, vec![1])));
         journal.write(&Batch { id: BatchId(0), ops }).unwrap();
     }

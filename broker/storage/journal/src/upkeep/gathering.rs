@@ -10,6 +10,7 @@
 
 use crate::disk::filesystem::FileSystem;
 use crate::types::JournalError;
+use crate::upkeep::accounting::Candidates;
 use crate::writing::writer::Journal;
 
 /// A segment is sparse if its live part is below this many thousandths.
@@ -51,8 +52,9 @@ impl<F: FileSystem> Journal<F> {
         };
         let live_bytes = |number: u32| self.accounting().usage(number).live_bytes;
         let segments = self.accounting().segments();
-        let oldest = || segments.oldest_movable(SPARSE, self.active_number()).min();
-        let is_enough = || left_bytes.is_some() || segments.movable_bytes(SPARSE) >= size_bytes / LEAST_PART;
+        let oldest = || segments.oldest_movable(Candidates::below(SPARSE), self.active_number()).min();
+        let is_enough =
+            || left_bytes.is_some() || segments.movable_bytes(Candidates::below(SPARSE)) >= size_bytes / LEAST_PART;
         let next = if goes_on && self.keeper.space.has_plenty() && is_enough() { oldest() } else { None };
         let left_then =
             next.map(|number| left_bytes.unwrap_or(MOST_SEGMENTS * size_bytes).saturating_sub(live_bytes(number)));

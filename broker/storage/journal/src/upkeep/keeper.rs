@@ -269,7 +269,11 @@ impl<F: FileSystem> Journal<F> {
         self.write_own_records()?;
         let became_idle = self.prove_when_idle()?;
         let fs = self.file_system().clone();
+        let was_low = self.keeper.space.is_low();
         if let Some(space) = self.keeper.space.look(&fs) {
+            if space.low && !was_low {
+                self.alarm_began();
+            }
             (self.keeper.spare_refused, self.keeper.own_refused) = (false, false);
             self.keeper.news.space = Some(space);
         }

@@ -5,10 +5,12 @@
 //! ends with a new segment. The caller's writes during a pass leave garbage in its output, so the fuller the volume, the
 //! more bytes a pass moves for each of them.
 //!
-//! A pass never empties its own output, and the next one waits for further writes. So an idle journal comes to rest.
+//! A pass never empties its own output, and the next one waits for further writes or an alarm. So an idle journal
+//! comes to rest.
 
 use crate::disk::filesystem::{FileSystem, StoredFile};
 use crate::types::GroupKey;
+use crate::upkeep::accounting::Candidates;
 use crate::upkeep::relocation::NEARLY_ALL_LIVE;
 use crate::writing::writer::Journal;
 
@@ -17,6 +19,8 @@ const WORTHWHILE: u64 = 700;
 /// The range of bytes that a pass moves for each byte that the caller writes.
 const MIN_PACE: u64 = 4;
 const MAX_PACE: u64 = 16;
+/// Cold segments are emptied once the garbage is this many times the headroom.
+const COLD_PRESSURE: u64 = 3;
 /// A pass goes on without pressure until it has filled this many segments. Each pass leaves two short files.
 const MIN_SEGMENTS: u32 = 4;
 
@@ -72,6 +76,12 @@ impl<F: FileSystem> Journal<F> {
         NEARLY_ALL_LIVE - (NEARLY_ALL_LIVE - WORTHWHILE) * self.headroom_bytes().min(garbage) / garbage
     }
 
+    /// Cold segments wait, since a sparse one is usually the end of a topic, whose other messages are about to expire too.
+    fn candidates(&self) -> Candidates {
+        let with_cold = self.garbage_bytes() / COLD_PRESSURE >= self.headroom_bytes();
+        Candidates { below_part: self.live_part_limit(), with_cold }
+    }
+
     /// At this pace, the garbage in the output of passes takes at most a third of the space that live data leave.
     fn needed_pace(&self) -> u64 {
         let left = self.garbage_bytes().saturating_add(self.headroom_bytes());
@@ -82,7 +92,7 @@ impl<F: FileSystem> Journal<F> {
     fn is_worth_a_pass(&self) -> bool {
         let spare_bytes = self.headroom_bytes().saturating_sub(2 * self.segment_bytes());
         let enough_bytes = (u64::from(MIN_SEGMENTS) * self.segment_bytes()).min(spare_bytes / 2);
-        self.accounting().segments().movable_bytes(self.live_part_limit()) >= enough_bytes
+        self.accounting().segments().movable_bytes(self.candidates()) >= enough_bytes
     }
 
     /// Returns the next segment of a pass. Begins and ends passes.
@@ -117,11 +127,19 @@ impl<F: FileSystem> Journal<F> {
     /// Emptying a segment of a hold would use space and free none, and the alarm would end the backup.
     fn best_to_empty(&self, before: u32) -> Option<u32> {
         let segments = self.accounting().segments();
-        let oldest = segments.oldest_movable(WORTHWHILE, before).min().filter(|_| !self.keeper.space.is_low());
-        let best = oldest.or_else(|| segments.oldest_movable(self.live_part_limit(), before).next())?;
+        let candidates = self.candidates();
+        let worthwhile = Candidates { below_part: WORTHWHILE, ..candidates };
+        let oldest = segments.oldest_movable(worthwhile, before).min().filter(|_| !self.keeper.space.is_low());
+        let best = oldest.or_else(|| segments.oldest_movable(candidates, before).next())?;
         let frees_space = |number: &u32| self.open_segment(*number).is_some_and(|segment| !segment.file.is_linked());
         // A hold has all segments up to some number.
-        Some(best).filter(frees_space).or_else(|| segments.newest_movable(WORTHWHILE, before).filter(frees_space))
+        Some(best).filter(frees_space).or_else(|| segments.newest_movable(worthwhile, before).filter(frees_space))
+    }
+
+    /// Publishers are blocked now, so relocation must not wait for their writes.
+    pub(crate) fn alarm_began(&mut self) {
+        self.keeper.pressure.written_since_pass = self.segment_bytes();
+        self.keeper.relocation.grant(u64::MAX, None);
     }
 
     /// Whether a pass must wait until the caller has confirmed its moves. Until then, the bodies take space twice.

@@ -12,6 +12,7 @@ use crate::format::footer::{Footer, FooterRecords};
 use crate::format::record::{Kind, LISTED_GROUP_BYTES, RECORD_HEADER_BYTES, Record};
 use crate::reading::reader::ReadError;
 use crate::types::{Damage, GroupKey, Location, MovedBody, Moves};
+use crate::upkeep::accounting::Candidates;
 use crate::upkeep::chore::Task;
 use crate::upkeep::keeper::MOSTLY_DEAD;
 use crate::writing::writer::Journal;
@@ -200,7 +201,8 @@ impl<F: FileSystem> Journal<F> {
     /// While groups are asked to release a mostly dead segment, that is the cheaper way to free space. Segments that are
     /// mostly live wait for it if the disk allows.
     fn victim(&self) -> Option<u32> {
-        let victim = self.accounting().segments().oldest_movable(NEARLY_ALL_LIVE, self.active_number()).next()?;
+        let candidates = Candidates::below(NEARLY_ALL_LIVE);
+        let victim = self.accounting().segments().oldest_movable(candidates, self.active_number()).next()?;
         let may_wait = self.accounting().usage(victim).live_part() >= MOSTLY_DEAD && self.keeper.space.has_plenty();
         (!may_wait || self.newest_pinned().is_none()).then_some(victim)
     }

@@ -169,6 +169,7 @@ impl GroupAccount {
         self.drop_body(index, segments);
         self.bodies.put(index, segment, size);
         self.installed.insert(index);
+        segments.update(segment, |account| account.is_cold = true);
         occupy(segments, segment, Role::Body, size);
     }
 

@@ -18,6 +18,8 @@ mod presence;
 pub(crate) mod recount;
 mod segment_table;
 
+pub(crate) use self::segment_table::Candidates;
+
 use self::group::GroupAccount;
 use self::presence::Presence;
 use self::segment_table::{SegmentTable, SegmentUse};

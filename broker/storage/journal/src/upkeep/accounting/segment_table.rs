@@ -26,6 +26,23 @@ pub(crate) struct SegmentUse {
     /// The number of bodies that were left after an attempt to empty the segment. There is no further attempt until one
     /// of them dies.
     pub stuck_bodies: u64,
+    /// Bodies were moved into it, or came with a snapshot.
+    pub is_cold: bool,
+}
+
+/// A choice among the segments that can be emptied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Candidates {
+    /// Their live part is below this many thousandths.
+    pub below_part: u64,
+    /// See [`SegmentUse::is_cold`].
+    pub with_cold: bool,
+}
+
+impl Candidates {
+    pub(crate) fn below(below_part: u64) -> Self {
+        Self { below_part, with_cold: true }
+    }
 }
 
 /// What can be done to free a segment.
@@ -34,6 +51,7 @@ enum Class {
     Removable,
     Movable {
         band: u64,
+        is_cold: bool,
     },
     /// Groups must compact their logs first.
     Pinned {
@@ -58,7 +76,8 @@ impl SegmentUse {
         } else if self.is_awaited {
             None
         } else if self.bodies > 0 {
-            (self.footer_bytes > 0 && self.stuck_bodies != self.bodies).then(|| Class::Movable { band: band() })
+            (self.footer_bytes > 0 && self.stuck_bodies != self.bodies)
+                .then(|| Class::Movable { band: band(), is_cold: self.is_cold })
         } else {
             (self.separators == 0).then_some(Class::Removable)
         }
@@ -154,24 +173,27 @@ impl SegmentTable {
             .copied()
     }
 
-    fn movable(&self, below_part: u64) -> impl Iterator<Item = &Members> {
-        let bands = Class::Movable { band: 0 }..Class::Movable { band: below_part / BAND_WIDTH };
-        self.classes.range(bands).map(|(_, members)| members)
+    fn movable(&self, candidates: Candidates) -> impl Iterator<Item = &Members> {
+        let first_of = |band| Class::Movable { band, is_cold: false };
+        self.classes
+            .range(first_of(0)..first_of(candidates.below_part / BAND_WIDTH))
+            .filter(move |(class, _)| candidates.with_cold || matches!(class, Class::Movable { is_cold: false, .. }))
+            .map(|(_, members)| members)
     }
 
     /// Of the segments older than `before` that can be emptied, the oldest of each band. The sparsest comes first.
-    pub(crate) fn oldest_movable(&self, below_part: u64, before: u32) -> impl Iterator<Item = u32> {
-        self.movable(below_part).filter_map(move |members| members.numbers.range(..before).next().copied())
+    pub(crate) fn oldest_movable(&self, candidates: Candidates, before: u32) -> impl Iterator<Item = u32> {
+        self.movable(candidates).filter_map(move |members| members.numbers.range(..before).next().copied())
     }
 
     /// The newest segment older than `before` that can be emptied.
-    pub(crate) fn newest_movable(&self, below_part: u64, before: u32) -> Option<u32> {
-        self.movable(below_part).filter_map(|members| members.numbers.range(..before).next_back().copied()).max()
+    pub(crate) fn newest_movable(&self, candidates: Candidates, before: u32) -> Option<u32> {
+        self.movable(candidates).filter_map(|members| members.numbers.range(..before).next_back().copied()).max()
     }
 
     /// The live bytes of the segments that can be emptied.
-    pub(crate) fn movable_bytes(&self, below_part: u64) -> u64 {
-        self.movable(below_part).map(|members| members.live_bytes).sum()
+    pub(crate) fn movable_bytes(&self, candidates: Candidates) -> u64 {
+        self.movable(candidates).map(|members| members.live_bytes).sum()
     }
 
     /// The newest full segment that log entries keep.
