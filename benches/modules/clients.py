@@ -143,12 +143,12 @@ class Publisher:
                 consumer.socket.shutdown(socket.SHUT_RDWR)
 
 
-def consume(channel: Channel, queue: str) -> None:
+def consume(channel: Channel, queue: str, ack_every: int = ACK_EVERY) -> None:
     """Acknowledges messages until the connection ends."""
     channel.send(spec.Basic.Qos(prefetch_count=PREFETCH)).expect(spec.Basic.QosOk)
     channel.send(spec.Basic.Consume(queue=queue)).expect(spec.Basic.ConsumeOk)
     while True:
-        for _ in range(ACK_EVERY - 1):
+        for _ in range(ack_every - 1):
             channel.next_method()
         channel.send(spec.Basic.Ack(channel.expect(spec.Basic.Deliver).delivery_tag, multiple=True))
 

@@ -71,6 +71,15 @@ class Members:
         usage = os.wait4(stopping.pid, 0)[2]
         self.ended_cpu_s += usage.ru_utime + usage.ru_stime
 
+    def restart_with(self, limits: dict[str, int]) -> None:
+        """The limits that are not named get their defaults."""
+        for number, member in enumerate(self.described):
+            self.stop(number)
+            config = Path(member["config"])
+            config.write_text(yaml.safe_dump(yaml.safe_load(config.read_text()) | {"limits": limits}))
+        self.start()
+        self.wait_until_ready()
+
     def kill(self, *numbers: int) -> None:
         self.ended_cpu_s += process_seconds([self.started[number].pid for number in numbers])
         servers.end([self.started.pop(number).pid for number in numbers])
