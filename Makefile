@@ -272,9 +272,10 @@ test-chart: ## helm lint, charts/install.yaml against what the chart renders, th
 
 .PHONY: test-api
 test-api: ## the CRDs' rules and sizes, several namespaces and late CRDs, in a real API server; API_SERVER=program for another version
-	$(COMPILE) --bin holdfast-operator
+	$(COMPILE) --bin holdfast-operator --bin kubectl-holdfast
 	tests/cluster/build etcd kubernetes helm
-	cd tests/api && HOLDFAST_OPERATOR=$(CURDIR)/$(BIN)/holdfast-operator $(CACHE)/python/bin/python -B -m unittest -v $(CASE)
+	cd tests/api && HOLDFAST_OPERATOR=$(CURDIR)/$(BIN)/holdfast-operator HOLDFAST_PLUGIN=$(CURDIR)/$(BIN)/kubectl-holdfast \
+	  $(CACHE)/python/bin/python -B -m unittest -v $(CASE)
 
 .PHONY: test-olm
 test-olm: ## the OLM bundle against the Operator Framework's validators

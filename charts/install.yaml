@@ -10917,10 +10917,9 @@ metadata:
     app.kubernetes.io/version: "0.4.0"
     helm.sh/chart: holdfast-0.4.0
 rules:
-# Of clusters and schedules, the operator patches only managedFields, which would keep a rollback from working.
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [get, list, watch, create, delete]
 - apiGroups: [holdfast.dev]
   resources:
   - messagequeueclusters/status
@@ -10931,7 +10930,7 @@ rules:
   verbs: [get, patch]
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackupschedules]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch]
 # A finalizer keeps a backup of method Archive while it is incomplete, so that the store does not keep it for ever.
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackups]

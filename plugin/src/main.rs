@@ -16,6 +16,7 @@ mod forward;
 mod links;
 mod operator;
 mod output;
+mod prepare_rollback;
 mod promotion_check;
 mod proxy;
 mod status;
@@ -86,6 +87,8 @@ enum Command {
     Drill(drill::Arguments),
     /// Write a support bundle of objects, Events, logs and health, without secrets or messages
     Support(support::Arguments),
+    /// Prepare the objects of all namespaces for a rollback to a release without v1beta1
+    PrepareRollback,
     /// Print a script that completes `kubectl-holdfast` in a shell
     Completion { shell: clap_complete::Shell },
 }
@@ -146,6 +149,7 @@ async fn run(Program { command, output, kubectl }: Program) -> Result<Exit> {
         Command::Recover(arguments) => interruptible(recover::run(connection, output, arguments)).await,
         Command::Drill(arguments) => drill::run(connection, output, arguments).await,
         Command::Support(arguments) => interruptible(support::run(connection, output, arguments)).await,
+        Command::PrepareRollback => interruptible(prepare_rollback::run(connection, output)).await,
         Command::Completion { shell } => completion::print_script(shell),
     }
 }

@@ -10,7 +10,6 @@ use super::{
     cache::{Caches, Steady},
     cluster_view::observe::{Memory, authentication::ApiServerKeys},
     installed_crds::OutdatedCrds,
-    managed_fields::BetaEntries,
 };
 
 #[derive(Default)]
@@ -22,23 +21,14 @@ pub struct Memories {
     pub(super) steady: ByUid<Option<Steady>>,
     pub(super) caches: Caches,
     pub(super) outdated_crds: OutdatedCrds,
-    pub(super) beta_entries: BetaEntries,
     /// Held while a schedule lists the clusters of its namespace. Hundreds of schedules may be due at the same time.
     pub(super) listing_clusters: tokio::sync::Mutex<()>,
 }
 
 impl Memories {
     pub(super) fn forget_all_but(&self, existing: &HashSet<String>) {
-        let Self {
-            api_server_keys: _,
-            clusters,
-            failures,
-            steady,
-            caches,
-            listing_clusters: _,
-            outdated_crds: _,
-            beta_entries: _,
-        } = self;
+        let Self { api_server_keys: _, clusters, failures, steady, caches, listing_clusters: _, outdated_crds: _ } =
+            self;
         clusters.forget_all_but(existing);
         failures.forget_all_but(existing);
         steady.forget_all_but(existing);

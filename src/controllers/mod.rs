@@ -35,7 +35,6 @@ mod finalizer;
 mod forced_recovery;
 mod installed_crds;
 pub mod jobs;
-mod managed_fields;
 mod memory;
 pub mod messagequeuebackup;
 pub mod messagequeuebackupschedule;

@@ -10,7 +10,6 @@ use futures::{
 };
 use kube::{
     Resource, ResourceExt,
-    api::ApiResource,
     core::NamespaceResourceScope,
     runtime::{
         Controller, WatchStreamExt,
@@ -24,7 +23,7 @@ use tracing::Instrument;
 use super::{
     Context, Error, Namespaces,
     cache::{Coverage, nodes},
-    installed_crds, managed_fields, topology,
+    installed_crds, topology,
 };
 use crate::api::v1alpha1::CrdSet;
 
@@ -76,13 +75,9 @@ impl Runner {
         let (ctx, namespaces) = (&self.ctx, &self.namespaces);
         ctx.telemetry.add_kind(&K::kind(&()));
         let ((objects, writer), memory) = (reflector::store(), ctx.memory.clone());
-        let (resource, noting) = (ApiResource::erase::<K>(&()), ctx.memory.clone());
         let events = ctx
             .watch::<K>(namespaces, watcher::Config::default().page_size(PAGE))
-            .modify(move |object| {
-                noting.beta_entries.saw(&resource, object);
-                object.meta_mut().managed_fields = None;
-            })
+            .modify(|object| object.meta_mut().managed_fields = None)
             .inspect(move |event| memory.caches.responses.saw(event, Coverage::All));
         let stored = objects.clone();
         let changed = events.reflect(writer).flat_map(move |event| match event {
@@ -120,11 +115,11 @@ impl Runner {
         self
     }
 
-    /// Adds what an upgrade or a rollback of these CRDs needs.
+    /// Adds the check that these CRDs are installed and up to date.
     pub fn with_crds(mut self, sets: &'static [CrdSet]) -> Self {
         let ctx = self.ctx.clone();
-        let both = async move { tokio::join!(installed_crds::watch(&ctx, sets), managed_fields::rewrite_all(&ctx)) };
-        self.controllers.push(select(both.boxed(), self.shutdown.clone()).map(drop).boxed());
+        let watch = async move { installed_crds::watch(&ctx, sets).await };
+        self.controllers.push(select(watch.boxed(), self.shutdown.clone()).map(drop).boxed());
         self
     }
 

@@ -96,7 +96,7 @@ class Server:
         return {"KUBECONFIG": str(home / "config"), "HOME": str(home)}
 
     def run(self, line: str, given: Object | None = None) -> str:
-        """Runs kubectl or helm."""
+        """Runs kubectl, helm, or the binary at an absolute path."""
         program, *words = line.split()
         done = subprocess.run(
             [BIN / program, *words], cwd=ROOT, env=self.environment(self.token), input=json.dumps(given), capture_output=True, text=True, check=False

@@ -122,6 +122,7 @@ class WithTheOperator(unittest.TestCase):
         flags = "run --topology --watch-namespace=shop,blue,gone --lease-namespace=system --lease-name=holdfast-holdfast --http-address=127.0.0.1:0"
         with running(api.folder / "operator.log", os.environ["HOLDFAST_OPERATOR"], *flags.split(), env=env):
             self.namespaces()
+            self.unchanged_apply()
             self.rollback()
 
     def namespaces(self) -> None:
@@ -139,14 +140,34 @@ class WithTheOperator(unittest.TestCase):
         api.run("kubectl create rolebinding holdfast --namespace=gone --role=holdfast --serviceaccount=system:holdfast")
         eventually("the namespace is watched again", lambda: is_reconciled(CLUSTER, "gone"))
 
+    def unchanged_apply(self) -> None:
+        """Argo CD's diff needs its entry as it was written."""
+        apply = "kubectl apply --server-side --namespace=shop --filename=- --output=json"
+        for queues in [1, 2]:
+            vhost = manifest(BETA, "Vhost", {"name": "a", "limits": {"queues": queues}, "cluster": {"name": "it", "namespace": "default"}})
+            api.run(apply, vhost)
+            eventually("the object is reconciled", lambda: is_reconciled("Vhost", "shop"))
+        before = api.request("GET", f"{path(BETA, 'Vhost', 'shop')}/it")["metadata"]
+        self.assertEqual([it["apiVersion"] for it in before["managedFields"] if it["manager"] == "kubectl"], [vhost["apiVersion"]])
+        self.assertEqual(json.loads(api.run(apply, vhost))["metadata"]["resourceVersion"], before["resourceVersion"])
+
     def rollback(self) -> None:
         written = [path(ALPHA, CLUSTER, "shop"), path(ALPHA, "Queue", "blue")]
-        eventually("no manager names v1beta1", lambda: all(BETA not in str(api.request("GET", f"{it}/it")["metadata"]) for it in written))
+        prepare = f"{os.environ['HOLDFAST_PLUGIN']} prepare-rollback"
+        self.assertEqual([BETA in str(api.request("GET", f"{it}/it")["metadata"]) for it in written], [True, True])
+        api.run(prepare)
+        self.assertEqual([BETA in str(api.request("GET", f"{it}/it")["metadata"]) for it in written], [False, False])
+        late = "kubectl apply --server-side --namespace=default --filename=-"
+        api.run(late, manifest(BETA, CLUSTER, {"members": 1}))
         api.run('kubectl patch crd messagequeueclusters.holdfast.dev --type=json --patch=[{"op":"remove","path":"/spec/versions/1"}]')
         eventually("the status names the CRDs", lambda: "(messagequeueclusters, topics)" in str(conditions(CLUSTER, "shop").get("CRDsOutdated")))
         changed = api.run("kubectl apply --server-side --namespace=shop --filename=- --output=json", manifest(ALPHA, CLUSTER, {"paused": True}))
         self.assertEqual(json.loads(changed)["spec"]["members"], 3, "kubectl still owned the field that it has dropped")
         eventually("the status is written", lambda: is_reconciled(CLUSTER, "shop"))
+        with self.assertRaisesRegex(Rejected, "invalid group/version"):
+            api.run(late, manifest(ALPHA, CLUSTER, {"paused": True}))
+        api.run(prepare)
+        api.run(late, manifest(ALPHA, CLUSTER, {"paused": True}))
         api.run("kubectl apply --server-side --force-conflicts --recursive --filename=crds")
         eventually("the warning ends", lambda: "CRDsOutdated" not in conditions(CLUSTER, "shop"))
         api.request("POST", path(BETA, "Topic", "shop"), manifest(BETA, "Topic", {"name": "a", "cluster": {"name": "it"}}))

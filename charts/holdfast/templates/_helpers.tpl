@@ -75,10 +75,9 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
 
 {{/* The operator's rights in the namespaces that it watches. It may read Secrets by name, but not list them. */}}
 {{- define "holdfast.rules" -}}
-# Of clusters and schedules, the operator patches only managedFields, which would keep a rollback from working.
 - apiGroups: [holdfast.dev]
   resources: [messagequeueclusters]
-  verbs: [get, list, watch, create, patch, delete]
+  verbs: [get, list, watch, create, delete]
 - apiGroups: [holdfast.dev]
   resources:
   - messagequeueclusters/status
@@ -89,7 +88,7 @@ vhosts users permissions topicpermissions queues exchanges bindings policies ope
   verbs: [get, patch]
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackupschedules]
-  verbs: [get, list, watch, patch]
+  verbs: [get, list, watch]
 # A finalizer keeps a backup of method Archive while it is incomplete, so that the store does not keep it for ever.
 - apiGroups: [holdfast.dev]
   resources: [messagequeuebackups]

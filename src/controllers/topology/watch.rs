@@ -228,7 +228,7 @@ async fn pass(ctx: Arc<Context>, reconciler: Arc<Reconciler>, objects: Vec<Arc<D
 
 /// The objects are read one by one, so that one that cannot be read does not end the watch of its kind.
 fn events(ctx: &Context, namespaces: &Namespaces, kind: usize) -> BoxStream<'static, (usize, Event<DynamicObject>)> {
-    let (resource, memory) = ((KINDS[kind].resource)(), ctx.memory.clone());
+    let resource = (KINDS[kind].resource)();
     let name = resource.kind.clone();
     ctx.telemetry.add_kind(&name);
     let api = |scope: Option<&str>| match scope {
@@ -239,7 +239,6 @@ fn events(ctx: &Context, namespaces: &Namespaces, kind: usize) -> BoxStream<'sta
     namespaces
         .watch(api, watcher::Config::default().page_size(PAGE))
         .default_backoff()
-        .modify(move |object| memory.beta_entries.saw(&resource, object))
         .filter_map(move |event| {
             let mut pause = None;
             let event = match event {

@@ -26,8 +26,11 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     install::offer_released_volumes().await?;
 
     let release = Release::of_the_local_cluster();
-    // The CRDs outlive a release, and the previous one has none of this kind.
-    kubernetes.kubectl(&["delete", "crd", "topics.holdfast.dev", "--ignore-not-found"]).await?;
+    let lacks_beta = !std::fs::read_to_string(format!("{}/templates/crds.yaml", previous.chart))?.contains("v1beta1");
+    if lacks_beta {
+        // The CRDs outlive a release, and such a one has none of this kind.
+        kubernetes.kubectl(&["delete", "crd", "topics.holdfast.dev", "--ignore-not-found"]).await?;
+    }
     release.install_chart(&previous.chart, &previous.images, &topology_of(previous)).await?;
     forget_versions(kubernetes).await?;
     install::cluster(kubernetes, CLUSTER, &install::three_member_cluster(CLUSTER)).await?;
@@ -38,7 +41,10 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     let has_topology = !topology_of(previous).is_empty();
     let late_crds = ["crds.enabled=false", "topology.enabled=true"];
     release.install_chart(install::CHART, &context.images, &late_crds).await?;
-    kubernetes.wait_for_condition(CLUSTER, "CRDsOutdated", "True", STEP).await?;
+    has_taken_over(&operator, &context.images).await?;
+    if lacks_beta {
+        kubernetes.wait_for_condition(CLUSTER, "CRDsOutdated", "True", STEP).await?;
+    }
     goes_on(kubernetes, &before, "the operator was upgraded before its CRDs").await?;
     if has_topology {
         declare(kubernetes, "v1alpha1", "Queue").await?;
@@ -49,14 +55,18 @@ pub(super) async fn run(context: &Context) -> Result<()> {
     declare(kubernetes, "v1beta1", "Topic").await?;
     causes_no_drift(kubernetes).await?;
     goes_on(kubernetes, &before, "the CRDs were upgraded").await?;
-    eventually("no warning and no field manager names v1beta1", STEP, || async {
-        let found =
-            kubernetes.get(&["messagequeueclusters.v1alpha1.holdfast.dev", CLUSTER, "--show-managed-fields"]).await?;
-        ensure!(!found.to_string().contains("v1beta1"), "{found}");
+    eventually("the warning about the CRDs ends", STEP, || async {
+        let status = kubernetes.get(&["mqc", CLUSTER]).await?["status"].take();
+        ensure!(!status.to_string().contains("CRDsOutdated"), "{status}");
         Ok(())
     })
     .await?;
 
+    ensure!(has_beta_manager(kubernetes).await?, "the operator has rewritten kubectl's entries in managedFields");
+    if lacks_beta {
+        print!("{}", plugin::run(kubernetes, &["prepare-rollback"]).await?);
+        ensure!(!has_beta_manager(kubernetes).await?, "a field manager still names v1beta1");
+    }
     kubernetes::run("helm", &["rollback", RELEASE, "1", "--namespace", OPERATOR_NAMESPACE, "--wait"], None).await?;
     forget_versions(kubernetes).await?;
     has_taken_over(&operator, &previous.images).await?;
@@ -81,6 +91,11 @@ pub(super) async fn run(context: &Context) -> Result<()> {
 fn topology_of(previous: &Previous) -> Vec<&'static str> {
     let has_kinds = std::path::Path::new(&previous.chart).join("templates/crds-topology.yaml").exists();
     Vec::from_iter(has_kinds.then_some("topology.enabled=true"))
+}
+
+async fn has_beta_manager(kubernetes: &Kubernetes) -> Result<bool> {
+    let found = kubernetes.get(&["mqc", CLUSTER, "--show-managed-fields"]).await?;
+    Ok(found["metadata"]["managedFields"].to_string().contains("v1beta1"))
 }
 
 /// kubectl caches which version it prefers.
