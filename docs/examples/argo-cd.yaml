@@ -25,7 +25,12 @@ spec:
 ---
 apiVersion: argoproj.io/v1alpha1
 kind: Application
-metadata: {name: orders, namespace: argocd}
+metadata:
+  name: orders
+  namespace: argocd
+  annotations:
+    # The API server computes the diff. Without the second option, a removed field that has a default is ignored.
+    argocd.argoproj.io/compare-options: ServerSideDiff=true,IncludeMutationWebhook=true
 spec:
   project: default
   source:
@@ -37,5 +42,5 @@ spec:
     automated: {prune: true, selfHeal: true}
     # No PruneLast here: any unhealthy object would keep a removed user. The component sets it on routes and queues.
     syncOptions: [CreateNamespace=true, ServerSideApply=true, SkipDryRunOnMissingResource=true]
-    # refresh: a retry takes the newest commit, such as a revert.
-    retry: {limit: 10, refresh: true, backoff: {duration: 5s, factor: 2, maxDuration: 30s}}
+    # No limit: Argo CD never returns to a commit that it has given up. Each retry takes the newest one, such as a revert.
+    retry: {limit: -1, refresh: true, backoff: {duration: 5s, factor: 2, maxDuration: 30s}}
