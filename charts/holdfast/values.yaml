@@ -52,6 +52,9 @@ rbac:
   # Allow the operator to read nodes, for their zones, and storage classes, to report a missing one. Both are
   # cluster-wide. Without these permissions the operator works, but does not know the zones.
   clusterFacts: true
+  # When one of watchNamespaces is deleted, keep the operator's Role until it has cleaned up there. This takes a
+  # ValidatingAdmissionPolicy, which is cluster-wide, so null means the same as clusterFacts.
+  protectRoles: null
   # Allow the operator to list namespaces, which a cluster's spec.topology.selectedNamespaces needs.
   namespaces: false
   # Add Holdfast's kinds to the roles view, edit and admin of Kubernetes. None of them may write a status, and only

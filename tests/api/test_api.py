@@ -4,11 +4,11 @@ import json
 import os
 import unittest
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import AbstractContextManager, ExitStack
 from typing import Any, NamedTuple
 
 import yaml
-from server import ROOT, Object, Rejected, Server, eventually, running
+from server import BIN, ROOT, Object, Rejected, Server, eventually, running
 
 ALPHA, BETA = "v1alpha1", "v1beta1"
 CLUSTER = "MessageQueueCluster"
@@ -112,15 +112,53 @@ def is_reconciled(kind: str, namespace: str) -> bool:
     return bool(found["status"].get("observedGeneration") == found["metadata"]["generation"])
 
 
+def operator(release: str, namespaces: str) -> AbstractContextManager[None]:
+    env = api.environment(api.run(f"kubectl create token {release} --namespace=system").strip())
+    flags = f"run --topology --watch-namespace={namespaces} --lease-namespace=system --lease-name={release}-holdfast --http-address=127.0.0.1:0"
+    return running(api.folder / f"{release}.log", os.environ["HOLDFAST_OPERATOR"], *flags.split(), env=env)
+
+
+def namespace_status(name: str) -> str:
+    """Empty once the namespace is gone."""
+    return "".join(str(it["status"]) for it in api.request("GET", f"/api/v1/namespaces?fieldSelector=metadata.name={name}")["items"])
+
+
+class DeletedNamespaces(unittest.TestCase):
+    def test_the_role_outlasts_the_resources_but_not_the_release(self) -> None:
+        teams, release = ["team", "slow"], "holdfast-teams"
+        for name in ["mq", *teams]:
+            api.request("POST", "/api/v1/namespaces", {"metadata": {"name": name}})
+        api.run(f"helm install {release} charts/holdfast --namespace=system --set=crds.enabled=false,topology.enabled=true,watchNamespaces={{mq,team,slow}}")
+        env = api.environment(api.token)
+        flags = f"--kubeconfig={env['KUBECONFIG']} --controllers=namespace --leader-elect=false --secure-port=0"
+        self.enterContext(running(api.folder / "controllers.log", BIN / "kube-controller-manager", *flags.split(), env=env))
+        # A paused cluster needs no brokers: the operator records the deletion for later.
+        cluster = api.request("POST", path(ALPHA, CLUSTER, "mq"), manifest(ALPHA, CLUSTER, {"paused": True}))
+        for name, finalizer in zip(teams, ["holdfast.dev/topology", "example.com/slow"], strict=True):
+            user = manifest(ALPHA, "User", {"cluster": {"name": "it", "namespace": "mq"}})
+            user["metadata"]["finalizers"] = [finalizer]
+            api.request("POST", path(ALPHA, "User", name), user)
+            api.request("PATCH", f"{path(ALPHA, 'User', name)}/it/status", {"status": {"clusterUid": cluster["metadata"]["uid"], "username": f"{name}.it"}})
+            api.request("DELETE", f"/api/v1/namespaces/{name}")
+        eventually("Kubernetes has deleted what it can", lambda: all("users.holdfast.dev" in namespace_status(it) for it in teams))
+        api.run(f"kubectl get role,rolebinding {release} --namespace=team")
+
+        with operator(release, "mq,team,slow"):
+            eventually("the namespace goes", lambda: not namespace_status("team"))
+        self.assertIn("team.it", str(api.request("GET", "/api/v1/namespaces/mq/configmaps/it-topology-deletions")["data"]))
+
+        api.run(f"kubectl get role,rolebinding {release} --namespace=slow")
+        api.run(f"helm uninstall {release} --namespace=system")
+        self.assertNotIn(release, api.run("kubectl get roles,rolebindings,validatingadmissionpolicies --all-namespaces --output=name"))
+
+
 class WithTheOperator(unittest.TestCase):
     """It has only the chart's permissions."""
 
     def test_several_namespaces_and_crds_of_the_previous_release(self) -> None:
         api.run("kubectl delete rolebinding holdfast --namespace=gone")
         api.run("kubectl delete crd topics.holdfast.dev --ignore-not-found")
-        env = api.environment(api.run("kubectl create token holdfast --namespace=system").strip())
-        flags = "run --topology --watch-namespace=shop,blue,gone --lease-namespace=system --lease-name=holdfast-holdfast --http-address=127.0.0.1:0"
-        with running(api.folder / "operator.log", os.environ["HOLDFAST_OPERATOR"], *flags.split(), env=env):
+        with operator("holdfast", "shop,blue,gone"):
             self.namespaces()
             self.unchanged_apply()
             self.rollback()
