@@ -8,7 +8,7 @@ use holdfast::{
     api::v1alpha1::{BackupPhase, MessageQueueBackup, keepsake_annotations},
     controllers::{
         messagequeuebackup::copy::outcome_of,
-        snapshots::{snapshot_kind, volume_snapshots},
+        snapshots::{imported_content_name, snapshot_kind, volume_snapshots},
     },
 };
 use kube::{
@@ -27,7 +27,7 @@ pub struct Arguments {
     /// The MessageQueueBackups. Default: all completed ones in the namespace
     #[arg(value_parser = object_name)]
     backup: Vec<String>,
-    /// The namespace in which the manifests will be applied. Default: the backups' own
+    /// The namespace in which the manifests will be created. Default: the backups' own
     #[arg(long, value_name = "NAME", value_parser = object_name)]
     to_namespace: Option<String>,
 }
@@ -65,6 +65,10 @@ pub async fn run(connection: &Connection, output: Output, arguments: Arguments) 
         }
     }
     ensure!(!items.is_empty(), "there is no completed backup to export in the namespace '{}'", connection.namespace);
+    note(&format!("Import this with `kubectl create -n {namespace} -f FILE`, which changes nothing that exists."));
+    if *namespace == connection.namespace {
+        note("The file names the originals, so never apply or delete it. For a drill, export with --to-namespace.");
+    }
     let form = if output == Output::Text { Output::Yaml } else { output };
     form.print(&json!({ "apiVersion": "v1", "kind": "List", "items": items }), "").map(|()| exit)
 }
@@ -106,7 +110,7 @@ fn manifests(backup: &MessageQueueBackup, found: &[Bound], namespace: &str) -> R
         let (name, spec, version) = (snapshot.name_any(), &content.data["spec"], volume_snapshots().api_version);
         let handle = content.data["status"]["snapshotHandle"].as_str().or(spec["source"]["snapshotHandle"].as_str());
         let handle = handle.with_context(|| format!("the VolumeSnapshot '{name}' has no storage handle"))?;
-        let content = format!("holdfast.{namespace}.{name}");
+        let content = imported_content_name(namespace, &name);
         items.push(json!({
             "apiVersion": version, "kind": "VolumeSnapshotContent",
             "metadata": { "name": content, "labels": lasting(snapshot.labels()), "annotations": keepsake_annotations() },
@@ -187,6 +191,15 @@ mod tests {
         let copy: MessageQueueBackup = serde_json::from_value(copy.clone()).expect("a backup");
         let outcome = Outcome::<MessageQueueBackupStatus>::of(&copy).expect("an annotation").expect("an outcome");
         assert_eq!((outcome.uid.as_str(), outcome.result.snapshots.len()), ("u", 1));
+    }
+
+    /// An export names the originals. `create` cannot change them, and `-n` rejects a file for another namespace.
+    #[test]
+    fn the_manual_only_creates_from_an_export() {
+        for page in [include_str!("../../docs/backup.md"), include_str!("../../docs/velero.md")] {
+            let imports = Vec::from_iter(page.lines().filter(|line| line.contains(" -f ")));
+            assert!(!imports.is_empty() && imports.iter().all(|it| it.contains("kubectl create -n ")), "{imports:#?}");
+        }
     }
 
     #[test]

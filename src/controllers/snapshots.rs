@@ -106,10 +106,18 @@ fn completed(name: &str, backup: Option<&MessageQueueBackup>) -> Result<MessageQ
         return blocked(Reason::BackupMissing, message);
     };
     let status = backup.status_or_default();
+    // A copy recovers once its snapshots are imported, and its own message says how.
+    let of_import = status
+        .conditions
+        .iter()
+        .find(|it| status.copy_of.is_some() && it.reason == Reason::SnapshotMissing.to_string());
+    let message = |otherwise| of_import.map_or(otherwise, |it| format!("backup {name} reports: {}", it.message));
     match status.phase {
         BackupPhase::Completed => Ok(status),
-        BackupPhase::Failed => blocked(Reason::BackupFailed, format!("backup {name} failed: restore from another one")),
-        phase => blocked(Reason::BackupNotComplete, format!("waiting for backup {name}, which is {phase:?}")),
+        BackupPhase::Failed => {
+            blocked(Reason::BackupFailed, message(format!("backup {name} failed: restore from another one")))
+        }
+        phase => blocked(Reason::BackupNotComplete, message(format!("waiting for backup {name}, which is {phase:?}"))),
     }
 }
 
@@ -141,6 +149,22 @@ pub async fn existing_class(ctx: &Context, class: Option<String>) -> Result<Opti
 fn is_unfinished(snapshot: &DynamicObject) -> bool {
     let status = &snapshot.data["status"];
     status["readyToUse"].as_bool() != Some(true) && status["error"].is_null()
+}
+
+/// The name of the VolumeSnapshotContent that an export gives a snapshot. No original has such a name.
+pub fn imported_content_name(namespace: &str, snapshot: &str) -> String {
+    format!("holdfast.{namespace}.{snapshot}")
+}
+
+/// An imported VolumeSnapshotContent outlives its namespace, and keeps the UID of the deleted snapshot. Says what to do
+/// if the snapshot-controller reports that.
+fn earlier_import(snapshot: &DynamicObject) -> Option<String> {
+    let content = imported_content_name(&snapshot.namespace()?, &snapshot.name_any());
+    let error = snapshot.data["status"]["error"]["message"].as_str()?;
+    let patch = r#"{"spec":{"volumeSnapshotRef":{"uid":null}}}"#;
+    (error.contains(&content) && error.contains("bound to a different snapshot")).then(|| {
+        format!("its content is still bound to an earlier import: run `kubectl patch volumesnapshotcontent {content} --type=merge -p '{patch}'`")
+    })
 }
 
 impl Copies {
@@ -251,7 +275,8 @@ impl Source {
         let name = snapshot.name_any();
         let status = &snapshot.data["status"];
         if status["readyToUse"].as_bool() != Some(true) {
-            return Err(format!("VolumeSnapshot {name} is not ready to use: see its status"));
+            let why = earlier_import(snapshot).unwrap_or_else(|| "see its status".into());
+            return Err(format!("VolumeSnapshot {name} is not ready to use: {why}"));
         }
         let annotation = |key: &str| snapshot.annotations().get(key).cloned().unwrap_or_default();
         let (barrier, manifest) = (annotation(BARRIER_ANNOTATION), annotation(MANIFEST_ANNOTATION));

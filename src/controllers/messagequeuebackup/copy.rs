@@ -122,12 +122,15 @@ async fn find_data(
     status: &MessageQueueBackupStatus,
     now: Timestamp,
 ) -> Result<(BackupPhase, Vec<(ConditionType, Verdict)>), Error> {
-    let copies = Copies::of_backup(ctx, &backup.namespace().unwrap_or_default(), status).await?;
+    let namespace = backup.namespace().unwrap_or_default();
+    let copies = Copies::of_backup(ctx, &namespace, status).await?;
     let (age, trouble) = (elapsed(created(backup, now), now), copies.trouble());
     let is_importing = !copies.unfinished.is_empty() && copies.lack().is_some();
     let patience = if is_importing { backup.spec.template.deadline().max(PATIENCE) } else { PATIENCE };
     let missing = |truth: Truth| {
-        let advice = "apply the output of `kubectl holdfast export`, which has the snapshots";
+        let advice = format!(
+            "to import missing snapshots, give the output of `kubectl holdfast export --to-namespace {namespace}` to `kubectl create -n {namespace} -f`"
+        );
         Verdict::new(truth, Reason::SnapshotMissing, of_copy(&format!("{trouble}; {advice}")))
     };
     Ok(if !trouble.is_empty() && age < patience {

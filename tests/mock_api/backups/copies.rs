@@ -1,6 +1,6 @@
 //! Backup objects that are created again without their status.
 
-use holdfast::api::v1alpha1::VerificationResult;
+use holdfast::{api::v1alpha1::VerificationResult, controllers::snapshots::Copies};
 
 use super::*;
 
@@ -119,4 +119,28 @@ async fn an_export_that_is_applied_over_a_newer_backup_of_its_name_counts() {
     world.api.change(BACKUP, |backup| backup["metadata"]["annotations"] = annotations);
     settled(&world).await;
     assert_eq!(status(&world).barrier, original.barrier);
+}
+
+#[tokio::test]
+async fn a_second_import_and_its_restore_name_the_contents_of_the_first() {
+    let world = world().await;
+    let original = complete(&world, json!({})).await;
+    create_again(&world, BACKUP);
+    for snapshot in &original.snapshots {
+        let message =
+            format!("VolumeSnapshotContent [holdfast.shop.{}] is bound to a different snapshot", snapshot.name);
+        let status = json!({ "readyToUse": false, "error": { "message": message } });
+        world.api.change(&format!("{SNAPSHOTS}/{}", snapshot.name), |it| it["status"] = status);
+    }
+    let source = serde_json::from_value(json!({ "backup": { "name": "first" } })).expect("a source");
+    for expected in [BackupPhase::Pending, BackupPhase::Failed] {
+        assert_eq!(settled(&world).await.0, expected);
+        let said = Copies::read(&world.ctx, "shop", &source).await.expect("a response").expect_err("blocked").message;
+        let names = |name| said.contains(&format!("kubectl patch volumesnapshotcontent holdfast.shop.{name} "));
+        assert!(original.snapshots.iter().all(|it| names(&it.name)), "{said}");
+        assert!(!said.contains("apply") && !said.contains("delete"), "{said}");
+        world.seconds.fetch_add(60, Ordering::Relaxed);
+    }
+    storage_cuts(&world, true);
+    assert_eq!(settled(&world).await.0, BackupPhase::Completed);
 }

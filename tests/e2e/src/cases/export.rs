@@ -38,13 +38,14 @@ async fn restored(kubernetes: &Kubernetes) -> Result<()> {
     install::namespace(kubernetes).await?;
 
     // Deleting the imported objects must leave the snapshots in the storage.
-    for verb in ["apply", "delete", "apply"] {
+    for verb in ["apply", "delete", "create"] {
         run_program("kubectl", &[verb, "--filename=-"], Some(&export)).await?;
-        if verb == "apply" {
+        if verb != "delete" {
             let imported = ended(kubernetes, "mqb/monday").await?;
             ensure!(imported["phase"] == "Completed" && imported["copyOf"].is_string(), "the import is {imported}");
         }
     }
+    imported_again(kubernetes, &export).await?;
     // The manifest names no storage class, and the default one cannot restore snapshots.
     let manifest = format!(
         "apiVersion: v1\nkind: Secret\nmetadata: {{name: own}}\nstringData: {{username: admin, password: restored}}\n---\n\
@@ -61,6 +62,27 @@ async fn restored(kubernetes: &Kubernetes) -> Result<()> {
     })
     .await?;
     blank_volumes_are_named(kubernetes).await
+}
+
+/// The first import's contents outlive its namespace. The commands in the backup's status release them.
+async fn imported_again(kubernetes: &Kubernetes, export: &str) -> Result<()> {
+    kubernetes.kubectl(&["delete", "namespace", &kubernetes.namespace, "--timeout=170s"]).await?;
+    install::namespace(kubernetes).await?;
+    let created = run_program("kubectl", &["create", "-n", &kubernetes.namespace, "-f", "-"], Some(export)).await;
+    ensure!(created.is_err_and(|error| format!("{error:#}").contains("AlreadyExists")), "no content was left");
+    let commands = eventually("the status names each content", STEP, || async {
+        let status = kubernetes.get(&["mqb/monday"]).await?["status"].take();
+        let quoted = status["conditions"][0]["message"].as_str().unwrap_or_default().split('`');
+        let commands =
+            Vec::from_iter(quoted.filter(|it| it.starts_with("kubectl patch")).map(|it| it.replace('\'', "")));
+        ensure!(Some(commands.len()) == status["snapshots"].as_array().map(Vec::len), "the import is {status}");
+        Ok(commands)
+    })
+    .await?;
+    for command in commands {
+        kubernetes.kubectl(&Vec::from_iter(command.split(' ').skip(1))).await?;
+    }
+    kubernetes.kubectl(&["wait", "mqb/monday", "--for=condition=Ready", "--timeout=170s"]).await.map(drop)
 }
 
 async fn backed_up(kubernetes: &Kubernetes) -> Result<Busy> {
