@@ -160,8 +160,9 @@ fn has_priority(cluster: &Cluster, object: &Declared) -> bool {
 /// What an object says if `winner` has its thing.
 pub(super) fn lost(cluster: &Cluster, object: &Declared, winner: &Declared, title: &str) -> Hold {
     let (why, advice) = if object.namespace == winner.namespace {
-        let advice = "make the two the same, or delete one. To rename and change an object, use two commits: first \
-                      the new metadata.name with the former spec, and then the change";
+        // Some changes, such as further partitions, cannot be taken back in the new object.
+        let advice = "delete one of the two. If a commit has both renamed and changed an object, revert that commit, \
+                      and then use two commits: first rename it, and then change it";
         ("is older", advice)
     } else if has_priority(cluster, winner) {
         ("is in the cluster's namespace", "delete one of the two")

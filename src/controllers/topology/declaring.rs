@@ -82,8 +82,12 @@ pub(super) async fn stage(
 }
 
 /// A twin is a further object of the same kind and namespace whose spec is in effect too. It declares nothing.
+/// Topics and super streams count as one kind.
 fn may_be_twin(Claim { object, standing, .. }: &Claim) -> bool {
-    matches!(standing, Standing::Follows(it) if it.namespace == object.namespace && std::ptr::eq(it.kind, object.kind))
+    let is_alike = |it: &Declared| {
+        std::ptr::eq(it.kind, object.kind) || it.thing.is_partitioned() && object.thing.is_partitioned()
+    };
+    matches!(standing, Standing::Follows(it) if it.namespace == object.namespace && is_alike(it))
 }
 
 fn listings_of(Claim { object, user, .. }: &Claim) -> Vec<Listing> {
@@ -133,6 +137,10 @@ impl<'w> Work<'w> {
         match wanted.compare(self.listed)? {
             Comparison::Same => {}
             _ if winner.is_arriving() => return Err(Hold::waits(Reason::NotInEffect, format!("waiting for {winner}"))),
+            Comparison::CannotChange(why) if !std::ptr::eq(winner.kind, object.kind) => {
+                self.pass.set_finalizer(object, false).await?;
+                return Err(Hold::stalled(Reason::CannotChange, why));
+            }
             _ => return Ok(false),
         }
         self.pass.set_finalizer(object, true).await?;

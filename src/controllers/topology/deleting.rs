@@ -14,7 +14,7 @@ use super::{
     closing::Closed,
     cluster::{Cluster, Listings},
     declared::{Declared, Stage},
-    kinds::{Deletion, Listing},
+    kinds::{Deletion, Listing, Routes},
     record::Hold,
     removals,
     tombstones::Purpose,
@@ -29,6 +29,13 @@ use crate::{
 pub(super) struct Leaving<'a> {
     pub object: &'a Declared,
     pub user: String,
+}
+
+/// What `removals` has decided by.
+#[derive(Clone, Copy)]
+pub(super) struct Counted<'a> {
+    pub routes: &'a Routes,
+    pub closed: &'a Closed,
 }
 
 /// Returns the objects that are left to `removals`.
@@ -164,9 +171,9 @@ pub(super) async fn end(
     pass: &Pass<'_>,
     cluster: &Cluster,
     Leaving { object, user }: Leaving<'_>,
-    closed: Option<&Closed>,
+    counted: Option<Counted<'_>>,
 ) -> Result<(), Error> {
-    finish(pass, cluster, object, delete(pass, cluster, object, &user, closed).await).await
+    finish(pass, cluster, object, delete(pass, cluster, object, &user, counted).await).await
 }
 
 /// Removes the finalizer, or says why not. `outcome` is as that of [`delete`].
@@ -208,9 +215,10 @@ pub(super) async fn delete(
     cluster: &Cluster,
     object: &Declared,
     user: &str,
-    closed: Option<&Closed>,
+    counted: Option<Counted<'_>>,
 ) -> Result<Option<String>, Hold> {
-    let in_time = || if closed.is_some_and(|it| it.has_run_out(pass.ctx)) { Err(Hold::Outdated) } else { Ok(()) };
+    let in_time =
+        || if counted.is_some_and(|it| it.closed.has_run_out(pass.ctx)) { Err(Hold::Outdated) } else { Ok(()) };
     in_time()?;
     // Since the pass began, a person may have set `retain`, or removed the finalizer.
     pass.confirm(object).await?;
@@ -222,7 +230,11 @@ pub(super) async fn delete(
             answer => answer.map_err(|error| cluster.refused(&what, error))?,
         };
     }
-    match object.thing.deletion(user, &found) {
+    let deletion = match counted {
+        Some(Counted { routes, .. }) => object.thing.deletion_among(routes, &found),
+        None => object.thing.deletion(user, &found),
+    };
+    match deletion {
         Deletion::Stays(why) => Ok(Some(why)),
         Deletion::Unknown(why) => Err(Hold::waits(Reason::Deleting, why)),
         Deletion::By(requests) => {

@@ -142,6 +142,11 @@ pub trait Thing: ToJson + Send + Sync {
         false
     }
 
+    /// Whether it is a topic or a super stream. An object of either kind can take over from the other.
+    fn is_partitioned(&self) -> bool {
+        false
+    }
+
     /// Whether the thing outlives its object while it holds messages.
     fn keeps_messages(&self) -> bool {
         false
@@ -161,6 +166,11 @@ pub trait Thing: ToJson + Send + Sync {
 
     /// `found` is the answer to [`Thing::before_deletion`], or null. The caller looks at `deletionPolicy`.
     fn deletion(&self, user: &str, found: &Value) -> Deletion;
+
+    /// The same for what routes or holds messages.
+    fn deletion_among(&self, _routes: &Routes, found: &Value) -> Deletion {
+        self.deletion("", found)
+    }
 
     /// Why a team may not have this in any virtual host.
     fn beyond_teams(&self) -> Option<String> {

@@ -14,7 +14,7 @@ use super::{
     closing::{self, Closed, Queues},
     cluster::{Cluster, Listings},
     declared::{Declared, Stage},
-    deleting::{self, Leaving},
+    deleting::{self, Counted, Leaving},
     kinds::{Key, Listed, Routes},
     record::Hold,
     tombstones::Purpose,
@@ -309,9 +309,10 @@ impl<'a> Batch<'a> {
         let Self { pass, cluster, .. } = *self;
         let is_source = |it: &&Declared| it.thing.parts(routes).iter().any(|part| routes.is_source(part));
         let (sources, mut rest): (Vec<_>, Vec<_>) = objects.into_iter().partition(is_source);
+        let counted = Some(Counted { routes, closed });
         let mut stayed = Vec::new();
         for object in sources {
-            let outcome = deleting::delete(pass, cluster, object, "", Some(closed)).await;
+            let outcome = deleting::delete(pass, cluster, object, "", counted).await;
             if !matches!(outcome, Ok(None)) {
                 stayed.extend(queues_of(object, routes));
             }
@@ -327,7 +328,7 @@ impl<'a> Batch<'a> {
         for stage in Stage::ALL.into_iter().rev() {
             let objects = rest.iter().filter(|it| it.kind.stage == stage);
             let objects = objects.map(|object| Leaving { object, user: String::new() }).collect();
-            pass.each(objects, |leaving| deleting::end(pass, cluster, leaving, Some(closed))).await?;
+            pass.each(objects, |leaving| deleting::end(pass, cluster, leaving, counted)).await?;
         }
         Ok(())
     }

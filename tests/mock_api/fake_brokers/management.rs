@@ -154,7 +154,9 @@ impl Things {
         if name == "locked" {
             return Err((400, "'locked' in vhost '/' is being restored from a backup, and not complete"));
         }
-        let first = self.rows.get(&format!("queues/{vhost}/{name}%230"));
+        let is_super_stream = self.rows.contains_key(&format!("bindings/{vhost}/e/{name}/q/{name}-0/0"));
+        let stem = format!("{name}{}", if is_super_stream { "-" } else { "%23" });
+        let first = self.rows.get(&format!("queues/{vhost}/{stem}0"));
         let config = first.map_or(&body["config"], |row| &row["topic_config"]).clone();
         let mut add = |path: String, row: Value| match self.rows.contains_key(&path) {
             true => Ok(()),
@@ -165,18 +167,14 @@ impl Things {
         add(format!("exchanges/{vhost}/{name}.by-key"), json!({ "type": "x-modulus-hash" }))?;
         for number in 0..body["partitions"].as_u64().unwrap_or(1) {
             let arguments = json!({ "x-queue-type": "stream", "x-kafka-topic": name });
-            add(
-                format!("queues/{vhost}/{name}%23{number}"),
-                json!({ "arguments": arguments, "topic_config": config }),
-            )?;
+            add(format!("queues/{vhost}/{stem}{number}"), json!({ "arguments": arguments, "topic_config": config }))?;
             for suffix in ["", ".by-key"] {
                 let arguments = json!({ "x-stream-partition-order": number });
                 let row = json!({ "routing_key": number.to_string(), "arguments": arguments });
-                add(format!("bindings/{vhost}/e/{name}{suffix}/q/{name}%23{number}"), row)?;
+                add(format!("bindings/{vhost}/e/{name}{suffix}/q/{stem}{number}"), row)?;
             }
         }
-        let partitions =
-            self.rows.iter_mut().filter(|(path, _)| path.starts_with(&format!("queues/{vhost}/{name}%23")));
+        let partitions = self.rows.iter_mut().filter(|(path, _)| path.starts_with(&format!("queues/{vhost}/{stem}")));
         for (_, row) in partitions.filter(|_| !body["replicas"].is_null()) {
             row["arguments"]["x-kafka-replicas"] = body["replicas"].clone();
         }

@@ -140,6 +140,6 @@ async fn a_rename_that_cannot_sync_names_the_commits_that_do() {
     site.delete("User shop/app");
     site.after(1).await;
     site.after(60).await;
-    site.expect("Policy shop/renamed", "Stalled OlderObject", "two commits");
+    site.expect("Policy shop/renamed", "Stalled OlderObject", "revert that commit, and then use two commits");
     site.expect("Permission shop/app", "Stalled UserMissing", "a new metadata.name");
 }

@@ -87,9 +87,62 @@ async fn it_adopts_a_clients_topic_and_leaves_alone_what_the_spec_omits() {
 }
 
 #[tokio::test]
+async fn it_takes_over_from_a_super_stream_that_is_pruned_last() {
+    for separator in ['-', '#'] {
+        let (site, spec) = (site().await, json!({ "name": "t", "partitions": 2 }));
+        put_partition(&site, separator, 0);
+        site.apply("SuperStream shop/t", spec.clone());
+        site.follow().await;
+        let calls = site.changes().1;
+        site.apply(TOPIC, spec);
+        site.follow().await;
+        site.expect(TOPIC, "Ready", "");
+        argo_cd::prune(&site, "SuperStream shop/t");
+        site.after(300).await;
+        assert_eq!((site.objects().len(), site.changes().1), (1, calls));
+
+        site.edit(TOPIC, "partitions", json!(3));
+        site.edit(TOPIC, "replicas", json!(3));
+        site.follow().await;
+        site.expect(TOPIC, "Ready", "");
+        assert_eq!(streams(&site), [0, 1, 2].map(|number| format!("t{separator}{number}")));
+
+        put_stream(&site, "t-3");
+        for (messages, left) in [(1, 4), (0, 1)] {
+            let site = site.restarted();
+            site.set_thing(&format!("queues/%2F/t{separator}2").replace('#', "%23"), "messages", json!(messages));
+            site.delete(TOPIC);
+            site.follow().await;
+            assert!(streams(&site).len() == left && site.has("queues/%2F/t-3"), "{:?}", streams(&site));
+        }
+    }
+}
+
+#[tokio::test]
+async fn it_says_why_it_cannot_take_over_routing_keys() {
+    let site = site().await;
+    site.apply("SuperStream shop/t", json!({ "name": "t", "partitions": 1, "routingKeys": ["eu"] }));
+    site.apply(TOPIC, json!({ "name": "t" }));
+    site.follow().await;
+    site.expect(TOPIC, "Stalled CannotChange", "routing keys");
+}
+
+/// The first partition, whose routing key only looks like a number.
+fn put_named_partition(site: &Site) {
+    put_partition(site, '-', 7);
+    for source in ["t", "t.by-key"] {
+        site.set_thing(
+            &format!("bindings/%2F/e/{source}/q/t-7/7"),
+            "arguments",
+            json!({ "x-stream-partition-order": 0 }),
+        );
+    }
+}
+
+#[tokio::test]
 async fn what_cannot_become_the_topic_is_neither_changed_nor_deleted() {
     let table: [(Change, &str, &str); 5] = [
-        (|site| put_partition(site, '-', 0), "CannotChange", "with a SuperStream"),
+        (put_named_partition, "CannotChange", "with a SuperStream"),
         (|site| put_stream(site, "t"), "CannotChange", "with a Queue"),
         (|site| put(site, "exchanges/%2F/t", json!({ "name": "t", "type": "direct" })), "CannotChange", "exchange"),
         (|site| site.edit(TOPIC, "config", json!({ "retention": 1 })), "BrokerRefuses", "Unknown topic config"),

@@ -8,7 +8,7 @@ use crate::api::v1alpha1::topology::{Ownership, QueueSpec};
 pub(super) const TYPE: &str = "x-queue-type";
 /// The argument with the replication factor that Kafka clients see. A reassignment changes it, also in a plain stream.
 pub(super) const KAFKA_REPLICAS: &str = "x-kafka-replicas";
-const MOST_PARTITIONS: i32 = 1000;
+pub(super) const MOST_PARTITIONS: i32 = 1000;
 /// Brokers before this machine version accept the argument of message groups, and ignore it.
 const WITH_MESSAGE_GROUPS: u32 = 11;
 const GROUP_BY: &str = "x-message-group-by";

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use serde_json::Value;
 
-use super::{Key, Listed, Listing, exchanges::DELAYED, queues::kafka_partition_of, request::path};
+use super::{
+    Key, Listed, Listing, exchanges::DELAYED, queues::kafka_partition_of, request::path,
+    super_streams::numbered_partition_of,
+};
 
 #[derive(Default)]
 pub struct Routes {
@@ -15,6 +18,8 @@ pub struct Routes {
     next: HashMap<Key, Vec<Key>>,
     /// The number of partitions of each topic.
     kafka_topics: HashMap<String, i32>,
+    /// The same for each super stream with numbered partitions.
+    super_streams: HashMap<String, i32>,
 }
 
 impl Routes {
@@ -65,6 +70,10 @@ impl Routes {
             }
         }
         for (binding, row) in listed.rows_in(Listing::Bindings, vhost) {
+            if let Some((name, number)) = numbered_partition_of(&row) {
+                let count = routes.super_streams.entry(name.to_owned()).or_default();
+                *count = (number + 1).max(*count);
+            }
             let listing = if row["destination_type"] == "queue" { Listing::Queues } else { Listing::Exchanges };
             add(&key(Listing::Exchanges, text(&row, "source")), binding.clone());
             add(binding, key(listing, text(&row, "destination")));
@@ -93,6 +102,11 @@ impl Routes {
 
     pub fn partitions_of(&self, topic: &str) -> i32 {
         self.kafka_topics.get(topic).copied().unwrap_or_default()
+    }
+
+    /// The number of partitions, if this is a super stream with numbered ones, and no Kafka client's topic.
+    pub fn super_stream_partitions(&self, name: &str) -> Option<i32> {
+        self.super_streams.get(name).copied().filter(|_| !self.is_kafka_topic(name))
     }
 
     pub fn is_queue(&self, key: &Key) -> bool {

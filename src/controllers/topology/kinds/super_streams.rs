@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{
     Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
-    queues::{TYPE, counts_path, kafka_topic_of, type_of, unless_messages},
+    queues::{MOST_PARTITIONS, TYPE, counts_path, kafka_topic_of, type_of, unless_messages},
     request::path,
 };
 use crate::api::v1alpha1::topology::{BindingSpec, DestinationType, Ownership, SuperStreamSpec, Table};
@@ -38,6 +38,15 @@ struct Partition {
 fn normal(config: &Value) -> BTreeSet<String> {
     let settings = config.as_object().into_iter().flatten();
     settings.map(|(key, value)| format!("{key}={}", value.to_string().replace(['"', ' '], "").to_lowercase())).collect()
+}
+
+/// The super stream and the partition's number, if a listed binding makes the stream `NAME-NUMBER` that partition.
+pub(super) fn numbered_partition_of(binding: &Value) -> Option<(&str, i32)> {
+    let (name, number) = binding["destination"].as_str()?.rsplit_once('-')?;
+    let number = number.parse().ok().filter(|number| (0..MOST_PARTITIONS).contains(number))?;
+    let is_own = matches!(binding["source"].as_str()?.strip_prefix(name), Some("" | ".by-key"));
+    (is_own && binding["destination_type"] == "queue" && binding["arguments"][ORDER] == number)
+        .then_some((name, number))
 }
 
 impl SuperStreamSpec {
@@ -194,6 +203,10 @@ impl Thing for SuperStreamSpec {
 
     fn field_beyond(&self, machine_version: u32) -> Option<&'static str> {
         (self.config.is_some() && machine_version < 10).then_some("config")
+    }
+
+    fn is_partitioned(&self) -> bool {
+        true
     }
 
     fn keeps_messages(&self) -> bool {

@@ -1,5 +1,5 @@
 //! A Kafka topic. It is created and grown in one step each, so that no producer sees only some of its new partitions.
-//! In all else it is a super stream with Kafka's layout.
+//! In all else it is a super stream with Kafka's layout, or with that of a super stream that it has adopted.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use super::{
     Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Routes, Thing,
     queues::{KAFKA_REPLICAS, kafka_partition_of},
     request::path,
-    super_streams::Layout,
+    super_streams::{Layout, numbered_partition_of},
 };
 use crate::api::v1alpha1::topology::{Ownership, SuperStreamSpec, Table, TopicSpec};
 
@@ -46,8 +46,17 @@ impl TopicSpec {
         self.as_super_stream(own.map(|(_, number)| number + 1).max().unwrap_or_default())
     }
 
-    fn present(&self, listed: &Listed) -> SuperStreamSpec {
-        self.made_of(self.as_super_stream(0).kafka_streams(listed).values())
+    fn present(&self, listed: &Listed) -> (SuperStreamSpec, Layout) {
+        let topic = self.made_of(self.as_super_stream(0).kafka_streams(listed).values());
+        if topic.partitions > 0 {
+            return (topic, Layout::Kafka);
+        }
+        let bindings = listed.keys_in(Listing::Bindings, &self.vhost).filter(|key| key.name().starts_with(&self.name));
+        let number = |row: Value| numbered_partition_of(&row).filter(|(name, _)| *name == self.name).map(|it| it.1);
+        match bindings.filter_map(|key| number(listed.row(key)?)).max() {
+            Some(last) => (self.as_super_stream(last + 1), Layout::RabbitMq),
+            None => (topic, Layout::Kafka),
+        }
     }
 
     /// Creates the topic, or changes either its partitions or its replicas.
@@ -61,7 +70,7 @@ impl TopicSpec {
         let (name, exchange) = (&self.name, listed.row(&self.key(""))?);
         if !present.bound_streams(listed).is_empty() {
             return Some(format!(
-                "{name:?} was created as a super stream, whose permissions name each partition: describe it with a \
+                "{name:?} is a super stream whose partitions have routing keys, not numbers: describe it with a \
                  SuperStream, or choose another name"
             ));
         }
@@ -88,16 +97,23 @@ impl Thing for TopicSpec {
         (machine_version < WITH_TOPICS).then_some("the kind Topic")
     }
 
+    fn is_partitioned(&self) -> bool {
+        true
+    }
+
     fn keeps_messages(&self) -> bool {
         self.delete_if_empty
     }
 
     fn parts(&self, routes: &Routes) -> Vec<Key> {
-        self.as_super_stream(routes.partitions_of(&self.name)).parts_in(Layout::Kafka)
+        match routes.super_stream_partitions(&self.name) {
+            Some(count) => self.as_super_stream(count).parts_in(Layout::RabbitMq),
+            None => self.as_super_stream(routes.partitions_of(&self.name)).parts_in(Layout::Kafka),
+        }
     }
 
     fn undescribed_parts(&self, listed: &Listed) -> Option<String> {
-        let present = self.present(listed);
+        let (present, _) = self.present(listed);
         match (present.partitions, self.partitions) {
             (0, _) => self.namesake(&present, listed),
             (count, Some(wanted)) if wanted < count => Some(format!(
@@ -114,7 +130,7 @@ impl Thing for TopicSpec {
     }
 
     fn compare(&self, _: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
-        let mut present = self.present(listed);
+        let (mut present, layout) = self.present(listed);
         if let Some(why) = self.undescribed_parts(listed).or_else(|| present.hidden_stream(listed)) {
             return Ok(Comparison::CannotChange(why));
         }
@@ -125,16 +141,18 @@ impl Thing for TopicSpec {
             (0, Some(_)) => present.partitions = wanted,
             _ => {}
         }
-        let streams = present.kafka_streams(listed);
+        let streams = Vec::from_iter(
+            present.parts_in(layout).iter().filter(|it| it.listing == Listing::Queues).filter_map(|it| listed.row(it)),
+        );
         let shows = |factor: i32| {
             let shown = |row: &Value| row["arguments"][KAFKA_REPLICAS].as_i64().unwrap_or(1);
-            !streams.is_empty() && streams.values().all(|row| shown(row) == i64::from(factor))
+            !streams.is_empty() && streams.iter().all(|row| shown(row) == i64::from(factor))
         };
         let replicas = self.replicas.filter(|factor| !shows(*factor)).map(|_| ("replicas", self.put(None)));
         let partitions = (wanted > present.partitions).then(|| ("partitions", self.put(Some(wanted))));
         let (fields, changes): (Vec<&str>, Vec<Request>) = replicas.into_iter().chain(partitions).unzip();
         // Repairs and settings come first, since new partitions are made like the first one.
-        Ok(match present.compare_in(Layout::Kafka, listed) {
+        Ok(match present.compare_in(layout, listed) {
             Comparison::Same => Comparison::of_differences(fields, changes),
             Comparison::Differs { what, mut requests } => {
                 requests.extend(changes);
@@ -150,5 +168,13 @@ impl Thing for TopicSpec {
 
     fn deletion(&self, _: &str, found: &Value) -> Deletion {
         self.made_of(found.as_array().into_iter().flatten()).deletion_in(Layout::Kafka, found)
+    }
+
+    /// Only its binding tells a super stream's partition from a stream with a similar name.
+    fn deletion_among(&self, routes: &Routes, found: &Value) -> Deletion {
+        match routes.super_stream_partitions(&self.name) {
+            Some(count) => self.as_super_stream(count).deletion_in(Layout::RabbitMq, found),
+            None => self.deletion("", found),
+        }
     }
 }

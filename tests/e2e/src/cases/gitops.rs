@@ -58,6 +58,7 @@ async fn commits(context: &Context, git: &mut Repository) -> Result<()> {
     load.wait_for_confirmed(RATE, STEP).await?;
     renames(git).await?;
     renames_in_steps(git).await?;
+    super_stream_to_topic(git).await?;
     mistyped_references(git).await?;
     revocation_after_a_failed_backup(git).await?;
     waiting_change(git).await?;
@@ -132,10 +133,23 @@ async fn renames_in_steps(git: &mut Repository) -> Result<()> {
         git.object("policy")["spec"]["pattern"] = json!("^b$");
         git.bad_commit("rename and change a policy", &[], FAILED).await?;
         git.object("policy")["spec"]["pattern"] = json!("^a$");
+        git.object("policy")["metadata"]["name"] = json!("policy");
+        git.commit("revert it", &[]).await?;
+        pruned(&git.kubernetes).await?;
+        git.object("policy")["metadata"]["name"] = json!("renamed");
         git.commit("only rename it", &[]).await?;
     }
     git.object("policy")["spec"]["pattern"] = json!("^b$");
     git.commit_with_retries("change the renamed policy").await
+}
+
+async fn super_stream_to_topic(git: &mut Repository) -> Result<()> {
+    for (kind, partitions) in [("SuperStream", 1), ("Topic", 1), ("Topic", 2)] {
+        git.put(kind, "clicks", json!({ "name": "clicks", "partitions": partitions }));
+        git.commit(&format!("a {kind} with partitions: {partitions}"), &[]).await?;
+        pruned(&git.kubernetes).await?;
+    }
+    Ok(())
 }
 
 async fn revocation_after_a_failed_backup(git: &mut Repository) -> Result<()> {
