@@ -13,6 +13,7 @@
 //! | `removals`, `closing` | the deletion of what routes or holds messages |
 //! | `argo_cd` | the longer grace period for what Argo CD prunes |
 //! | `missing` | when an object that waits for something it names is stalled |
+//! | `former_users` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
 //! | `shovel_queues`, `link_states` | the queues that a shovel declares; whether links run |
 //! | `metrics` | the number of stalled objects |
@@ -47,6 +48,7 @@ mod credentials;
 mod declared;
 mod declaring;
 mod deleting;
+mod former_users;
 pub mod kinds;
 mod link_states;
 mod metrics;

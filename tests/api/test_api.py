@@ -77,6 +77,17 @@ class Rules(unittest.TestCase):
                     with self.assertRaisesRegex(Rejected, says):
                         api.request("PUT", stored, api.request("GET", stored) | {"spec": bad[0]})
 
+    def test_the_user_of_a_declared_permission_may_change_but_not_its_virtual_host(self) -> None:
+        for kind, permissions in [("Permission", {}), ("TopicPermission", {"exchange": "x"})]:
+            create(BETA, kind, {"cluster": {"name": "it"}, "vhost": "/", "userReference": {"name": "a"}, "permissions": permissions})
+            stored = f"{path(BETA, kind)}/it"
+            self.addCleanup(api.request, "DELETE", stored)
+            api.request("PATCH", f"{stored}/status", {"status": {"clusterUid": "u"}})
+            for spec in [{"userReference": {"name": "b"}}, {"userReference": None, "user": "c"}]:
+                api.request("PATCH", stored, {"spec": spec})
+            with self.assertRaisesRegex(Rejected, "cannot change"):
+                api.request("PATCH", stored, {"spec": {"vhost": "other"}})
+
     def test_examples_and_released_manifests_are_valid_in_both_versions(self) -> None:
         files = [*ROOT.glob("docs/examples/**/*.yaml"), *ROOT.glob("tests/released/*/manifests.yaml")]
         found = [it for file in files for it in yaml.safe_load_all(file.read_text()) if it]

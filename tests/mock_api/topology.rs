@@ -13,6 +13,7 @@ mod connection_secrets;
 mod copies;
 mod declaring;
 mod deleting;
+mod former_users;
 mod kafka_topics;
 mod links;
 mod many;

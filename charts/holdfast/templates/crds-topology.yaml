@@ -1359,10 +1359,6 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
-        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
-        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
     storage: true
     subresources:
@@ -1477,8 +1473,8 @@ spec:
                 type: object
               user:
                 description: >-
-                  The name of a user in the cluster. It cannot change once `status.clusterUid` is
-                  set.
+                  The name of a user in the cluster. A change moves the permission to the new
+                  user.
                 maxLength: 255
                 minLength: 1
                 nullable: true
@@ -1488,9 +1484,7 @@ spec:
                 - message: cannot be . or ..
                   rule: self != '.' && self != '..'
               userReference:
-                description: >-
-                  A User in this namespace, instead of `user`. It cannot change once
-                  `status.clusterUid` is set.
+                description: A User in this namespace, instead of `user`. It may change too.
                 nullable: true
                 properties:
                   name:
@@ -1650,10 +1644,6 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
-        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
-        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
     storage: false
     subresources:
@@ -1893,10 +1883,6 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
-        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
-        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
     storage: true
     subresources:
@@ -2018,8 +2004,8 @@ spec:
                 type: object
               user:
                 description: >-
-                  The name of a user in the cluster. It cannot change once `status.clusterUid` is
-                  set.
+                  The name of a user in the cluster. A change moves the permission to the new
+                  user.
                 maxLength: 255
                 minLength: 1
                 nullable: true
@@ -2029,9 +2015,7 @@ spec:
                 - message: cannot be . or ..
                   rule: self != '.' && self != '..'
               userReference:
-                description: >-
-                  A User in this namespace, instead of `user`. It cannot change once
-                  `status.clusterUid` is set.
+                description: A User in this namespace, instead of `user`. It may change too.
                 nullable: true
                 properties:
                   name:
@@ -2191,10 +2175,6 @@ spec:
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.cluster) ? has(oldSelf.spec.cluster) && self.spec.cluster == oldSelf.spec.cluster : !has(oldSelf.spec.cluster))"
         - message: "spec.vhost cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
           rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.vhost) ? has(oldSelf.spec.vhost) && self.spec.vhost == oldSelf.spec.vhost : !has(oldSelf.spec.vhost))"
-        - message: "spec.user cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.user) ? has(oldSelf.spec.user) && self.spec.user == oldSelf.spec.user : !has(oldSelf.spec.user))"
-        - message: "spec.userReference cannot change once status.clusterUid is set: make another object. In Git, commit the change together with a new metadata.name"
-          rule: "!has(oldSelf.status) || !has(oldSelf.status.clusterUid) || (has(self.spec.userReference) ? has(oldSelf.spec.userReference) && self.spec.userReference == oldSelf.spec.userReference : !has(oldSelf.spec.userReference))"
     served: true
     storage: false
     subresources:

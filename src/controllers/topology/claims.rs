@@ -101,8 +101,9 @@ async fn claim<'a>(pass: &Pass<'_>, rules: &Rules<'_>, users: &Users<'_>, object
         let message = format!("{field} has more than {} KiB as JSON: shorten it", MOST_TABLE_BYTES >> 10);
         return without_user(Standing::Open(Hold::stalled(Reason::InvalidSpec, message)));
     }
-    let user = match (object.thing.source(), object.status().username) {
+    let user = match (object.thing.source(), object.status().username.filter(|it| !it.is_empty())) {
         (Source::Nothing | Source::Uris { .. }, _) => Ok(String::new()),
+        (Source::UserNamed(_) | Source::UserObject(_), Some(recorded)) if object.is_deleting() => Ok(recorded),
         (Source::UserNamed(name), _) => Ok(name.to_owned()),
         (Source::Login { .. }, Some(recorded)) if object.is_deleting() || rules.has_user(object, &recorded) => {
             Ok(recorded)
@@ -111,7 +112,6 @@ async fn claim<'a>(pass: &Pass<'_>, rules: &Rules<'_>, users: &Users<'_>, object
             Ok(format!("{SERVICE_ACCOUNT}{}:{name}", object.namespace))
         }
         (Source::Login { secret, .. }, _) => credentials::first_name(pass, object, secret).await,
-        (Source::UserObject(_), Some(recorded)) if object.is_deleting() => Ok(recorded),
         (Source::UserObject(name), _) => {
             let user = users.get(&(object.namespace.as_str(), name)).and_then(|user| user.status().username);
             let message =
@@ -122,7 +122,7 @@ async fn claim<'a>(pass: &Pass<'_>, rules: &Rules<'_>, users: &Users<'_>, object
     match user {
         Err(hold) => without_user(Standing::Open(hold)),
         Ok(user) => match rules.refusal_of_user(object, &user) {
-            Some(why) => refused(why),
+            Some(why) => Claim { user, ..refused(why) },
             None => Claim { object, user, standing: Standing::Wins },
         },
     }

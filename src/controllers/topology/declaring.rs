@@ -15,6 +15,7 @@ use super::{
     cluster::{Cluster, Listings},
     credentials,
     declared::{Declared, Stage},
+    former_users,
     kinds::{Comparison, Inputs, Key, Listed, Listing, Password, Request, Source, limits::WITH_QUOTAS, path},
     link_states::LinkStates,
     locked,
@@ -61,7 +62,9 @@ pub(super) async fn stage(
     objects: &[&Declared],
 ) -> Result<(), Error> {
     let mut claims = claims::of(pass, cluster, listings, objects).await?;
-    claims.retain(|claim| !claim.object.is_deleting() && pass.has_room_for(claim.object));
+    claims.retain(|claim| !claim.object.is_deleting());
+    former_users::release(pass, cluster, &listings.listed, &claims).await?;
+    claims.retain(|claim| pass.has_room_for(claim.object));
     // These wait until the winners have declared their things.
     let (twins, claims): (Vec<_>, Vec<_>) = claims.into_iter().partition(may_be_twin);
     let winners = claims.iter().filter(|it| matches!(it.standing, Standing::Wins));

@@ -36,7 +36,8 @@ pub(super) fn stalled_if_overdue(pass: &Pass, object: &Declared, hold: Hold) -> 
             Hold::Waits(why)
         }
         _ => {
-            let advice = match object.status().cluster_uid.is_some() && why.reason != Reason::SecretMissing {
+            let may_change = matches!(why.reason, Reason::SecretMissing | Reason::UserMissing);
+            let advice = match object.status().cluster_uid.is_some() && !may_change {
                 true => "If it was renamed, commit its new name together with a new metadata.name for this object",
                 false => "If the name is wrong, correct it",
             };

@@ -25,7 +25,9 @@ use super::{
 use crate::{
     api::v1alpha1::{APP_NAME, MessageQueueCluster},
     controllers::{
-        Context, Doing, Error, elapsed,
+        Context, Doing, Error,
+        digest::hex_digest,
+        elapsed,
         object::Object,
         ownership::{self, Basis, controller_of},
     },
@@ -122,20 +124,30 @@ impl Tombstones {
 
     /// Adds or renews a tombstone. Call [`Self::store`] before the object's finalizer is removed.
     pub fn note(&self, object: &Declared, purpose: Purpose, now: Timestamp) {
+        self.insert(object, object.uid.clone(), object.deleted, purpose, now);
+    }
+
+    /// Adds a pending deletion for the user in the status of a permission, which itself lives on.
+    pub fn note_former_user(&self, object: &Declared, now: Timestamp) {
+        let uid = format!("{}.{}", object.uid, hex_digest(&object.status().username.unwrap_or_default()));
+        self.insert(object, uid, Some(now), Purpose::Pending, now);
+    }
+
+    fn insert(&self, object: &Declared, uid: String, deleted: Option<Timestamp>, purpose: Purpose, now: Timestamp) {
         let (about, status) = (object.reference(), object.status());
         let copy = json!({
             "apiVersion": about.api_version,
             "kind": about.kind,
             "metadata": {
-                "namespace": object.namespace, "name": object.name, "uid": object.uid,
-                "deletionTimestamp": object.deleted,
+                "namespace": object.namespace, "name": object.name, "uid": uid,
+                "deletionTimestamp": deleted,
             },
             "spec": object.thing.to_json(),
             "status": { "clusterUid": status.cluster_uid, "username": status.username },
         });
         let mut state = locked(&self.state);
         let tombstone = json!({ "purpose": purpose, "since": now, "argoCD": object.is_of_argo_cd, "object": copy });
-        state.data.insert(object.uid.clone(), tombstone.to_string());
+        state.data.insert(uid, tombstone.to_string());
         state.has_changed = true;
     }
 

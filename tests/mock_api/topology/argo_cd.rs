@@ -141,5 +141,5 @@ async fn a_rename_that_cannot_sync_names_the_commits_that_do() {
     site.after(1).await;
     site.after(60).await;
     site.expect("Policy shop/renamed", "Stalled OlderObject", "revert that commit, and then use two commits");
-    site.expect("Permission shop/app", "Stalled UserMissing", "a new metadata.name");
+    site.expect("Permission shop/app", "Stalled UserMissing", "correct it");
 }

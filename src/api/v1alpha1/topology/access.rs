@@ -135,11 +135,11 @@ pub struct UserLimits {
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Grantee {
-    /// The name of a user in the cluster. It cannot change once `status.clusterUid` is set.
+    /// The name of a user in the cluster. A change moves the permission to the new user.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(transform = rules::reference)]
     pub user: Option<String>,
-    /// A User in this namespace, instead of `user`. It cannot change once `status.clusterUid` is set.
+    /// A User in this namespace, instead of `user`. It may change too.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user_reference: Option<NameReference>,
     /// The virtual host. It cannot change once `status.clusterUid` is set.

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 pub const ONE_LINE: &str = r"^[^\r\n]*$";
 
 const REPLACE: &str = "make another object. In Git, commit the change together with a new metadata.name";
-/// The fields of any kind that name what its thing needs.
-const REFERENCES: [&str; 7] = ["cluster", "vhost", "source", "destination", "destinationType", "user", "userReference"];
+/// The fields of any kind that name what its thing needs. A permission's user may change, since the status records it.
+const REFERENCES: [&str; 5] = ["cluster", "vhost", "source", "destination", "destinationType"];
 
 fn add(schema: &mut Schema, rule: &str, message: &str) {
     if let Value::Array(rules) = schema.ensure_object().entry("x-kubernetes-validations").or_insert(json!([])) {

@@ -124,10 +124,8 @@ async fn renames(git: &mut Repository) -> Result<()> {
 async fn renames_in_steps(git: &mut Repository) -> Result<()> {
     git.object("user")["metadata"]["name"] = json!("renamed");
     git.object("rights")["spec"]["userReference"]["name"] = json!("renamed");
-    git.bad_commit("rename a user without its permission", &[], "a new metadata.name").await?;
-    git.object("rights")["metadata"]["name"] = json!("renamed");
     git.put("Policy", "policy", json!({ "name": "p", "pattern": "^a$", "definition": { "max-length": 5 } }));
-    git.commit_with_retries("rename its permission too").await?;
+    git.commit_with_retries("rename a user, and the reference to it").await?;
     git.object("policy")["metadata"]["name"] = json!("renamed");
     if git.tool == Tool::ArgoCd {
         git.object("policy")["spec"]["pattern"] = json!("^b$");

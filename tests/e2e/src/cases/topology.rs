@@ -25,7 +25,7 @@ const REFUSED: &[(&str, &str, &str)] = &[
     ("mqq/billing", r#"{"name": "billing\n"}"#, "should match"),
     ("mqbind/extra", r#"{"arguments": {"b": 2}}"#, "spec.arguments: Invalid value"),
     ("mqperm/checkout", r#"{"user": "other"}"#, "either user or userReference"),
-    ("mqperm/checkout", r#"{"userReference": {"name": "other"}}"#, "cannot change"),
+    ("mqperm/checkout", r#"{"vhost": "other"}"#, "cannot change"),
     ("mqshovel/extra", r#"{"destAddress": "a"}"#, "AMQP 1.0"),
     ("mqshovel/extra", r#"{"srcDeleteAfter": "queue-length"}"#, "can only be never"),
     ("mqss/extra", r#"{"partitions": 1}"#, "cannot be lowered"),
