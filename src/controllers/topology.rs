@@ -13,6 +13,7 @@
 //! | `removals`, `closing` | the deletion of what routes or holds messages |
 //! | `argo_cd` | the longer grace period for what Argo CD prunes |
 //! | `missing` | when an object that waits for something it names is stalled |
+//! | `restrictions` | topic permissions and limits come before the access that they narrow |
 //! | `former_users` | permissions whose user has changed |
 //! | `tombstones` | deleted objects that still matter |
 //! | `shovel_queues`, `link_states` | the queues that a shovel declares; whether links run |
@@ -55,6 +56,7 @@ mod metrics;
 mod missing;
 mod record;
 mod removals;
+mod restrictions;
 mod secrets;
 mod selected;
 mod shovel_queues;
@@ -217,6 +219,9 @@ impl Pass<'_> {
                 }
             }
         }
+        let (lifted, leaving): (Vec<_>, _) =
+            leaving.into_iter().partition(|it| it.object.kind.stage == Stage::TopicPermissions);
+        self.each(lifted, |it| restrictions::lift(self, cluster, it)).await?;
         removals::run(self, cluster, &mut listings, leaving).await
     }
 

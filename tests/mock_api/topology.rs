@@ -18,6 +18,7 @@ mod kafka_topics;
 mod links;
 mod many;
 mod quotas;
+mod restrictions;
 mod routes;
 mod selected;
 mod service_accounts;

@@ -380,6 +380,8 @@ pub enum Reason {
     BrokerRefuses,
     /// The cluster has taken a declaration, but lists something else.
     NotInEffect,
+    /// A Permission grants nothing new until a topic permission or a limit is in effect.
+    RestrictionNotInEffect,
     /// The broker object was changed or deleted manually, and is declared again.
     Repaired,
     /// The broker object has got new values from its Secret.

@@ -49,7 +49,7 @@ impl<'a> Caller<'a> {
         match object.kind.stage {
             Stage::Exchanges | Stage::Queues | Stage::Bindings => Some(Self(team)),
             Stage::Links => team.is_some().then_some(Self(team)),
-            Stage::Vhosts | Stage::Users | Stage::Permissions | Stage::Policies => None,
+            Stage::Vhosts | Stage::Users | Stage::TopicPermissions | Stage::Permissions | Stage::Policies => None,
         }
     }
 

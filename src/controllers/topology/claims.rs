@@ -55,7 +55,8 @@ pub(super) async fn of<'a>(
     listings: &mut Listings,
     objects: &[&'a Declared],
 ) -> Result<Vec<Claim<'a>>, Error> {
-    let concerns_user = |it: &&Declared| matches!(it.kind.stage, Stage::Users | Stage::Permissions);
+    let concerns_user =
+        |it: &&Declared| matches!(it.kind.stage, Stage::Users | Stage::TopicPermissions | Stage::Permissions);
     if objects.iter().any(concerns_user) {
         listings.read(pass.ctx, cluster, BTreeSet::from([Listing::Users, Listing::Permissions])).await?;
     }

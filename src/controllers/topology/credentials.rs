@@ -13,7 +13,7 @@ use super::{
     Pass,
     cluster::team_of,
     declared::{Declared, Stage},
-    kinds::{Imported, Listing, Password, Source, refusal_for_team},
+    kinds::{Imported, Password, Source, refusal_for_team},
     record::Hold,
 };
 use crate::{
@@ -196,7 +196,6 @@ fn first_vhost(pass: &Pass, cluster: &MessageQueueCluster, object: &Declared, us
         it.kind.stage == Stage::Permissions
             && [Source::UserObject(&object.name), Source::UserNamed(user)].contains(&it.thing.source())
             && it.namespace == object.namespace
-            && it.thing.key(user).listing == Listing::Permissions
             && !it.is_deleting()
             && allowed.is_none_or(|vhosts| refusal_for_team(&*it.thing, vhosts).is_none())
     };

@@ -24,10 +24,12 @@ pub(super) const FINALIZER: &str = "holdfast.dev/topology";
 pub(super) const MOST_TABLE_BYTES: usize = 16 << 10;
 
 /// A thing needs only things of earlier stages. Policies come before queues, which then begin with the right replicas.
+/// Topic permissions restrict what permissions grant, and so come before them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     Vhosts,
     Users,
+    TopicPermissions,
     Permissions,
     Policies,
     Exchanges,
@@ -37,9 +39,10 @@ pub(super) enum Stage {
 }
 
 impl Stage {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::Vhosts,
         Self::Users,
+        Self::TopicPermissions,
         Self::Permissions,
         Self::Policies,
         Self::Exchanges,
@@ -50,7 +53,7 @@ impl Stage {
 
     /// Whether its things route or hold messages.
     pub fn carries_messages(self) -> bool {
-        !matches!(self, Self::Users | Self::Permissions | Self::Links)
+        !matches!(self, Self::Users | Self::TopicPermissions | Self::Permissions | Self::Links)
     }
 }
 
@@ -72,7 +75,7 @@ pub static KINDS: [KindOfThing; 13] = [
     kind::<topology::Vhost>(Stage::Vhosts),
     kind::<topology::User>(Stage::Users),
     kind::<topology::Permission>(Stage::Permissions),
-    kind::<topology::TopicPermission>(Stage::Permissions),
+    kind::<topology::TopicPermission>(Stage::TopicPermissions),
     kind::<topology::Policy>(Stage::Policies),
     kind::<topology::OperatorPolicy>(Stage::Policies),
     kind::<topology::Exchange>(Stage::Exchanges),

@@ -20,6 +20,7 @@ use super::{
     link_states::LinkStates,
     locked,
     record::Hold,
+    restrictions::{self, Unapplied},
     shovel_queues, team_limits,
 };
 use crate::{
@@ -53,6 +54,7 @@ struct Work<'a> {
     cluster: &'a Cluster,
     listed: &'a Listed,
     links: Option<LinkStates>,
+    unapplied: Vec<Unapplied<'a>>,
 }
 
 pub(super) async fn stage(
@@ -70,7 +72,11 @@ pub(super) async fn stage(
     let winners = claims.iter().filter(|it| matches!(it.standing, Standing::Wins));
     let needed = winners.flat_map(listings_of).collect();
     let sent = Mutex::new(Vec::new());
-    let work = Work::reading(pass, cluster, listings, needed).await?;
+    let unapplied = match claims.iter().any(|it| it.object.thing.may_grant_more(&it.user, &listings.listed)) {
+        true => restrictions::unapplied(pass, cluster, listings).await?,
+        false => Vec::new(),
+    };
+    let work = Work { unapplied, ..Work::reading(pass, cluster, listings, needed).await? };
     pass.each(claims, |claim| work.follow(claim, &sent)).await?;
 
     let changed = std::mem::take(&mut *locked(&sent));
@@ -110,7 +116,7 @@ impl<'w> Work<'w> {
         let has_links = needed.contains(&Listing::Shovels) || needed.contains(&Listing::Upstreams);
         listings.read(pass.ctx, cluster, needed).await?;
         let links = if has_links { Some(LinkStates::read(pass, cluster).await) } else { None };
-        Ok(Self { pass, cluster, listed: &listings.listed, links })
+        Ok(Self { pass, cluster, listed: &listings.listed, links, unapplied: Vec::new() })
     }
 
     /// Adds the object to `sent` if the cluster has taken requests for it.
@@ -172,8 +178,11 @@ impl<'w> Work<'w> {
     /// None if the thing is as it should be.
     async fn declare<'a>(&self, object: &'a Declared, user: String) -> Result<Option<Wanted<'a>>, Hold> {
         let Self { pass, cluster, listed, .. } = *self;
-        let (key, title) = (object.thing.key(&user), object.thing.title(&user));
+        let (key, mut title) = (object.thing.key(&user), object.thing.title(&user));
         self.check_needs(object, &user)?;
+        if object.thing.may_grant_more(&user, listed) {
+            restrictions::admit(cluster, &self.unapplied, object, &user)?;
+        }
         let wanted = self.gather(object, user).await?;
         // The user of a permission is another one if its object was replaced.
         let is_same_thing = object.status().username == wanted.status(cluster).username;
@@ -225,9 +234,14 @@ impl<'w> Work<'w> {
             pass.announce(object, type_, reason, &note).await;
         }
         if let Err(error) = callers::send(pass.ctx, cluster, object, &requests).await {
-            if matches!(error, AdminError::Refused { .. }) {
+            if let AdminError::Refused { status, .. } = error {
+                let is_closed = matches!(status, 400 | 413)
+                    && restrictions::fail_closed(pass, cluster, object, &wanted.user, listed).await;
+                if is_closed {
+                    title += ", so all routing keys are denied until you correct or delete this object";
+                }
                 // It is written with the condition that reports the refusal.
-                locked(&object.stored).status.rejected = Some(is_first);
+                locked(&object.stored).status.rejected = Some(is_first && !is_closed);
             }
             return Err(cluster.refused(&title, error));
         }

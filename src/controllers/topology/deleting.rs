@@ -38,7 +38,7 @@ pub(super) struct Counted<'a> {
     pub closed: &'a Closed,
 }
 
-/// Returns the objects that are left to `removals`.
+/// Returns the objects that are left to `removals`, and the topic permissions that are due.
 pub(super) async fn stage<'a>(
     pass: &Pass<'_>,
     cluster: &Cluster,
@@ -55,15 +55,16 @@ pub(super) async fn stage<'a>(
         match deletes {
             _ if !object.is_deleting() => {}
             true if object.kind.stage.carries_messages() => later.push(Leaving { object, user: claim.user }),
-            true if object.is_of_argo_cd && object.thing.restricts_user() => {
+            true if object.is_of_argo_cd && object.kind.stage == Stage::TopicPermissions => {
                 restrictions.push(Leaving { object, user: claim.user });
             }
             _ if !pass.has_room() => {}
+            true if object.kind.stage == Stage::TopicPermissions => later.push(Leaving { object, user: claim.user }),
             true => now.push(Leaving { object, user: claim.user }),
             false => staying.push(claim),
         }
     }
-    now.extend(removals::due_restrictions(pass, cluster, restrictions).await?);
+    later.extend(removals::due_restrictions(pass, cluster, restrictions).await?);
     staying.iter().for_each(|claim| note_if_retained(pass, claim.object, &cluster.uid));
     pass.tombstones.store(pass.ctx).await?;
     pass.each(staying, |claim| leave(pass, cluster, claim)).await?;

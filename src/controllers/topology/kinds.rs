@@ -28,6 +28,7 @@ mod permissions;
 mod policies;
 mod queues;
 mod request;
+mod restriction;
 mod routes;
 mod super_streams;
 #[cfg(test)]
@@ -41,6 +42,7 @@ pub use invalid_spec::{InvalidSpec, UriProblem};
 pub use listing::{Key, Listed, Listing};
 pub use passwords::{Imported, Password};
 pub use request::{Request, path};
+pub use restriction::Restriction;
 pub use routes::Routes;
 
 /// An object of one of the kinds.
@@ -137,9 +139,19 @@ pub trait Thing: ToJson + Send + Sync {
         None
     }
 
-    /// Whether deleting the thing allows its user more.
-    fn restricts_user(&self) -> bool {
+    /// The part of the spec that must be in effect before a permission grants more.
+    fn restriction(&self, _inputs: &Inputs) -> Option<Restriction> {
+        None
+    }
+
+    /// Whether it is a permission that may allow something that the listed one does not.
+    fn may_grant_more(&self, _user: &str, _listed: &Listed) -> bool {
         false
+    }
+
+    /// What is declared instead if the cluster rejects the thing, and its absence would allow everything.
+    fn fallback(&self) -> Option<Box<dyn Thing>> {
+        None
     }
 
     /// Whether it is a topic or a super stream. An object of either kind can take over from the other.

@@ -20,7 +20,7 @@ use crate::{
 /// The global parameter that lists the virtual hosts whose limits come from the spec. Those of others are left alone.
 const RECORD: &str = "holdfast-team-limits";
 
-fn teams(cluster: &Cluster) -> impl Iterator<Item = &TeamSpec> {
+pub(super) fn teams(cluster: &Cluster) -> impl Iterator<Item = &TeamSpec> {
     cluster.object.spec.topology.iter().flat_map(|topology| &topology.namespaces)
 }
 

@@ -124,6 +124,9 @@ impl Things {
             }
             ["permissions" | "topic-permissions", _, user] => {
                 self.rows.get(&format!("users/{user}")).ok_or((400, "vhost_or_user_not_found"))?;
+                if row["read"] == "(" {
+                    return Err((400, "invalid pattern"));
+                }
                 at.extend(row["exchange"].as_str().map(|exchange| format!("/{exchange}")));
                 row["user"] = last;
             }

@@ -2,8 +2,13 @@
 
 use serde_json::{Value, json};
 
-use super::{Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Source, Thing, request::path};
-use crate::api::v1alpha1::topology::{Grantee, Ownership, PermissionSpec, TopicPermissionSpec};
+use super::{
+    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Source, Thing, request::path,
+};
+use crate::api::v1alpha1::topology::{Grantee, Ownership, PermissionSpec, TopicPermissionSpec, TopicPermissions};
+
+/// Matches nothing. An empty pattern would allow the empty routing key.
+const NO_KEY: &str = r"[^\s\S]";
 
 fn source_of(grantee: &Grantee) -> Source<'_> {
     match &grantee.user_reference {
@@ -31,6 +36,14 @@ impl Thing for PermissionSpec {
 
     fn listings(&self) -> &'static [Listing] {
         &[Listing::Permissions]
+    }
+
+    /// Patterns cannot be compared in general, so only a change from everything or to nothing counts as a revocation.
+    fn may_grant_more(&self, user: &str, listed: &Listed) -> bool {
+        let Some(row) = listed.row(&self.key(user)) else { return true };
+        let wanted = json!(self.permissions);
+        let mut patterns = wanted.as_object().into_iter().flatten();
+        patterns.any(|(name, new)| row[name] != *new && row[name] != ".*" && new != "" && new != "^$")
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
@@ -65,8 +78,14 @@ impl Thing for TopicPermissionSpec {
         &[Listing::TopicPermissions]
     }
 
-    fn restricts_user(&self) -> bool {
-        true
+    fn restriction(&self, inputs: &Inputs) -> Option<Restriction> {
+        Some(Restriction::of_topics(self.key(inputs.user), json!(self.permissions)))
+    }
+
+    fn fallback(&self) -> Option<Box<dyn Thing>> {
+        let permissions =
+            TopicPermissions { exchange: self.permissions.exchange.clone(), write: NO_KEY.into(), read: NO_KEY.into() };
+        Some(Box::new(Self { permissions, ..self.clone() }))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {

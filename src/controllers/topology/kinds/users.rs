@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Source, Thing,
+    Comparison, Deletion, Inputs, InvalidSpec, Key, Listed, Listing, Password, Request, Restriction, Source, Thing,
     comparison::{differing, has_same_items},
     limits,
     request::path,
@@ -42,6 +42,10 @@ impl Thing for UserSpec {
 
     fn listings(&self) -> &'static [Listing] {
         &[Listing::Users]
+    }
+
+    fn restriction(&self, inputs: &Inputs) -> Option<Restriction> {
+        Restriction::of_user(inputs.user, limits::of_user(self.limits.as_ref()))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {

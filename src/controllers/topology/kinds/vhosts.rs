@@ -4,7 +4,7 @@ use holdfast_admin::percent_encoded;
 use serde_json::{Value, json};
 
 use super::{
-    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Thing,
+    Comparison, Deletion, Feature, Inputs, InvalidSpec, Key, Listed, Listing, Request, Restriction, Thing,
     comparison::has_same_items,
     limits,
     queues::{counts_path, unless_messages},
@@ -40,6 +40,10 @@ impl Thing for VhostSpec {
 
     fn listings(&self) -> &'static [Listing] {
         &[Listing::Vhosts, Listing::VhostLimits]
+    }
+
+    fn restriction(&self, inputs: &Inputs) -> Option<Restriction> {
+        Restriction::of_vhost(&self.name, limits::of_vhost(self.limits.as_ref(), inputs.team_limits))
     }
 
     fn compare(&self, inputs: &Inputs, listed: &Listed) -> Result<Comparison, InvalidSpec> {
