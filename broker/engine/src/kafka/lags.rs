@@ -59,7 +59,7 @@ impl Lags {
         let groups = positions.map(|it| NamedConsumer {
             name: format!("{PREFIX}{}", it.group),
             offset: it.offset,
-            lag: stream.messages_from(it.offset),
+            lag: stream.lag_from(it.offset),
             active: it.has_members.then(ConsumerId::default),
             waiting: 0,
         });

@@ -102,6 +102,8 @@ impl MachineVersion {
     pub const OWNED_GROUPS: MachineVersion = MachineVersion(11);
     /// Kafka's transactions: their commands and records, and what gateways ask coordinators and replicas for them.
     pub const TRANSACTIONS: MachineVersion = MachineVersion(11);
+    /// Streams know their last committed records, and merge the runs of aborted ones. Retention waits for transactions.
+    pub const COMMITTED_TAILS: MachineVersion = MachineVersion(12);
     /// Streams are restored in place: [`crate::meta::StreamRestoreCommand`], and the commands that fill them.
     pub const RESTORED_STREAMS: MachineVersion = MachineVersion(11);
     /// Kafka's `LogAppendTime`, reassignments, and the sizes of partitions.

@@ -94,6 +94,33 @@ class Transactions(TransactionCase):
             self.assertEqual([next(deliveries)[2] for _ in range(2)], [b"c1", b"d1"])
         self.assertEqual((self.values(), self.values(isolation_level="read_uncommitted")), ("a1 c1 d1", "a1 b1 c1 b2 d1"))
 
+    def test_a_transaction_that_exceeds_the_retention_is_read_whole(self) -> None:
+        self.create(retention_bytes="1000")
+        values = [f"{number:0100}" for number in range(30)]
+        producer = self.begin(values[0])
+        for value in values[1:]:
+            self.write(producer, value)
+        producer.commit_transaction(PATIENCE)
+        self.assertEqual(until("the commit", self.values).split(), values)
+
+    def test_markers_and_aborted_records_are_no_lag(self) -> None:
+        self.create()
+        self.begin("a1").commit_transaction(PATIENCE)
+        self.begin("b1").abort_transaction(PATIENCE)
+        self.consumer().commit(offsets=[TopicPartition(self.name, 0, 1)], asynchronous=False)
+        (group,) = until("the group", lambda: self.cluster.api("GET", "holdfast", "streams", "/", f"{self.name}#0", "consumers"))
+        self.assertEqual((group["lag"], group["lag_ms"]), (0, 0))
+
+    def test_last_is_the_last_committed_record(self) -> None:
+        self.create()
+        self.produce([{"value": "a1"}])
+        self.begin("b1").commit_transaction(PATIENCE)
+        self.begin("c1").abort_transaction(PATIENCE)
+        self.await_values("a1 b1")
+        with self.cluster.channel() as channel:
+            channel.basic_qos(prefetch_count=10)
+            self.assertEqual(next(channel.consume(f"{self.name}#0", arguments={"x-stream-offset": "last"}, inactivity_timeout=PATIENCE))[2], b"b1")
+
     def test_a_successor_fences_a_producer(self) -> None:
         self.create()
         fenced = self.begin("a1", name="same")

@@ -38,7 +38,7 @@ impl Streams {
         let lag = offset.zip(self.supply.feeds.get(&reader.stream)).and_then(|(offset, feed)| {
             // The replica here knows of retention and jumps, but may be behind.
             let own = own_stream(reader.stream, cluster);
-            let (known, known_to) = own.map_or((0, 0), |own| (own.messages_from(offset), own.next_offset()));
+            let (known, known_to) = own.map_or((0, 0), |own| (own.lag_from(offset), own.next_offset()));
             let rest = feed.end.committed.saturating_sub(known_to.max(offset));
             (rest < LEAST_JUMP).then_some(known + rest)
         });

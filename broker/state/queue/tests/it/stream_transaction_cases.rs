@@ -2,8 +2,11 @@
 
 use crate::support::stream::*;
 use crate::support::*;
+use holdfast_queue::MachineVersion;
 use holdfast_queue::codec::Message;
+use holdfast_queue::meta::StreamRules;
 use holdfast_queue::queue::Decision::{self, Abort, Commit};
+use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::queue::QueueReply::{NoRoomForProducer, NotInTransaction, Produced, StaleEpoch, Taken};
 use holdfast_queue::queue::{BatchHeader, BatchSender, QueueCommand, TransactionId, TransactionalSender, UseTime};
 
@@ -81,7 +84,7 @@ fn an_open_transaction_outlasts_its_first_records_and_keeps_its_producer() {
 fn aborted_transactions_are_charged_and_limited_until_their_records_go() {
     let mut log = StreamLog::new(UNLIMITED);
     for turn in 0..120 {
-        log.send(vec![write(1, u64::from(turn) + 1, turn), end(1, u64::from(turn) + 1, 0, Abort)]);
+        log.send(vec![write(1, u64::from(turn) + 1, turn), end(1, u64::from(turn) + 1, 0, Abort), publish("between")]);
     }
     let charged = |log: &StreamLog| log.stream().transaction_users().map(|(_, bytes)| bytes).sum::<u64>();
     let before = charged(&log);
@@ -92,5 +95,80 @@ fn aborted_transactions_are_charged_and_limited_until_their_records_go() {
     assert_eq!(log.ask(at_the_limit.clone()), NoRoomForProducer);
     log.ask(QueueCommand::DeleteRecords { queue: QUEUE, before: None });
     log.lead(vec![QueueCommand::Expire]);
-    assert_eq!((charged(&log), log.ask(at_the_limit)), (0, Produced { offset: 240 }));
+    assert_eq!((charged(&log), log.ask(at_the_limit)), (0, Produced { offset: 360 }));
+}
+
+#[test]
+fn aborts_in_a_row_cost_as_much_as_one_and_hide_nothing_committed() {
+    let mut log = StreamLog::new(UNLIMITED);
+    log.ask(write(2, 1, 0));
+    for turn in 0..200 {
+        let number = u64::from(turn) + 1;
+        log.send(vec![write(1, number, turn), end(1, number, 0, if turn == 100 { Commit } else { Abort })]);
+    }
+    log.send(vec![write(2, 1, 1), write(1, 201, 200), end(1, 201, 0, Abort), end(2, 1, 0, Commit)]);
+    log.group.reload();
+    assert!(log.stream().transaction_users().map(|(_, bytes)| bytes).sum::<u64>() < 200);
+    let hidden = hidden(&log, &[]);
+    let records = log.read(0).into_iter().filter(|it| !it.message.is_marker()).map(|it| it.offset);
+    assert_eq!(Vec::from_iter(records.filter(|offset| !hidden.contains(offset))), [0, 201, 401]);
+}
+
+fn first_offset_after(log: &mut StreamLog, ms: u64) -> u64 {
+    log.group.reload();
+    log.now_ms += ms;
+    log.lead(vec![QueueCommand::Expire]);
+    log.stream().first_offset()
+}
+
+#[test]
+fn retention_waits_for_a_transaction_and_then_for_its_readers() {
+    let limits =
+        [StreamRules { max_bytes: Some(200), ..UNLIMITED }, StreamRules { max_age_ms: Some(500), ..UNLIMITED }];
+    for (rules, decision) in limits.into_iter().flat_map(|rules| [(rules, Commit), (rules, Abort)]) {
+        let log = &mut StreamLog::new(rules);
+        log.publish_each(&["before"]);
+        for sequence in 0..10 {
+            log.now_ms += 100;
+            log.send(vec![write(1, 1, sequence), publish("held back")]);
+        }
+        assert_eq!((first_offset_after(log, HOUR_MS), log.group.machine.next_deadline_ms()), (1, None));
+        log.ask(end(1, 1, 0, decision));
+        assert_eq!(first_offset_after(log, 29_000), 1);
+        log.send(vec![write(1, 2, 10), end(1, 2, 0, decision), write(1, 3, 11)]);
+        assert!(first_offset_after(log, 2_000) > 15, "later transactions do not extend the time");
+    }
+}
+
+#[test]
+fn a_log_of_machine_version_11_is_applied_as_it_was() {
+    let rules = StreamRules { max_bytes: Some(1), ..UNLIMITED };
+    let log = &mut StreamLog::of(QueueMachine::new().of_version(MachineVersion(11)), rules, 1_000);
+    for sequence in 0..3 {
+        log.ask(write(1, 1, sequence));
+    }
+    assert_eq!((first_offset_after(log, 1), log.stream().oldest_transaction_ms()), (2, Some(1_000)));
+    log.ask(end(1, 1, 0, Commit));
+    assert_eq!([2, 3].map(|offset| log.stream().lag_from(offset)), [1, 0]);
+}
+
+#[test]
+fn last_and_lag_end_at_the_last_committed_record() {
+    let mut log = StreamLog::new(UNLIMITED);
+    for (what, command, last, lag) in [
+        ("no transaction", publish("a"), 0, 1),
+        ("an open one", write(1, 1, 0), 0, 1),
+        ("its second batch", write(1, 1, 1), 0, 1),
+        ("its commit", end(1, 1, 0, Commit), 2, 3),
+        ("the next", write(1, 2, 2), 2, 3),
+        ("its abort", end(1, 2, 0, Abort), 2, 3),
+        ("a slow one", write(1, 3, 3), 2, 3),
+        ("a message behind it", publish("b"), 7, 8),
+        ("the slow one's commit", end(1, 3, 0, Commit), 7, 8),
+    ] {
+        log.send(vec![command]);
+        log.group.reload();
+        let stream = log.stream();
+        assert_eq!((stream.last_offset(), stream.lag_from(0), stream.lag_from(lag)), (last, lag, 0), "{what}");
+    }
 }

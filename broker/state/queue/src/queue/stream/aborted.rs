@@ -11,6 +11,8 @@ use std::ops::Range;
 /// With the spare room of a growing list.
 const RUN_BYTES: u64 = 40;
 const USER_BYTES: u64 = 64;
+/// How many of a chunk's last runs are searched for one that can grow.
+const MAX_SEARCHED: usize = 64;
 
 /// All batches of one producer between two offsets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,9 +47,15 @@ impl OfUser {
 }
 
 impl Aborted {
-    /// Returns the bytes that this adds.
-    pub(super) fn add(&mut self, user: &str, run: Run) -> u64 {
+    /// Returns the bytes that this adds: none if it extends the producer's last run, because no committed record lies
+    /// behind that.
+    pub(super) fn add(&mut self, user: &str, run: Run, committed_end: u64) -> u64 {
         if let Some(known) = self.users.iter_mut().find(|it| it.user == user) {
+            let last = known.runs.iter_mut().rev().take(MAX_SEARCHED).find(|it| it.producer == run.producer);
+            if let Some(last) = last.filter(|last| committed_end <= last.end) {
+                last.end = run.end;
+                return 0;
+            }
             known.runs.push(run);
             return RUN_BYTES;
         }

@@ -96,6 +96,11 @@ impl Message {
         self.batch().and_then(|batch| batch.append_time()).is_some_and(i64::is_negative)
     }
 
+    /// How many records it has for applications.
+    pub fn records(&self) -> u32 {
+        if self.is_marker() { 0 } else { self.batch().map_or(1, |batch| batch.records.max(0) as u32) }
+    }
+
     /// How many offsets the message covers in a stream.
     #[inline]
     pub fn offsets(&self) -> u32 {

@@ -34,6 +34,8 @@ pub(super) struct Chunk {
     pub(super) max_timestamp: Option<i64>,
     /// Also in the last part of a snapshot.
     pub(super) aborted: Aborted,
+    /// Group time before which retention keeps it, because readers had to wait for a transaction. Also in that part.
+    pub(super) kept_until_ms: u64,
     /// Derived: the number of messages in earlier chunks, plus a number that is the same for all chunks.
     pub(super) before: u64,
 }

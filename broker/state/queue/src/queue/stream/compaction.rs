@@ -125,6 +125,7 @@ impl Stream {
         let place = self.chunks.partition_point(|chunk| chunk.first < first);
         invariant!(self.chunks[place].first == first, "compaction replaces whole chunks");
         self.chunks.range(place..place + run.len()).for_each(|chunk| self.transactions.release(&chunk.aborted));
+        let kept_until_ms = self.chunks.range(place..place + run.len()).fold(0, |ms, it| it.kept_until_ms.max(ms));
         self.chunks.drain(place + 1..place + run.len());
         self.chunks[place] = Chunk {
             first,
@@ -134,6 +135,7 @@ impl Stream {
             crc: Some(crc32c::crc32c(&pack.contents)),
             last_ms,
             max_timestamp: times.max(),
+            kept_until_ms,
             before: self.chunks[place].before,
             ..Chunk::default()
         };

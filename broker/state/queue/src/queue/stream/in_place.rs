@@ -6,6 +6,7 @@ use super::chunk::Chunk;
 use super::packing::Pack;
 use super::payload::{Payload, StreamMessage, crc_with};
 use super::state::{Arrival, Stream};
+use crate::MachineVersion;
 use crate::codec::codec_struct;
 use crate::ids::{MessageRef, QueueId};
 use crate::queue::restoring::Restore;
@@ -100,6 +101,9 @@ impl Stream {
         self.bytes += u64::from(bytes);
         self.payloads.insert(payload);
         self.chunks.push_back(chunk);
+        if arrival.version >= MachineVersion::COMMITTED_TAILS {
+            self.tail.note_restored(&messages);
+        }
         Some(())
     }
 
@@ -107,6 +111,7 @@ impl Stream {
         self.next = self.next.max(outline.next_offset.min(HIGHEST_OFFSET));
         self.floor = outline.floor.min(self.next);
         self.last_entry = (0, outline.last_offset);
+        self.tail.committed.iter_mut().for_each(|it| it.first = it.first.min(outline.last_offset));
         self.restore_names(outline.stored_offsets);
         self.leave_out_offsets();
     }

@@ -56,6 +56,7 @@ impl Stream {
             || self.has_had_transactions()
             || self.cleaned != Cleaned::default()
             || self.restored_ms > 0
+            || self.tail.committed.is_some()
             || self.chunks.iter().any(|it| it.has_batches())
     }
 }
@@ -164,6 +165,10 @@ impl QueueMachine {
             if self.version >= MachineVersion::TRANSACTIONS {
                 stream.encode_transactions(out);
             }
+            if self.version >= MachineVersion::COMMITTED_TAILS {
+                stream.tail.encode(out);
+                stream.chunks.iter().for_each(|chunk| chunk.kept_until_ms.encode(out));
+            }
         }
     }
 
@@ -184,8 +189,16 @@ impl QueueMachine {
             if version >= MachineVersion::TRANSACTIONS {
                 stream.decode_transactions(input)?;
             }
+            if version >= MachineVersion::COMMITTED_TAILS {
+                stream.tail = Codec::decode(input)?;
+                for chunk in &mut stream.chunks {
+                    chunk.kept_until_ms = Codec::decode(input)?;
+                }
+            }
             stream.derive();
         }
+        // Retention depends on this part.
+        self.streams().map(|(id, _)| id).collect::<Vec<_>>().into_iter().for_each(|id| self.note_deadline(id));
         Ok(())
     }
 }

@@ -17,6 +17,7 @@
 //! | `commands` | what the machine of the group does with its streams |
 //! | `batch`, `producer`, `producers` | Kafka's record batches; the last batches of idempotent producers |
 //! | `transactions`, `aborted` | Kafka's open transactions; the records of aborted ones |
+//! | `tail` | the last committed records, and the lag up to them |
 //! | `compaction` | replaces a run of chunks by the records that survive |
 //! | `kafka` | the commands for Kafka clients |
 //! | `checks` | invariants, and the comparison of payloads with checksums |
@@ -39,6 +40,7 @@ mod reading;
 mod recovery;
 mod retention;
 mod state;
+mod tail;
 mod transactions;
 
 pub use aborted::Hidden;

@@ -79,7 +79,7 @@ impl Stream {
         self.names.names.iter().map(|(name, of)| NamedConsumer {
             name: name.clone(),
             offset: of.stored,
-            lag: self.messages_from(of.stored),
+            lag: self.lag_from(of.stored),
             active: of.turn.map(|turn| turn.consumer),
             waiting: of.consumers.len().saturating_sub(1) as u64,
         })

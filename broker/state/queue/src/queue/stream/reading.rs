@@ -71,9 +71,9 @@ impl Stream {
         self.next
     }
 
-    /// The offset of the first of the messages that were written last, in one log entry.
+    /// The offset of the first of the committed messages that were written last, in one log entry.
     pub fn last_offset(&self) -> u64 {
-        self.at_or_after(self.last_entry.1)
+        self.at_or_after(self.last_committed().first)
     }
 
     /// An offset below which all messages arrived before this group time. It is that of the first payload with a later

@@ -5,8 +5,11 @@
 //!   that readers at the end get them whatever the limit is.
 //! - On request: once all its messages are trimmed.
 //!
+//! Age and size drop nothing from the first open transaction on, and leave readers some time once it has ended.
+//!
 //! A chunk that is due gives its queue a deadline, as a message with a time to live does.
 
+use super::chunk::Chunk;
 use super::reading::StreamStart;
 use super::state::Stream;
 use crate::MachineVersion;
@@ -16,16 +19,42 @@ use crate::mutants::{Mutant, is_planted};
 
 /// The earliest deadline, since 0 stands for none.
 const AT_ONCE: u64 = 1;
+/// How long readers have for the messages that a transaction has held back, whatever the limits are.
+const GRACE_MS: u64 = 30_000;
 
 impl Stream {
     /// Group time at which the first chunk is dropped.
     pub(in crate::queue) fn deadline_ms(&self) -> Option<u64> {
         let chunk = self.chunks.front()?;
-        let rest = self.bytes - u64::from(chunk.bytes);
+        if chunk.end() <= self.floor {
+            return Some(AT_ONCE);
+        }
+        if self.tail.has_open_transaction() && chunk.end() > self.stable_offset() {
+            return None;
+        }
+        self.due_ms(chunk, self.bytes - u64::from(chunk.bytes)).map(|at_ms| at_ms.max(chunk.kept_until_ms))
+    }
+
+    /// Called when a transaction has ended, which may have let readers go on from the offset `held_from`.
+    pub(super) fn keep_released(&mut self, held_from: u64, now_ms: u64) {
+        if self.stable_offset() == held_from {
+            return;
+        }
+        let (until_ms, mut rest) = (now_ms.saturating_add(GRACE_MS), 0);
+        for place in (self.chunks.partition_point(|chunk| chunk.end() <= held_from)..self.chunks.len()).rev() {
+            if self.due_ms(&self.chunks[place], rest).is_some_and(|at_ms| at_ms < until_ms) {
+                self.chunks[place].kept_until_ms = until_ms;
+            }
+            rest += u64::from(self.chunks[place].bytes);
+        }
+    }
+
+    /// When a chunk exceeds the limits, if the later ones have `rest` bytes.
+    fn due_ms(&self, chunk: &Chunk, rest: u64) -> Option<u64> {
         #[cfg(feature = "mutants")]
         let rest = if is_planted(Mutant::RetentionEarly) { self.bytes } else { rest };
         let is_excess = self.rules.max_bytes.is_some_and(|most| rest >= most) && chunk.end() <= self.last_entry.1;
-        if is_excess || chunk.end() <= self.floor {
+        if is_excess {
             return Some(AT_ONCE);
         }
         self.rules.max_age_ms.map(|age_ms| chunk.last_ms.max(self.restored_ms).saturating_add(age_ms).saturating_add(1))

@@ -5,6 +5,7 @@ use super::compaction::Cleaned;
 use super::named::Names;
 use super::payload::{Payload, crc_with, stored_size};
 use super::producers::Producers;
+use super::tail::Tail;
 use super::transactions::Transactions;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_struct};
 use crate::meta::StreamRules;
@@ -41,6 +42,7 @@ pub struct Stream {
     pub(super) names: Names,
     pub(super) producers: Producers,
     pub(super) transactions: Transactions,
+    pub(super) tail: Tail,
     pub(super) cleaned: Cleaned,
     /// Derived: the size of all chunks.
     pub(super) bytes: u64,
@@ -79,6 +81,7 @@ impl Stream {
             names: Names::default(),
             producers: Producers::default(),
             transactions: Transactions::default(),
+            tail: Tail::default(),
             cleaned: Cleaned::default(),
             bytes: 0,
             loose: BTreeSet::new(),
@@ -133,6 +136,7 @@ impl Stream {
         if self.last_entry.0 != index && !message.is_marker() {
             self.last_entry = (index, offset);
         }
+        self.tail.committed = None;
         if is_adrift {
             self.adrift_from.get_or_insert(offset);
         }

@@ -5,6 +5,7 @@ use super::aborted::{Aborted, Run};
 use super::batch::BatchHeader;
 use super::producers::BatchSender;
 use super::state::Stream;
+use crate::MachineVersion;
 use crate::codec::{Codec, DecodeError, Message, Reader, Writer, codec_enum, codec_struct};
 use crate::ids::{MessageRef, QueueId};
 #[cfg(feature = "mutants")]
@@ -13,7 +14,7 @@ use crate::queue::{QueueEffect, QueueMachine, QueueReply};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// About what an open transaction takes besides its runs and its user's name.
-const OPEN_BYTES: u64 = 160;
+const OPEN_BYTES: u64 = 208;
 /// A user at the limit for producers opens no transaction where its aborted ones take this much.
 const MANY_ABORTED_BYTES: u64 = 4 << 10;
 
@@ -138,11 +139,11 @@ impl Stream {
     }
 
     /// Notes the batch that was just appended at `first`.
-    fn extend_transaction(&mut self, batch: &BatchHeader, first: u64, from: &TransactionalSender) {
+    fn extend_transaction(&mut self, batch: &BatchHeader, first: u64, from: &TransactionalSender, now_ms: u64) {
         let id = TransactionId { producer: batch.producer, number: from.number };
         // The coordinator verifies a batch only after all earlier markers, so it no longer knows that transaction.
         if self.open_transaction(id.producer).is_some_and(|open| open.id != id) {
-            self.close_transaction(id.producer, Decision::Abort);
+            self.close_transaction(id.producer, Decision::Abort, now_ms);
         }
         let Transactions { were_used, open, first_offsets, .. } = &mut self.transactions;
         *were_used = true;
@@ -157,9 +158,14 @@ impl Stream {
         }
     }
 
-    fn close_transaction(&mut self, producer: i64, decision: Decision) {
+    fn close_transaction(&mut self, producer: i64, decision: Decision, now_ms: u64) {
+        let held_from = self.stable_offset();
         let Some(open) = self.transactions.open.remove(&producer) else { return };
         self.transactions.first_offsets.remove(&open.first_offset());
+        if self.tail.has_open_transaction() {
+            self.keep_released(held_from, now_ms);
+        }
+        self.tail.note_decision(&open, decision);
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::AbortedRead) {
             return;
@@ -167,11 +173,12 @@ impl Stream {
         if decision == Decision::Commit {
             return;
         }
+        let committed_end = self.tail.committed.map_or(u64::MAX, |it| it.end);
         for run in open.runs {
             // Retention may have dropped its chunk, and a recovery may have split it.
             let place = self.chunks.partition_point(|chunk| chunk.end() <= run.first);
             for chunk in self.chunks.range_mut(place..).take_while(|chunk| chunk.first < run.end) {
-                let bytes = chunk.aborted.add(&open.user, run);
+                let bytes = chunk.aborted.add(&open.user, run, committed_end);
                 *self.transactions.aborted_bytes.entry(open.user.clone()).or_default() += bytes;
             }
         }
@@ -216,10 +223,15 @@ impl QueueMachine {
     ) -> Result<QueueReply, QueueReply> {
         let (stream, batch) = self.stream(queue).zip(message.batch()).ok_or(QueueReply::NoSuchQueue)?;
         stream.check_transaction(&batch, from)?;
-        let first = stream.next;
+        let has_tail = self.version >= MachineVersion::COMMITTED_TAILS;
+        let (first, committed, now_ms) = (stream.next, stream.last_committed(), self.time_ms);
         let reply = self.produce(at, queue, Some(&from.sender), message, effects)?;
         if let Some(stream) = self.touch_stream(queue).filter(|stream| stream.next > first) {
-            stream.extend_transaction(&batch, first, from);
+            stream.tail.committed = has_tail.then_some(committed);
+            stream.extend_transaction(&batch, first, from, now_ms);
+            if has_tail {
+                stream.tail.note_batch(batch.producer, stream.last_entry.1, now_ms);
+            }
         }
         Ok(reply)
     }
@@ -233,14 +245,18 @@ impl QueueMachine {
         marker: &Message,
         effects: &mut Vec<QueueEffect>,
     ) -> QueueReply {
-        let now_ms = self.time_ms;
+        let (now_ms, has_tail) = (self.time_ms, self.version >= MachineVersion::COMMITTED_TAILS);
         let Some((stream, batch)) = self.touch_stream(queue).zip(marker.batch()) else {
             return QueueReply::NoSuchQueue;
         };
         stream.producers.fence(&batch, from, now_ms);
         if stream.open_transaction(batch.producer).is_some_and(|open| open.id.number == from.number) {
-            stream.close_transaction(batch.producer, decision);
+            let committed = stream.last_committed();
             self.append(at, queue, marker, effects);
+            if let Some(stream) = self.touch_stream(queue) {
+                stream.tail.committed = has_tail.then_some(committed);
+                stream.close_transaction(batch.producer, decision, now_ms);
+            }
         }
         QueueReply::Taken
     }
