@@ -76,3 +76,31 @@ tests:
   - {series: 'holdfast_messages_without_consumer{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 0x70}
   promql_expr_test:
   - {expr: 'ALERTS{alertname="HoldfastQueuesGrowWithoutConsumers", alertstate="firing"}', eval_time: 60m, exp_samples: []}
+
+- name: a transaction stays open; those of calm take 5 minutes each
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_kafka_oldest_transaction_seconds{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 0+60x17}
+  - {series: 'holdfast_kafka_oldest_transaction_seconds{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 0+60x5 0+60x5 0+60x5}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastKafkaTransactionStaysOpen", alertstate="firing"}', eval_time: 10m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastKafkaTransactionStaysOpen", alertstate="firing"}
+    eval_time: 13m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastKafkaTransactionStaysOpen", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1
+
+- name: aborted transactions add up; the producers of calm stay at half of the limit
+  interval: 1m
+  input_series:
+  - {series: 'holdfast_kafka_producers_bytes{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 0+50x20}
+  - {series: 'holdfast_kafka_producers_limit_bytes{namespace="shop", messagequeuecluster="orders", pod="orders-0-0"}', values: 1000x20}
+  - {series: 'holdfast_kafka_producers_bytes{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 500x20}
+  - {series: 'holdfast_kafka_producers_limit_bytes{namespace="shop", messagequeuecluster="calm", pod="calm-0-0"}', values: 1000x20}
+  promql_expr_test:
+  - {expr: 'ALERTS{alertname="HoldfastKafkaProducerMemoryAlmostFull", alertstate="firing"}', eval_time: 14m, exp_samples: []}
+  - expr: ALERTS{alertname="HoldfastKafkaProducerMemoryAlmostFull", alertstate="firing"}
+    eval_time: 17m
+    exp_samples:
+    - labels: ALERTS{alertname="HoldfastKafkaProducerMemoryAlmostFull", alertstate="firing", severity="warning", namespace="shop", messagequeuecluster="orders"}
+      value: 1

@@ -281,6 +281,26 @@ groups:
         Retention takes messages whether or not they were read. The console's page Streams and `rabbitmq-streams list_stream_offsets` show which
         one it is. Start it or make it faster; if nobody uses the name any more, delete its offset. See "Watch and change" in docs/streams.md.
 
+  - alert: HoldfastKafkaTransactionStaysOpen
+    expr: max by (namespace, messagequeuecluster) (holdfast_kafka_oldest_transaction_seconds) > 600
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "A Kafka transaction in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }} has been open for {{ $value | humanizeDuration }}"
+      description: >-
+        Readers of committed records and retention wait for it. `kafka-transactions.sh list --duration-filter 600000` shows its id.
+        Restart its producer, or abort it if its records are not needed. See "Transactions" in docs/kafka.md.
+
+  - alert: HoldfastKafkaProducerMemoryAlmostFull
+    expr: max by (namespace, messagequeuecluster) (holdfast_kafka_producers_bytes / holdfast_kafka_producers_limit_bytes) > 0.7
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: "Kafka producers and aborted transactions use {{ $value | humanizePercentage }} of their memory in cluster {{ $labels.namespace }}/{{ $labels.messagequeuecluster }}"
+      description: >-
+        At the limit, the largest users' new producers and transactions are rejected. Fix the application that keeps aborting or creating
+        producers. An aborted transaction takes memory until its records are deleted. See "Kafka" in docs/limits.md.
+
   - alert: HoldfastStreamWithoutLimit
     expr: max by (namespace, messagequeuecluster) (holdfast_streams_without_limit) > 0
     for: 1h

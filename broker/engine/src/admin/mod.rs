@@ -54,7 +54,8 @@ pub use crate::figures::{
     Rate, RepairReport, SHOWN_BYTES, Sample, SocketDetails, Superseded, TlsDetails, WaitingMessage, ZoneRisk,
 };
 pub use crate::figures::{
-    Findings, Held, Holding, Inspection, LagSums, QuotaUse, ReaderPlace, SessionReport, StreamRoom, Tenant,
+    Findings, Held, Holding, Inspection, LagSums, ProducerStats, QuotaUse, ReaderPlace, SessionReport, StreamRoom,
+    Tenant,
 };
 pub use ask::Ask;
 pub use dry_run::DryRun;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use holdfast_queue::AnyMachine;
+use holdfast_queue::holdings::Ledger;
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::meta::MetaMachine;
 use holdfast_queue::queue::Stream;
@@ -13,7 +14,7 @@ use crate::cluster::alarms::AlarmState;
 use crate::cluster::replicas::Replicas;
 use crate::cx::Cx;
 use crate::cx::metrics::Metrics;
-use crate::figures::{LagSums, ReaderCounts, StreamRoom};
+use crate::figures::{Holding, LagSums, ProducerStats, ReaderCounts, StreamRoom};
 use crate::member::Member;
 use crate::protocol::report::Question;
 use crate::protocol::streams::StreamId;
@@ -112,9 +113,11 @@ impl Member {
     pub(crate) fn count_streams(&self, metrics: &mut Metrics) {
         metrics.stream_room = stream_room(&self.cluster.replicas, &self.cluster.alarms);
         metrics.queue_consumers += self.readers_for(&Question::Queues).values().map(|it| it.consumers).sum::<u64>();
-        let mut lags = LagSums::default();
+        let (mut lags, mut oldest_transaction_ms) = (LagSums::default(), 0);
         for (id, stream) in own_streams(&self.cluster.replicas).filter(|(id, _)| self.cluster.leaders.leads(id.group)) {
             let now_ms = self.leaders.time_of(id.group, &self.cluster, &self.cx);
+            let open_ms = stream.oldest_transaction_ms().map_or(0, |began_ms| now_ms.saturating_sub(began_ms));
+            oldest_transaction_ms = open_ms.max(oldest_transaction_ms);
             for consumer in self.kafka.lags.consumers_of(id.queue, stream) {
                 lags.names += 1;
                 lags.most_messages = lags.most_messages.max(consumer.lag);
@@ -122,6 +125,9 @@ impl Member {
             }
         }
         metrics.stream_lags = lags;
+        let (mut producers, limit_bytes) = (Ledger::default(), self.cx.config.budgets.producer_bytes);
+        self.kafka.add_holdings(Holding::KafkaProducers, &mut producers, &self.cluster);
+        metrics.kafka_producers = ProducerStats { bytes: producers.total(), limit_bytes, oldest_transaction_ms };
     }
 
     /// The readers here of the streams that a question about queues concerns.

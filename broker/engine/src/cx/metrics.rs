@@ -1,7 +1,7 @@
 use holdfast_admin_types::SlowCause;
 use holdfast_replica::LogTotals;
 
-use crate::figures::{LagSums, LinkSums, StreamRoom};
+use crate::figures::{LagSums, LinkSums, ProducerStats, StreamRoom};
 
 /// Counters since the member's start, and figures of its present state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -142,6 +142,7 @@ pub struct Metrics {
     pub links: LinkSums,
     pub stream_room: StreamRoom,
     pub stream_lags: LagSums,
+    pub kafka_producers: ProducerStats,
 }
 
 /// Deliveries to clients here. `acked` means that the client must acknowledge, and `got` that it used `basic.get`.

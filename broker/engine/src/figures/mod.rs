@@ -38,4 +38,4 @@ pub use paths::{ChannelPlace, MessagePaths, PathDeliveries, PathEnd};
 pub use queues::{ExchangeFigures, QueueFigures, SHOWN_BYTES, Sample, WaitingMessage};
 pub use quotas::{QuotaUse, Tenant};
 pub use rate::Rate;
-pub use streams::{LagSums, ReaderCounts, ReaderPlace, StreamRoom};
+pub use streams::{LagSums, ProducerStats, ReaderCounts, ReaderPlace, StreamRoom};

@@ -67,6 +67,16 @@ impl StreamRoom {
     }
 }
 
+/// Kafka's producers and their transactions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProducerStats {
+    /// What they take in the replicas of a member, and what they may take.
+    pub bytes: u64,
+    pub limit_bytes: u64,
+    /// The age of the oldest open transaction in the partitions that it leads.
+    pub oldest_transaction_ms: u64,
+}
+
 /// The named consumers of the streams that a member leads.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LagSums {

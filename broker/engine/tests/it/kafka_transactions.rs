@@ -82,3 +82,19 @@ fn transactions_are_neither_offered_nor_stored_while_a_member_runs_the_last_rele
     let described = call!(client, cluster, DescribeProducers, DescribeProducersRequest { topics: only(0) });
     assert_eq!(described.topics[0].partitions[0].code, Code::UNSUPPORTED_VERSION);
 }
+
+#[test]
+fn metrics_have_the_age_of_an_open_transaction_and_the_memory_of_an_aborted_one() {
+    let cluster = &mut Cluster::ready(1);
+    cluster.stream("s", &[]);
+    let client = KafkaClient::connect(cluster, 0);
+    let producer = call!(client, cluster, InitProducerId, init()).producer;
+    for sequence in 0..2 {
+        assert_eq!(produce(cluster, &client, producer, sequence), Code::NONE);
+        cluster.run(Duration::from_secs(4));
+    }
+    assert!((7_500..9_000).contains(&cluster.member(0).metrics().kafka_producers.oldest_transaction_ms));
+    cluster.run(Duration::from_secs(4));
+    let stats = cluster.member(0).metrics().kafka_producers;
+    assert!(stats.oldest_transaction_ms == 0 && (100..stats.limit_bytes).contains(&stats.bytes), "{stats:?}");
+}
