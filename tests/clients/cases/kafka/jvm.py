@@ -52,7 +52,7 @@ class Programs(Case):
         plan.write_text(json.dumps({"version": 1, "partitions": [{"topic": self.name, "partition": 0, "replicas": [0, 1, 2]}]}))
         self.tool(reassign, f"--execute --reassignment-json-file {plan}")
         self.assertIn("is completed", self.tool(reassign, f"--verify --reassignment-json-file {plan}"))
-        self.assertRegex(self.tool(topics, f"--describe {topic}"), "ReplicationFactor: 3 .*Isr: 0,1,2")
+        self.assertRegex(self.tool(topics, f"--describe {topic}"), "ReplicationFactor: 3 .*Isr: 0,0,0")
         self.produce([{"value": "x" * 5000}])
         self.assertRegex(self.tool("org.apache.kafka.tools.LogDirsCommand", f"--describe --topic-list {self.name}"), r'"size":5\d\d\d')
 

@@ -33,6 +33,15 @@ class Tools(Case):
             listed = AdminClient(self.settings(client_id=client)).list_topics(timeout=PATIENCE).brokers.values()
             self.assertEqual([f"{it.host}:{it.port}" for it in listed], [self.address] * count)
 
+    def test_each_replica_is_on_a_listed_broker(self) -> None:
+        self.create(min_insync_replicas="4")
+        until("the topic", self.replicas)
+        for client, replicas in ("app", [0, 0, 0]), ("terraform-provider-kafka", [0, 1, 2]):
+            metadata = AdminClient(self.settings(client_id=client)).list_topics(timeout=PATIENCE)
+            partition = metadata.topics[self.name].partitions[0]
+            self.assertLessEqual({*partition.replicas, *partition.isrs}, set(metadata.brokers))
+            self.assertEqual(partition.replicas, replicas)
+
     def test_a_factor_above_the_limit_shows_as_the_limit(self) -> None:
         done(self.admin.create_topics([NewTopic(self.name, 1, 30)]))
         until("the topic", lambda: self.replicas() == [(16, 16)])

@@ -2,6 +2,7 @@
 //! that broker, so any load balancer works and clients never see a leader change.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use holdfast_access::Operation;
 
@@ -23,9 +24,9 @@ pub struct Address {
 }
 
 /// A deleted partition is listed without a leader. Leaving it out would change where producers send each key.
-fn described(view: &View<'_>, topic: &Topic) -> TopicMetadata {
+fn described(view: &View<'_>, topic: &Topic, brokers: &Range<i32>) -> TopicMetadata {
     let partition = |index: i32| match topic.partition(index) {
-        Some(stream) => view.with_replicas(index, stream),
+        Some(stream) => view.with_replicas(index, stream, brokers.clone()),
         None => PartitionMetadata { index, code: Code::LEADER_NOT_AVAILABLE, leader: -1, ..Default::default() },
     };
     let partitions = (0..topic.partitions.len() as i32).map(partition).collect();
@@ -45,15 +46,16 @@ impl View<'_> {
         own: &Address,
         changes: &mut Changes,
     ) -> MetadataResponse {
-        let mut topics = Vec::new();
+        let (mut topics, brokers) = (Vec::new(), brokers_for(&header.client));
         // Version 0 has no null, so an empty list stands for all topics.
         match request.topics.as_ref().filter(|topics| header.version > 0 || !topics.is_empty()) {
-            None => topics.extend(self.topics().map(|topic| described(self, &topic))),
+            None => topics.extend(self.topics().map(|topic| described(self, &topic, &brokers))),
             Some(wanted) => {
                 let ids: BTreeSet<TopicId> = wanted.iter().map(|it| it.id).filter(|id| *id != 0).collect();
                 let unknown = |id| TopicMetadata { code: Code::UNKNOWN_TOPIC_ID, id, ..Default::default() };
                 topics.extend(
-                    ids.into_iter().map(|id| self.topic_by_id(id).map_or(unknown(id), |it| described(self, &it))),
+                    ids.into_iter()
+                        .map(|id| self.topic_by_id(id).map_or(unknown(id), |it| described(self, &it, &brokers))),
                 );
                 let names: BTreeSet<&String> = wanted.iter().filter(|it| it.id == 0).flat_map(|it| &it.name).collect();
                 for (item, name) in names.into_iter().enumerate() {
@@ -61,7 +63,7 @@ impl View<'_> {
                     topics.push(match self.topic(name) {
                         _ if !is_legal(name) => failed(Code::INVALID_TOPIC_EXCEPTION),
                         _ if !self.sees(name) => failed(Code::TOPIC_AUTHORIZATION_FAILED),
-                        Some(topic) => described(self, &topic),
+                        Some(topic) => described(self, &topic, &brokers),
                         None if request.may_create && self.defaults.auto_create => {
                             failed(self.create_automatically(item, name, changes))
                         }
@@ -71,7 +73,7 @@ impl View<'_> {
             }
         }
         let broker = |id| Broker { id, host: own.host.clone(), port: own.port.into(), rack: None };
-        let brokers = brokers_for(&header.client).map(broker).collect();
+        let brokers = brokers.map(broker).collect();
         MetadataResponse { brokers, cluster_id: Some(self.cluster_id()), topics, ..Default::default() }
     }
 

@@ -35,11 +35,14 @@ impl View<'_> {
     }
 
     /// A partition works even if `min.insync.replicas` is above the factor that it shows. So that many are in sync.
-    pub(super) fn with_replicas(&self, index: i32, stream: QueueId) -> PartitionMetadata {
+    ///
+    /// Clients look each replica up among the brokers that they see. With one broker, all replicas are therefore on it.
+    pub(super) fn with_replicas(&self, index: i32, stream: QueueId, brokers: Range<i32>) -> PartitionMetadata {
         let factor = i32::from(self.factor_of(stream));
         let least = self.meta.topic_settings(stream).number("min.insync.replicas").unwrap_or(1);
-        let in_sync = BROKER_IDS.take_while(|id| *id < factor || i64::from(*id) < least).collect();
-        PartitionMetadata { index, replicas: (0..factor).collect(), in_sync, ..Default::default() }
+        let in_sync = BROKER_IDS.take_while(|id| *id < factor || i64::from(*id) < least).count();
+        let placed = |count| brokers.clone().cycle().take(count).collect();
+        PartitionMetadata { index, replicas: placed(factor as usize), in_sync: placed(in_sync), ..Default::default() }
     }
 
     fn showing(&self, factors: BTreeMap<QueueId, u8>) -> Result<MetaCommand, Failure> {
@@ -62,7 +65,8 @@ impl View<'_> {
         let stream = topic.partition(to.index).ok_or(Code::UNKNOWN_TOPIC_OR_PARTITION)?;
         let brokers = to.brokers.as_ref().ok_or(Code::NO_REASSIGNMENT_IN_PROGRESS)?;
         let distinct: BTreeSet<&i32> = brokers.iter().filter(|id| **id >= 0).collect();
-        if brokers.is_empty() || distinct.len() < brokers.len() {
+        let is_as_shown = *brokers == vec![0; self.factor_of(stream).into()];
+        if brokers.is_empty() || (distinct.len() < brokers.len() && !is_as_shown) {
             return Err(Code::INVALID_REPLICA_ASSIGNMENT.because("a partition needs a list of different broker ids"));
         }
         let factor = checked_factor(brokers.len() as i64)?;

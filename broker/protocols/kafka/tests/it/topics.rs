@@ -182,6 +182,19 @@ fn a_reassignment_sets_the_factor_that_clients_see() {
 }
 
 #[test]
+fn the_replicas_that_a_client_sees_are_a_valid_assignment() {
+    let (mut meta, mut brokers) = (cluster(), vec![0, 1, 2]);
+    for _ in 0..2 {
+        let topics =
+            vec![OfTopic { name: "t".into(), partitions: vec![ToReassign { index: 0, brokers: Some(brokers) }] }];
+        let request = ReassignRequest { timeout_ms: 0, may_change_factor: true, topics };
+        assert_eq!(call(&mut meta, &Request::AlterPartitionReassignments(request)), Code::NONE);
+        brokers = partitions(&mut meta, "t", &TopicDefaults::default()).remove(0).replicas;
+        assert_eq!(brokers, [0; 3]);
+    }
+}
+
+#[test]
 fn only_new_topics_get_the_defaults_and_not_as_their_settings() {
     let (retention_ms, retention_bytes, max_message_bytes) = (Some(-1), Some(5), Some(6));
     let defaults = TopicDefaults { auto_create: true, partitions: 4, retention_ms, retention_bytes, max_message_bytes };
