@@ -25,6 +25,7 @@ use super::describing::Describing;
 use super::evictions::Unread;
 use super::fetch::{Fetch, Readers};
 use super::forwarded::{Forwarded, pattern_of};
+use super::introduction::Introduction;
 use super::listing::Listing;
 use super::login::Login;
 use super::refused::Refused;
@@ -75,6 +76,7 @@ enum State {
     Sizes(Sizes),
     AboutTopics(Box<AboutTopics>),
     Forwarded(Box<Forwarded>),
+    Introducing(Box<Introduction>),
     Describing(Describing),
     /// The response to ListTransactions, whose ids another thread matches.
     Selecting(Box<Response>),
@@ -464,7 +466,7 @@ impl Connection {
 
     /// Starts or finishes the first request. Returns false if it has to wait.
     fn advance_first(&mut self, serving: &mut Serving<'_>) -> Result<bool, CloseReason> {
-        let Some(Slot { header, state, bytes, .. }) = self.slots.front_mut() else { return Ok(false) };
+        let Some(Slot { header, state, bytes, arrived_ms }) = self.slots.front_mut() else { return Ok(false) };
         let response = match state {
             State::Encoded(_) if self.login.is_under_way() => None,
             State::Encoded(_) if !self.login.is_done() => self.login.without_sasl(serving).map(|()| None)?,
@@ -498,6 +500,8 @@ impl Connection {
                 None
             }
             State::AboutTopics(about) => about.poll(header, &self.login.client.address, serving),
+            State::Introducing(_) if self.gone_at.is_some() => return Ok(self.slots.pop_front().is_some()),
+            State::Introducing(introduction) => introduction.poll(serving),
             State::Describing(describing) => describing.poll(serving),
             State::Forwarded(forwarded) if self.gone_at.is_some() && forwarded.is_void_after_close() => {
                 return Ok(self.slots.pop_front().is_some());
@@ -516,6 +520,15 @@ impl Connection {
                 self.hand_out(Work::Select(matching), serving);
                 return Ok(false);
             }
+        }
+        // A request that did not wait for this response may have been held up together with the lookup.
+        if let State::AboutTopics(about) = state
+            && self.frames.buffered_bytes() == 0
+            && let Some(introduction) =
+                Introduction::begin(&about.request, &response, *arrived_ms, &self.login.client.peer, serving)
+        {
+            *state = State::Introducing(introduction.into());
+            return Ok(true);
         }
         serving.audit_all(|| match state {
             State::AboutTopics(about) => audit::of_call(&about.request, &response),

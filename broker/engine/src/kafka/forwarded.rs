@@ -4,13 +4,13 @@ use std::task::Poll;
 
 use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::groups::{Access, Matching, groups_of, respond_alone, transactional_ids_of};
-use holdfast_kafka::messages::ListedTransaction;
+use holdfast_kafka::messages::{EndTxnRequest, ListedTransaction};
 use holdfast_kafka::{Code, audit};
 use holdfast_queue::meta::{GROUPS_QUEUE, MetaCommand, MetaMachine, TopicCommand};
 use holdfast_queue::time::Instant;
 use holdfast_queue::{Machine, MachineVersion};
 
-use super::questions::ANSWER_WITHIN;
+use super::questions::{ANSWER_WITHIN, Leader, leader_of};
 use super::serving::Serving;
 use crate::cluster::Cluster;
 use crate::protocol::groups::group_of;
@@ -34,6 +34,8 @@ pub(super) struct Forwarded {
     /// What it takes besides the request.
     pub bytes: usize,
     question: Option<u64>,
+    /// The coordinator that was asked last.
+    asked: Option<Leader>,
     /// Whether the request needs no coordinator unless there is one: it could create nothing.
     is_idle: bool,
     /// How long it waits for the queue and its leader.
@@ -84,6 +86,7 @@ impl Forwarded {
             access,
             pattern: Pattern::Settled,
             question: None,
+            asked: None,
             is_idle,
             until: cx.now + ANSWER_WITHIN,
         }
@@ -116,6 +119,16 @@ impl Forwarded {
         self.question.is_none() && transactional_ids_of(&self.request).is_some()
     }
 
+    /// Whether the request is repeated at the next coordinator. KafkaJS cannot go on after any error of EndTxn, which
+    /// also depends on the introduction before it.
+    fn follows_coordinator(&self, header: &Header) -> bool {
+        match &self.request {
+            Request::EndTxn(_) => header.version < EndTxnRequest::RAISES_EPOCH_FROM,
+            Request::AddPartitionsToTxn(request) => request.topics.is_empty(),
+            _ => false,
+        }
+    }
+
     pub(super) fn poll(
         &mut self,
         header: &Header,
@@ -137,7 +150,8 @@ impl Forwarded {
                     alone(Code::UNSUPPORTED_VERSION)
                 }
                 None if self.is_idle => alone(Code::NONE),
-                Some(queue) if super::questions::leader_of(queue.group, serving.cluster).is_some() => {
+                Some(queue) if leader_of(queue.group, serving.cluster).is_some_and(|it| Some(it) != self.asked) => {
+                    self.asked = leader_of(queue.group, serving.cluster);
                     let (frame, access) = (self.request.encode(header).slice(4..), self.access.encode(meta.version()));
                     let may_wait = matches!(self.request, Request::JoinGroup(_) | Request::SyncGroup(_));
                     self.question = Some(serving.ask_leader(queue, Question::Group { frame, access, may_wait }));
@@ -148,7 +162,16 @@ impl Forwarded {
             };
         };
         let Poll::Ready(finding) = serving.shared.questions.poll(number) else { return None };
-        let Finding::Group { frame, pattern: subscribed } = finding else { return alone(Code::NOT_COORDINATOR) };
+        let Finding::Group { frame, pattern: subscribed } = finding else {
+            if self.follows_coordinator(header)
+                && serving.version() >= MachineVersion::REPEATED_END_TXN
+                && serving.cx.now < self.until
+            {
+                self.question = None;
+                return None;
+            }
+            return alone(Code::NOT_COORDINATOR);
+        };
         let Ok(mut response) = Response::decode(frame, header) else { return alone(Code::UNKNOWN_SERVER_ERROR) };
         if let Response::ConsumerGroupHeartbeat(_) = response {
             *pattern = subscribed;

@@ -11,6 +11,7 @@
 //! | `writes`, `sent` | Produce and DeleteRecords; the commands that are under way |
 //! | `verifying`, `markers`, `orphans` | transactions: their batches; their ends; those that no coordinator knows |
 //! | `awaited_offsets` | a producer that is stuck before it sends its offsets |
+//! | `introduction` | a producer that has reconnected during a transaction |
 //! | `describing` | DescribeProducers |
 //! | `throttling` | quotas |
 //! | `fetch`, `listing`, `sizes` | Fetch; ListOffsets; DescribeLogDirs |
@@ -36,6 +37,7 @@ mod fetch;
 mod forwarded;
 mod holdings;
 mod inbox;
+mod introduction;
 mod lags;
 mod leading;
 mod listing;

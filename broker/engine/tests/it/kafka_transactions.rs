@@ -1,12 +1,13 @@
-//! Kafka's transactions during alarms and upgrades.
+//! Kafka's transactions during alarms, upgrades and reconnects.
 
 use holdfast_engine::{Input, Memory};
 use holdfast_kafka::Code;
-use holdfast_kafka::api::{Request, Response};
+use holdfast_kafka::api::{Header, Request, Response};
 use holdfast_kafka::codec::{Batches, Placed};
 use holdfast_kafka::messages::*;
 use holdfast_kafka::records::{Builder, Compression};
 use holdfast_queue::MachineVersion;
+use holdfast_queue::ids::GroupId;
 use holdfast_queue::queue::BatchHeader;
 use holdfast_queue::time::Duration;
 
@@ -97,4 +98,75 @@ fn metrics_have_the_age_of_an_open_transaction_and_the_memory_of_an_aborted_one(
     cluster.run(Duration::from_secs(4));
     let stats = cluster.member(0).metrics().kafka_producers;
     assert!(stats.oldest_transaction_ms == 0 && (100..stats.limit_bytes).contains(&stats.bytes), "{stats:?}");
+}
+
+fn lookup() -> Request {
+    Request::FindCoordinator(FindCoordinatorRequest { key_type: 1, keys: vec!["a".into()], ..Default::default() })
+}
+
+/// The commit of a producer whose transactions share an epoch.
+struct Commit {
+    header: Header,
+    frame: bytes::Bytes,
+}
+
+impl Commit {
+    /// Leaves a second transaction open at offset 2. `earlier` looks the coordinator up during the first.
+    fn of_second_transaction(cluster: &mut Cluster, earlier: &KafkaClient) -> Commit {
+        cluster.stream("s", &[]);
+        let client = KafkaClient::connect(cluster, 0);
+        let producer = call!(client, cluster, InitProducerId, init()).producer;
+        let request = Request::EndTxn(EndTxnRequest { id: "a".into(), producer, epoch: 0, commits: true });
+        let header = Header { version: 1, ..request.header(1) };
+        let commit = Commit { frame: request.encode(&header), header };
+        assert_eq!(produce(cluster, &client, producer, 0), Code::NONE);
+        earlier.call(cluster, &lookup());
+        client.send_bytes(cluster, commit.frame.clone());
+        assert_eq!((commit.code(cluster, &client), produce(cluster, &client, producer, 1)), (Code::NONE, Code::NONE));
+        cluster.run(Duration::from_millis(100));
+        commit
+    }
+
+    fn code(&self, cluster: &mut Cluster, client: &KafkaClient) -> Code {
+        let Some(Response::EndTxn(response)) = client.response_to(cluster, &self.header) else { panic!("closed") };
+        response.code
+    }
+}
+
+#[test]
+fn a_new_connection_commits_at_once_after_a_lookup_even_if_the_coordinator_dies() {
+    for (looks_up, dies) in [(true, false), (true, true), (false, false), (false, true)] {
+        let cluster = &mut Cluster::ready(3);
+        let client = KafkaClient::connect(cluster, 1);
+        let commit = Commit::of_second_transaction(cluster, &client);
+        // The stream has the first group, and the coordinator the second.
+        cluster.lead(GroupId(2), 2);
+        cluster.run(Duration::from_secs(1));
+        if looks_up {
+            client.call(cluster, &lookup());
+        }
+        if dies {
+            (0..2).for_each(|at| cluster.stall_disk(at));
+        }
+        client.send_bytes(cluster, commit.frame.clone());
+        if dies {
+            cluster.run(Duration::from_millis(20));
+            cluster.kill(2);
+            (0..2).for_each(|at| cluster.resume_disk(at));
+        }
+        let code = commit.code(cluster, &client);
+        cluster.run(Duration::from_secs(3));
+        let expected = if looks_up { (Code::NONE, 4) } else { (Code::CONCURRENT_TRANSACTIONS, 2) };
+        assert_eq!((code, stable_end(cluster, &client)), expected, "the coordinator dies: {dies}");
+    }
+}
+
+#[test]
+fn a_commit_that_was_held_up_with_its_lookup_ends_no_later_transaction() {
+    let cluster = &mut Cluster::ready(1);
+    let [late, reader] = [0, 0].map(|at| KafkaClient::connect(cluster, at));
+    let commit = Commit::of_second_transaction(cluster, &late);
+    late.send_bytes(cluster, [lookup().encode(&lookup().header(1)), commit.frame].concat().into());
+    cluster.run(Duration::from_secs(1));
+    assert_eq!(stable_end(cluster, &reader), 2);
 }

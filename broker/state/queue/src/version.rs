@@ -104,6 +104,8 @@ impl MachineVersion {
     pub const TRANSACTIONS: MachineVersion = MachineVersion(11);
     /// Streams know their last committed records, and merge the runs of aborted ones. Retention waits for transactions.
     pub const COMMITTED_TAILS: MachineVersion = MachineVersion(12);
+    /// A gateway may repeat EndTxn at the next coordinator, which does not take that for the client's second attempt.
+    pub const REPEATED_END_TXN: MachineVersion = MachineVersion(12);
     /// Streams are restored in place: [`crate::meta::StreamRestoreCommand`], and the commands that fill them.
     pub const RESTORED_STREAMS: MachineVersion = MachineVersion(11);
     /// Kafka's `LogAppendTime`, reassignments, and the sizes of partitions.

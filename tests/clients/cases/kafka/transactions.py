@@ -1,6 +1,9 @@
 """Transactions with librdkafka, and what other readers get of them."""
 
+import functools
 import json
+import os
+import signal
 import subprocess
 from collections.abc import Callable
 from typing import Any
@@ -10,7 +13,7 @@ from confluent_kafka.admin import AdminClient
 
 import servers
 from cases.kafka import small_transactions
-from cases.kafka.case import Case, done
+from cases.kafka.case import HERE, Case, done
 from cases.kafka.promotion import run
 from harness import brokers
 from harness.brokers import PATIENCE, until
@@ -155,6 +158,26 @@ class Transactions(TransactionCase):
         producer.commit_transaction(PATIENCE)
         self.await_values("a2 a3")
         self.assertEqual(self.values(name=other), "")
+
+
+class KafkaJs(TransactionCase):
+    def test_a_transaction_commits_after_its_member_has_restarted(self) -> None:
+        self.create()
+        producer = self.start("node", str(HERE / "transact.js"), self.address, self.name, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+
+        def tell(*lines: str) -> None:
+            assert producer.stdout
+            for line in lines:
+                print(line, file=producer.stdin, flush=True)
+                self.assertEqual(producer.stdout.readline(), "done\n")
+
+        tell("a", "")
+        for value, member, port in zip("bcd", self.cluster.members(), self.cluster.ports, strict=True):
+            tell(value)
+            os.kill(member["pid"], signal.SIGTERM)
+            until("a new process", functools.partial(self.has_returned, member["pid"], port))
+            tell("")
+        self.await_values("a b c d")
 
 
 class LostTransactions(TransactionCase):

@@ -1,7 +1,7 @@
 //! A Kafka client without credentials.
 
 use holdfast_engine::{Address, ConnId, Input, Listener, ListenerClient, Protocol};
-use holdfast_kafka::api::{Request, Response};
+use holdfast_kafka::api::{Header, Request, Response};
 
 use super::Cluster;
 
@@ -46,7 +46,11 @@ impl KafkaClient {
     }
 
     pub fn send(&self, cluster: &mut Cluster, request: &Request) {
-        cluster.input(self.0, Input::ClientBytes { conn: self.1, bytes: request.encode(&request.header(1)) });
+        self.send_bytes(cluster, request.encode(&request.header(1)));
+    }
+
+    pub fn send_bytes(&self, cluster: &mut Cluster, bytes: bytes::Bytes) {
+        cluster.input(self.0, Input::ClientBytes { conn: self.1, bytes });
     }
 
     /// `None` if the connection is closed.
@@ -56,9 +60,13 @@ impl KafkaClient {
     }
 
     pub fn response(&self, cluster: &mut Cluster, request: &Request) -> Option<Response> {
-        let (end, header) = ((self.0, self.1), request.header(1));
+        self.response_to(cluster, &request.header(1))
+    }
+
+    pub fn response_to(&self, cluster: &mut Cluster, header: &Header) -> Option<Response> {
+        let end = (self.0, self.1);
         cluster.wait("a response", |it| it.to_clients.contains_key(&end) || it.closed.contains_key(&end));
         let frame: Vec<u8> = cluster.to_clients.remove(&end)?.into_iter().flatten().skip(4).collect();
-        Some(Response::decode(frame.into(), &header).expect("a valid response"))
+        Some(Response::decode(frame.into(), header).expect("a valid response"))
     }
 }

@@ -45,15 +45,21 @@ impl Transactional {
         self.previous.0 == Some(claimed) && self.open.0.is_none()
     }
 
+    pub(super) fn shares_epoch(&self) -> bool {
+        self.last_decision.0.is_some() && self.previous.0.is_none()
+    }
+
     /// Where transactions share an epoch, an EndTxn request may be the late copy of one for an earlier transaction. Its
-    /// client has left that connection. So a connection that is new to this transaction must send the request twice.
+    /// client has left that connection. So a connection that is new to this transaction must send the request twice,
+    /// to the same coordinator: its gateway sends it once to each.
     fn doubts(&mut self, connection: u64) -> bool {
         #[cfg(feature = "mutants")]
         if is_planted(Mutant::LateEndAccepted) {
             return false;
         }
-        let shares_epoch = self.last_decision.0.is_some() && self.previous.0.is_none();
-        shares_epoch && self.open.0.as_mut().is_some_and(|open| open.note_connection(connection))
+        let shares_epoch = self.shares_epoch();
+        let open = self.open.0.as_mut().filter(|open| shares_epoch && !open.connections.contains(&connection));
+        open.is_some_and(|open| open.doubted.replace(connection) != Some(connection))
     }
 }
 
@@ -126,6 +132,12 @@ impl Coordinator {
             false if raises_epoch && request.commits => Err(Code::PRODUCER_FENCED),
             false => Err(Code::INVALID_TXN_STATE),
         };
+        self.admit_id(caller, id)?;
+        let state = self.transactions.get_mut(id)?;
+        // This changes nothing, so it may come late.
+        if !raises_epoch && state.open.0.is_none() {
+            return repeat(self.transactions.owned_by(id, claimed)?);
+        }
         self.admit_change(caller, id, around)?;
         let state = self.transactions.get_mut(id)?;
         if raises_epoch && state.is_retry_of(claimed) && state.last_decision.0.is_some() {
@@ -136,7 +148,6 @@ impl Coordinator {
             return Err(Code::CONCURRENT_TRANSACTIONS);
         }
         let offsets = match (&state.open.0, decision) {
-            (None, _) if !raises_epoch => return repeat(state),
             (None, Decision::Commit) => return Err(Code::INVALID_TXN_STATE),
             (Some(open), Decision::Commit) => open.offsets.clone(),
             // A client that does not know whether its first batch has arrived aborts, to be safe from it.

@@ -116,7 +116,15 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Adds all partitions or none.
+    /// Lets this connection end the open transaction at its first attempt.
+    fn introduce(&mut self, id: &str, connection: u64) {
+        let state = self.transactions.get_mut(id).ok().filter(|state| state.shares_epoch());
+        if state.and_then(|state| state.open.0.as_mut()).is_some_and(|open| open.note_connection(connection)) {
+            self.store_id(id);
+        }
+    }
+
+    /// Adds all partitions or none. With a request that names none, a gateway introduces a connection.
     pub(super) fn add_partitions(
         &mut self,
         caller: &Caller<'_>,
@@ -124,6 +132,9 @@ impl Coordinator {
         around: &Surroundings<'_>,
     ) -> TxnPartitionsResponse {
         let (admitted, mut wanted) = (self.admit_change(caller, &id, around), ByTopic::new());
+        if topics.is_empty() && admitted.is_ok() {
+            self.introduce(&id, caller.access.guards.connection);
+        }
         let mut find = |topic: &str, index| {
             admitted?;
             if caller.access.denied_topics.contains(topic) {

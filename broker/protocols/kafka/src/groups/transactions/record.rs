@@ -57,6 +57,8 @@ structures! {
         unwritten
         /// In monotonic time. After a load, the first tick sets it.
         deadline_ms: Option<u64>,
+        /// The last connection that was told to repeat its EndTxn. A successor must not know it, see `doubts`.
+        doubted: Option<u64>,
     }
 
     Pending { partition: Partition, offset: Offset }
