@@ -92,6 +92,19 @@ class Restores(Case):
         # A consumer that had read beyond the recovery point skips nothing.
         self.assertEqual([it.value() for it in self.read(3, offset=12, auto_offset_reset="error")], [b"new"] * 3)
 
+    def test_the_error_says_that_a_consumer_may_have_created_the_topic_again(self) -> None:
+        self.create()
+        self.produce([{"value": "a"}])
+        self.back_up()
+        done(self.admin.delete_topics([self.name]))
+        consumer = self.consumer(allow_auto_create_topics=True)
+        until("the new topic", lambda: consumer.list_topics(self.name, PATIENCE).topics[self.name].partitions)
+        self.assertRegex(self.finish(self.restore(self.name), 78), "consumer.* has created it again")
+        consumer.close()
+        done(self.admin.delete_topics([self.name]))
+        self.finish(self.restore(self.name))
+        self.assertEqual([it.value() for it in self.read()], [b"a"])
+
     def test_a_restore_goes_on_after_kills(self) -> None:
         self.create(2, message_timestamp_type="LogAppendTime")
         self.produce({"value": f"{number:0100000}", "partition": number % 2} for number in range(120))
@@ -171,8 +184,11 @@ class Restores(Case):
         producers["aborted"].abort_transaction(PATIENCE)
         producers["committed"].commit_transaction(PATIENCE)
         self.back_up()
-        self.finish(self.restore(self.copy))
+        for _ in range(2):
+            self.assertIn("with 1 messages", self.finish(self.restore(self.copy)))
         self.assertEqual(self.offset(self.copy, 0), 3)
+        (reader,) = until("the group", lambda: self.cluster.api("GET", "holdfast", "streams", "/", f"{self.copy}#0", "consumers"))
+        self.assertEqual(reader["lag"], 0)
         # The original's transaction goes on, and may write to the copy too.
         producers["open"].produce(self.copy, "later")
         producers["open"].commit_transaction(PATIENCE)

@@ -23,6 +23,17 @@ const TELL_EVERY: Duration = Duration::from_secs(2);
 /// How often members are asked for the id of a restore that the cluster is known to have.
 const ID_ATTEMPTS: usize = 10;
 
+/// How the cluster's refusal of a name that is taken ends.
+const NAME_TAKEN: &str = "exists already, and not by this restore";
+
+/// The size of a queue or stream.
+#[derive(Clone, Copy, Default)]
+pub struct Extent {
+    /// The cluster counts the progress in these. In a stream, markers and aborted or compacted records have one too.
+    pub positions: u64,
+    pub messages: u64,
+}
+
 pub struct Loader {
     members: Members,
     began: Instant,
@@ -30,6 +41,25 @@ pub struct Loader {
     /// What this command has restored.
     queues: u64,
     pub messages: u64,
+}
+
+pub fn unreadable(error: RestoreError) -> Failure {
+    Failure::new(ExitKind::Data, error.to_string(), "use another copy or disk; what was sent is whole")
+}
+
+/// Adds the likely cause if a step was refused because its name is taken.
+fn explained(failure: Failure, step: &RestoreStep) -> Failure {
+    let creators = match step {
+        _ if !failure.problem.contains(NAME_TAKEN) => return failure,
+        RestoreStep::Streams { .. } => "a producer, consumer, shovel or Topic resource",
+        RestoreStep::BeginQueue { .. } => "a client, shovel or Queue resource",
+        _ => "a tool or Vhost resource",
+    };
+    let remedy = format!(
+        "choose another new name. If you had deleted it, {creators} has created it again: stop that, check for new \
+         messages, delete it, and repeat"
+    );
+    Failure { remedy, ..failure }
 }
 
 fn call(step: &RestoreStep) -> calls::RestoreInPlace {
@@ -53,7 +83,7 @@ impl Loader {
 
     /// Sends a step until it is answered.
     pub async fn step(&mut self, step: RestoreStep) -> Result<(), Failure> {
-        self.members.ask(|| call(&step)).await.map(drop)
+        self.members.ask(|| call(&step)).await.map(drop).map_err(|failure| explained(failure, &step))
     }
 
     /// The same for a step whose target another command may still have to create.
@@ -105,26 +135,25 @@ impl Loader {
         let next = |first| {
             Ok(RestoreStep::Messages { target: target.clone(), first, messages: queue.read(first, STEP_BYTES)? })
         };
-        self.send_all(target, total, next, RestoreStep::CompleteQueue { target: target.clone(), messages: total }).await
+        let extent = Extent { positions: total, messages: total };
+        self.send_all(target, extent, next, RestoreStep::CompleteQueue { target: target.clone(), messages: total })
+            .await
     }
 
-    /// `next` makes the step for a queue or stream that has so many messages. `completion` follows once it has `total`.
+    /// `next` makes the step for a queue or stream that has so many positions. `completion` follows once it has all.
     pub async fn send_all(
         &mut self,
         target: &RestoreTarget,
-        total: u64,
+        Extent { positions, messages }: Extent,
         mut next: impl FnMut(u64) -> Result<RestoreStep, RestoreError>,
         completion: RestoreStep,
     ) -> Result<(), Failure> {
         let mut last = Instant::now();
-        let unreadable = |error: RestoreError| {
-            Failure::new(ExitKind::Data, error.to_string(), "use another copy or disk; what was sent is whole")
-        };
         self.told = None;
         'asked: loop {
             let answer = self.later_step(RestoreStep::Progress { target: target.clone() }).await?;
             let mut there = answer.messages.unwrap_or_default();
-            while answer.complete != Some(true) && there < total {
+            while answer.complete != Some(true) && there < positions {
                 let step = next(there).map_err(unreadable)?;
                 match self.members.once(call(&step), NotFound::Passes).await {
                     Ok(answer) if answer.complete == Some(true) => break,
@@ -146,13 +175,14 @@ impl Loader {
                     }
                 }
                 last = Instant::now();
-                self.tell(target, there, total);
+                let sent = u128::from(there) * u128::from(messages) / u128::from(positions);
+                self.tell(target, sent as u64, messages);
             }
             if answer.complete != Some(true) {
                 self.later_step(completion).await?;
             }
             self.queues += 1;
-            self.messages += total;
+            self.messages += messages;
             return Ok(());
         }
     }

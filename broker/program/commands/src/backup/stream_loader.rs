@@ -12,11 +12,11 @@ use holdfast_queue::codec::{Codec, Message};
 use holdfast_queue::ids::QueueId;
 use holdfast_queue::in_place::{RestoreStep, RestoreTarget, RestoredOffset};
 use holdfast_queue::meta::{StreamLayout, StreamRestoreCommand};
-use holdfast_queue::queue::{StreamMessage, StreamOutline};
+use holdfast_queue::queue::{StreamDamage, StreamMessage, StreamOutline};
 use holdfast_recovery::restore::{ArchivedGroup, RestoreError};
 use holdfast_server::failure::{ExitKind, Failure};
 
-use crate::backup::loader::Loader;
+use crate::backup::loader::{Extent, Loader, unreadable};
 
 /// Approximate size of the chunks in one step.
 const STEP_BYTES: usize = 2 << 20;
@@ -104,7 +104,7 @@ impl<'a> StreamLoader<'a> {
     pub async fn bring_empty(&mut self, name: &str) -> Result<(), Failure> {
         let target = self.target_of(name);
         let last = RestoreStep::CompleteStream { target: target.clone(), outline: StreamOutline::default() };
-        self.loader.send_all(&target, 0, |_| Ok(last.clone()), last.clone()).await
+        self.loader.send_all(&target, Extent::default(), |_| Ok(last.clone()), last.clone()).await
     }
 
     /// Sends the chunks that a stream lacks, and completes it. No coordinator will end its transactions, so it gets only
@@ -129,13 +129,15 @@ impl<'a> StreamLoader<'a> {
                 move_to_topic(one, former, &self.target.name);
             }
         };
+        let damaged = |damage: StreamDamage| RestoreError::Backup(format!("stream '{name}', {damage}"));
+        let messages = stream.count_records(&hidden, read).map_err(damaged).map_err(unreadable)?;
         let next = |position| {
             let (mut lacking, mut chunks, mut bytes) =
                 (stream.chunks_to_restore(position, read, rewrite), Vec::new(), 0);
             while bytes < STEP_BYTES
                 && let Some(chunk) = lacking.next()
             {
-                let chunk = chunk.map_err(|damage| RestoreError::Backup(format!("stream '{name}', {damage}")))?;
+                let chunk = chunk.map_err(damaged)?;
                 // Readers decode a whole log entry for each of its chunks, so a step has few small ones.
                 bytes += chunk.pack.contents.len().max(STEP_BYTES / 64);
                 chunks.push(chunk);
@@ -143,7 +145,7 @@ impl<'a> StreamLoader<'a> {
             Ok(RestoreStep::Chunks { target: target.clone(), chunks })
         };
         let last = RestoreStep::CompleteStream { target: target.clone(), outline };
-        self.loader.send_all(&target, stream.messages(), next, last).await
+        self.loader.send_all(&target, Extent { positions: stream.messages(), messages }, next, last).await
     }
 
     /// Waits for the streams that other commands bring.

@@ -1,6 +1,7 @@
 //! A stream that is restored in place. It gets the chunks of the original one by one, with their offsets and times of
 //! arrival. As in a queue, its number of messages tells which chunk comes next.
 
+use super::aborted::Hidden;
 use super::checks::StreamDamage;
 use super::chunk::Chunk;
 use super::packing::Pack;
@@ -52,6 +53,26 @@ impl Stream {
             next_offset: self.next,
             stored_offsets: self.named_consumers().map(|it| (it.name, it.offset)).collect(),
         }
+    }
+
+    /// How many records the readers of a copy get. Only chunks with batches are read.
+    ///
+    /// # Errors
+    /// Such a chunk is damaged.
+    pub fn count_records(
+        &self,
+        hidden: &Hidden,
+        mut read: impl FnMut(u64) -> Result<Bytes, Box<dyn Error>>,
+    ) -> Result<u64, StreamDamage> {
+        let untrimmed = |count: u32, end: u64| u64::from(count).min(end.saturating_sub(self.floor));
+        let count = |chunk: &Chunk| -> Result<u64, StreamDamage> {
+            if !chunk.has_batches() {
+                return Ok(untrimmed(chunk.count, chunk.end()));
+            }
+            let visible = self.checked_messages(chunk, &mut read)?.into_iter().filter(|it| !hidden.has(it));
+            Ok(visible.map(|it| untrimmed(it.message.records(), it.end())).sum())
+        };
+        self.chunks_from(self.floor).map(count).sum()
     }
 
     /// The chunks that a copy with `position` messages lacks. `read` gives the payload of the entry with an index.
