@@ -247,6 +247,8 @@ spec:
               lostMessages:
                 nullable: true
                 properties:
+                  includeTransactions:
+                    type: boolean
                   listOnly:
                     type: boolean
                   queue:
@@ -572,6 +574,18 @@ spec:
                     type: array
                   tailIncomplete:
                     type: boolean
+                  transactionsLeftOut:
+                    nullable: true
+                    properties:
+                      records:
+                        format: int64
+                        type: integer
+                      streams:
+                        type: string
+                    required:
+                    - records
+                    - streams
+                    type: object
                 required:
                 - lost
                 - pending
@@ -988,6 +1002,11 @@ spec:
                   is all of them. No restore adds one twice. Needs `from.archive.afterFailover`.
                 nullable: true
                 properties:
+                  includeTransactions:
+                    description: |-
+                      Also append the records of Kafka transactions, even to compacted topics. The offsets that they committed do not
+                      return, so an application that processes their input again writes them twice.
+                    type: boolean
                   listOnly:
                     description: List them in the status, and append nothing.
                     type: boolean
@@ -1413,6 +1432,23 @@ spec:
                   tailIncomplete:
                     description: The former primary has not archived everything yet, so more may be lost.
                     type: boolean
+                  transactionsLeftOut:
+                    description: >-
+                      The lost records that only `includeTransactions` appends. The other fields do
+                      not count them.
+                    nullable: true
+                    properties:
+                      records:
+                        description: Their number.
+                        format: int64
+                        type: integer
+                      streams:
+                        description: Their streams, with the number for each.
+                        type: string
+                    required:
+                    - records
+                    - streams
+                    type: object
                 required:
                 - lost
                 - pending

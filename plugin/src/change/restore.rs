@@ -55,6 +55,9 @@ pub struct Arguments {
     /// Succeed although the cluster lacks the queues of some lost messages
     #[arg(long, conflicts_with_all = ["new_name", "new_cluster"])]
     skip_missing: bool,
+    /// Also append the lost records of Kafka transactions, which applications may have written again
+    #[arg(long, conflicts_with_all = ["new_name", "new_cluster"])]
+    include_transactions: bool,
     /// Restore this queue
     #[arg(long, value_name = "NAME")]
     queue: Option<String>,
@@ -209,6 +212,7 @@ pub(super) fn in_place(arguments: &Arguments, cluster: &MessageQueueCluster, now
         (None, _) => {
             let [list, skip] = [arguments.list_only, arguments.skip_missing].map(|flag| flag.then_some(true));
             spec["lostMessages"] = json!({ "vhost": vhost, "queue": queue, "listOnly": list, "skipMissing": skip });
+            spec["lostMessages"]["includeTransactions"] = arguments.include_transactions.then_some(true).into();
         }
         _ if topic.is_some() => {
             spec["topic"] = json!({ "vhost": vhost, "name": topic, "newVhost": new_vhost, "newName": new_name });

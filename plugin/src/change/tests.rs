@@ -214,8 +214,11 @@ fn a_restore_names_its_source_and_its_target() {
 
 #[test]
 fn lost_messages_need_no_new_name_and_are_listed() {
-    let narrow = json!({ "vhost": "v", "queue": "q", "listOnly": true, "skipMissing": true });
-    for (line, lost) in [("", json!({})), ("--vhost v --queue q --list-only --skip-missing", narrow)] {
+    let narrow =
+        json!({ "vhost": "v", "queue": "q", "listOnly": true, "skipMissing": true, "includeTransactions": true });
+    for (line, lost) in
+        [("", json!({})), ("--vhost v --queue q --list-only --skip-missing --include-transactions", narrow)]
+    {
         let arguments = arguments!(Restore, "restore --after-failover --archive gs://dr/a {line}");
         let spec = restore::in_place(&arguments, &cluster(json!({})), now()).expect(line).spec;
         let from = json!({ "archive": { "afterFailover": true, "store": { "url": "gs://dr/a" } } });

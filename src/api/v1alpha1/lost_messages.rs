@@ -21,6 +21,10 @@ pub struct LostMessages {
     /// Complete although the cluster lacks some of their queues.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_missing: bool,
+    /// Also append the records of Kafka transactions, even to compacted topics. The offsets that they committed do not
+    /// return, so an application that processes their input again writes them twice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub include_transactions: bool,
 }
 
 /// What a failover has lost.
@@ -39,6 +43,18 @@ pub struct LostMessagesStatus {
     /// As many of them as fit into 4 KiB, missing ones first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub queues: Vec<QueueLoss>,
+    /// The lost records that only `includeTransactions` appends. The other fields do not count them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub transactions_left_out: Option<TransactionsLeftOut>,
+}
+
+/// Lost records of Kafka transactions.
+#[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, Default, PartialEq, Eq)]
+pub struct TransactionsLeftOut {
+    /// Their number.
+    pub records: i64,
+    /// Their streams, with the number for each.
+    pub streams: String,
 }
 
 /// What one queue, stream or delayed exchange has lost.

@@ -82,6 +82,7 @@ fn restore_args(restore: &MessageQueueRestore) -> Vec<String> {
         args.extend(lost.queue.as_ref().map(|queue| format!("--queue={queue}")));
         args.extend((lost.list_only || restore.is_listing()).then(|| "--list-only".to_owned()));
         args.extend(lost.skip_missing.then(|| "--skip-missing".to_owned()));
+        args.extend(lost.include_transactions.then(|| "--include-transactions".to_owned()));
     } else {
         args.extend(what(restore));
         args.push(format!("--id={}", restore.id()));

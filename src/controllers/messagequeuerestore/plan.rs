@@ -249,6 +249,9 @@ fn ended(restore: &MessageQueueRestore, observed: &ObservedRestore) -> Option<Bl
     }
     let why = observed.loaders.jobs.values().find_map(|loader| loader.refusal.as_ref())?;
     let advice = match why == TOO_OLD {
+        true if restore.spec.lost_messages.as_ref().is_some_and(|lost| lost.include_transactions) => {
+            "lostMessages.includeTransactions needs a release after 0.4.0; then make another restore"
+        }
         true if restore.spec.lost_messages.is_some() => "lostMessages needs 0.3.0; then make another restore",
         true => "then make another restore",
         false if restore.spec.lost_messages.is_some() => "correct that and make another restore",

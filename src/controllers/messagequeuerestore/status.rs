@@ -187,7 +187,7 @@ fn under_way(restore: &MessageQueueRestore) -> String {
     format!("{} is being {}", restore.spec, if restore.is_listing() { "listed" } else { "restored" })
 }
 
-fn losses(asked: &LostMessages, list: &LostMessagesStatus) -> String {
+fn losses(asked: &LostMessages, list: &LostMessagesStatus, point: &str) -> String {
     let outcome = match list.pending {
         _ if list.lost == 0 => String::new(),
         0 => ", all appended".into(),
@@ -199,7 +199,15 @@ fn losses(asked: &LostMessages, list: &LostMessagesStatus) -> String {
     } else {
         ""
     };
-    format!("found {}{outcome}{more}", counted(list.lost, "lost message"))
+    let left_out = list.transactions_left_out.as_ref().map_or_else(String::new, |it| {
+        format!(
+            ", and left out {} of Kafka transactions ({}), since their offsets do not return and applications may \
+             write them again; if none does, restore again with includeTransactions",
+            counted(it.records, "record"),
+            it.streams
+        )
+    });
+    format!("found {}{outcome}{more}{point}{left_out}", counted(list.lost, "lost message"))
 }
 
 pub fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -> String {
@@ -208,7 +216,7 @@ pub fn done(restore: &MessageQueueRestore, status: &MessageQueueRestoreStatus) -
     let point = status.archive.as_ref().and_then(point).unwrap_or_default();
     let streams = status.streams_left_out.as_ref().map(|names| format!("; these streams are left out: {names}"));
     if let Some((asked, list)) = restore.spec.lost_messages.as_ref().zip(status.lost_messages.as_ref()) {
-        return format!("the restore {}{point}{}", losses(asked, list), streams.unwrap_or_default());
+        return format!("the restore {}{}", losses(asked, list, &point), streams.unwrap_or_default());
     }
     format!("{} is restored{messages}{point}{}", restore.spec, streams.unwrap_or_default())
 }

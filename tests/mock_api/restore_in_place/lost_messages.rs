@@ -66,3 +66,19 @@ async fn a_failure_removes_nothing() {
         assert!(said.contains(part) && said.ends_with("adds only the rest") && !said.contains("newName"), "{said}");
     }
 }
+
+#[tokio::test]
+async fn transactions_are_left_out_unless_the_spec_includes_them() {
+    let world = listing(json!({})).await;
+    let left_out = json!({ "records": 3, "streams": "3 of 'booked#0'" });
+    let list = json!({ "lost": 0, "pending": 0, "queueCount": 0, "transactionsLeftOut": left_out });
+    assert!(!end_one(&world, 0, &json!({ "lostMessages": list }).to_string()).contains("transactions"));
+    until(&world, RestorePhase::Completed).await;
+    let said = ready(&world).1;
+    assert!(said.contains("3 records of Kafka transactions (3 of 'booked#0')"), "{said}");
+
+    let world = listing(json!({ "includeTransactions": true })).await;
+    assert!(end_one(&world, 2, "").contains(" --include-transactions "));
+    steps(&world).await;
+    assert!(ready(&world).1.contains("includeTransactions needs a release after 0.4.0"), "{:?}", ready(&world));
+}

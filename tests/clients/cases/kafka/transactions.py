@@ -181,23 +181,64 @@ class KafkaJs(TransactionCase):
 
 
 class LostTransactions(TransactionCase):
-    def test_only_committed_transactions_are_appended_and_each_as_a_whole(self) -> None:
-        archive, program = str(self.folder / "archive"), brokers.RUN.program
-        primary = self.enterContext(brokers.new_holdfast("primary", 1, ["--archive", archive, "--interval-seconds", "30"]))
-        self.address = primary.members()[0]["kafka"]
+    def setUp(self) -> None:
+        super().setUp()
+        self.archive = str(self.folder / "archive")
+        self.primary = self.enterContext(brokers.new_holdfast("primary", 1, ["--archive", self.archive, "--interval-seconds", "30"]))
+        self.address = self.primary.members()[0]["kafka"]
         self.admin = AdminClient(self.settings())
         self.create()
-        straddling = self.begin("b1")
-        self.begin("a1").commit_transaction(PATIENCE)
-        run("archive", "backup", "first", *brokers.printed_options("hand-over", primary.log))
-        self.begin("open")
-        self.begin("aborted").abort_transaction(PATIENCE)
-        self.write(straddling, "b2")
-        straddling.commit_transaction(PATIENCE)
-        standby = self.enterContext(servers.holdfast(program, 1, ["--standby-of", archive]))
+
+    def archive_all(self) -> None:
+        run("archive", "backup", "first", *brokers.printed_options("hand-over", self.primary.log))
+
+    def fail_over(self) -> None:
+        standby = self.enterContext(servers.holdfast(brokers.RUN.program, 1, ["--standby-of", self.archive]))
         run("standby", "promote", "--failover", *brokers.printed_options("promote", standby.log))
         assert standby.described
         self.address = json.loads(standby.described.read_text())["members"][0]["kafka"]
-        append = [program, "restore", "lost-messages", "--archive", archive, *brokers.printed_options("standby status", standby.log)]
-        until("the primary's last point", lambda: subprocess.run(append, stderr=subprocess.DEVNULL, check=False).returncode == 0)
-        self.assertIn(self.values(), ("a1 b1 b2", "b1 a1 b2"))
+        self.admin, self.target = AdminClient(self.settings()), brokers.printed_options("standby status", standby.log)
+        until("the primary's last point", lambda: self.restore("--list-only").returncode == 0)
+
+    def restore(self, *options: str) -> "subprocess.CompletedProcess[str]":
+        command = [brokers.RUN.program, "restore", "lost-messages", "--archive", self.archive, *self.target, *options]
+        return subprocess.run(command, capture_output=True, text=True, check=False, timeout=PATIENCE)
+
+    def test_only_committed_transactions_are_appended_and_each_as_a_whole(self) -> None:
+        straddling = self.begin("b1")
+        self.begin("a1").commit_transaction(PATIENCE)
+        self.archive_all()
+        self.begin("open")
+        self.begin("aborted").abort_transaction(PATIENCE)
+        self.produce([{"value": "plain"}])
+        self.write(straddling, "b2")
+        straddling.commit_transaction(PATIENCE)
+        self.fail_over()
+        for options in ["--include-transactions"], []:
+            self.restore(*options).check_returncode()
+            self.assertIn(self.values(), ("a1 b1 plain b2", "b1 a1 plain b2"))
+
+    def test_transactions_return_only_on_request_and_then_to_all_their_topics(self) -> None:
+        self.create(name="table", cleanup_policy="compact")
+        self.archive_all()
+        self.create(name="new")
+        self.produce([{"value": "p1"}])
+        producer = self.begin("a1", "a2")
+        for topic in "table", "new":
+            self.write(producer, "a3", topic=topic)
+        producer.commit_transaction(PATIENCE)
+        self.produce([{"value": "p2"}])
+        self.write(Producer(self.settings()), "p3", topic="table")
+        self.fail_over()
+
+        said = self.restore().stdout
+        self.assertEqual((self.values(), self.values(name="table")), ("p1 p2", ""))
+        self.assertRegex(said, f"transactions are left out, since .* 2 of '{self.name}#0'")
+        self.assertEqual(json.loads(self.restore("--output=json").stdout)["lostMessages"]["transactionsLeftOut"]["records"], 4)
+        self.assertIn("nothing was appended", self.restore("--include-transactions").stderr)
+        self.create(name="new")
+        for options, count in (["--include-transactions"], 4), (["--include-transactions"], 0), ([], 0), (["--queue=table#0"], 1):
+            said = self.restore(*options).stdout
+            self.assertIn(f" {count} appended now", said)
+            self.assertNotIn("transactions are left out", said)
+        self.assertEqual([self.values(name=name) for name in (self.name, "table", "new")], ["p1 p2 a1 a2", "a3 p3", "a3"])

@@ -10,12 +10,13 @@ use holdfast_journal::{JournalReader, RealFileSystem};
 use holdfast_queue::codec::Codec;
 use holdfast_queue::meta::{MetaMachine, QueueInfo};
 use holdfast_queue::{Machine, MachineVersion};
-use holdfast_recovery::restore::{Failover, LostKind, LostQueue, listed, metadata_at};
+use holdfast_recovery::restore::{Failover, LostKind, LostQueue, Selection, listed, metadata_at};
 use holdfast_server::failure::{ExitKind, Failure};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
 use super::in_place::{failover_in, is_tail_whole};
+use super::left_out::LeftOut;
 use super::options::{StoreArgs, failure};
 use super::point::Chosen;
 use super::work_dir::WorkDir;
@@ -47,6 +48,10 @@ pub struct LostArgs {
     /// Succeed although the cluster lacks some of the queues.
     #[arg(long)]
     skip_missing: bool,
+    /// Also append the records of Kafka's transactions, even to compacted topics. The offsets that they committed do
+    /// not return, so an application that processes their input again writes them twice.
+    #[arg(long)]
+    include_transactions: bool,
     /// Scratch directory. It needs space for the queues and streams that have changed since the failover point.
     /// Default: the temporary directory.
     #[arg(long, value_name = "DIR")]
@@ -70,6 +75,19 @@ impl LostArgs {
 
     fn wants(&self, queue: &QueueInfo) -> bool {
         self.vhost().is_none_or(|it| it == queue.vhost) && self.queue.as_ref().is_none_or(|it| *it == queue.name)
+    }
+
+    /// In a compacted topic and among retained messages, a lost value would replace one that was written after the
+    /// failover. A transaction returns whole all the same.
+    fn selection<R>(&self, lost: &LostQueue<R>) -> Option<Selection> {
+        let takes_plain = !lost.is_compacted || self.queue.is_some();
+        match (takes_plain, self.include_transactions) {
+            _ if !lost.has_had_transactions => takes_plain.then_some(Selection::All),
+            (true, true) => Some(Selection::All),
+            (true, false) => Some(Selection::Plain),
+            (false, true) => Some(Selection::Transactional),
+            (false, false) => None,
+        }
     }
 
     /// A mistyped name must not be reported as having lost nothing.
@@ -101,6 +119,8 @@ impl LostArgs {
 struct Transfer {
     lost: LostQueue<JournalReader<RealFileSystem>>,
     progress: LostProgress,
+    /// Whether records of transactions were pending when the restore began.
+    has_transactions: bool,
 }
 
 impl Transfer {
@@ -112,7 +132,7 @@ impl Transfer {
         self.progress.exists && self.pending() > 0
     }
 
-    /// Sends what the queue had room for at the last step. The first step therefore only asks.
+    /// Sends what the queue had room for at the last step.
     async fn step(&mut self, members: &mut Members) -> Result<(), Failure> {
         let body = self.lost.batch(&self.progress, STEP_BYTES).map_err(failure)?.to_bytes();
         self.progress = members.ask(|| calls::AppendLost { body: Encoded(body.clone()) }).await?;
@@ -170,19 +190,18 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     args.check_names(&failover)?;
     let dirs = [WorkDir::within(args.work_dir.as_deref())?, WorkDir::within(args.work_dir.as_deref())?];
     let lost = failover.lost([dirs[0].journal()?, dirs[1].journal()?], |info| args.wants(info)).map_err(failure)?;
-    let (compacted, lost): (Vec<_>, _) = lost.into_iter().partition(|it| it.is_compacted && args.queue.is_none());
+    let (mut all, left_out) = runtime.block_on(plan(lost, args, &mut members))?;
 
     args.say(&format!("lost after {}:", point_text(promoted.point.point, promoted.point.time_ms)));
-    let mut all: Vec<_> = lost.into_iter().map(|lost| Transfer { lost, progress: LostProgress::default() }).collect();
-    for transfer in &mut all {
-        runtime.block_on(transfer.step(&mut members))?;
-        args.say(&transfer.line());
-    }
+    all.iter().for_each(|transfer| args.say(&transfer.line()));
     let pending_before: usize = all.iter().map(Transfer::pending).sum();
     if !args.list_only {
+        if !args.skip_missing && all.iter().any(|it| it.has_transactions && !it.progress.exists) {
+            check_none_missing(&all, "nothing was appended, since transactions would return in part")?;
+        }
         runtime.block_on(append(&mut all, &mut members))?;
         if !args.skip_missing {
-            check_none_missing(&all)?;
+            check_none_missing(&all, "all other lost messages are appended")?;
         }
     }
 
@@ -202,7 +221,10 @@ pub fn restore_lost(args: &LostArgs) -> Result<(), Failure> {
     });
     let mut in_words = format!("in all: {lost} lost, {appended} appended now, {pending} still to append");
     chosen.add_to(&mut result, &mut in_words);
-    add_left_out(&compacted, &mut result, &mut in_words);
+    left_out.add_to(&mut result, &mut in_words);
+    if all.iter().any(|it| it.has_transactions) && (args.queue.is_some() || args.skip_missing || args.allow_partial) {
+        in_words += "\nwith --queue, --skip-missing or --allow-partial, a transaction can return in part";
+    }
     if !is_tail_whole(&head) {
         in_words += "\nthe former primary may have more: repeat this once it has archived all";
     }
@@ -225,18 +247,36 @@ fn continues(target: &Health, successor: &str, inherited: &MetaMachine) -> bool 
         || (inherited.version() < MachineVersion::ANCESTORS && may_descend())
 }
 
-/// In a compacted topic and among retained messages, a lost value would replace one that was written after the failover.
-fn add_left_out<R>(compacted: &[LostQueue<R>], result: &mut Value, in_words: &mut String) {
-    if compacted.is_empty() {
-        return;
+/// Asks what earlier restores have appended, and divides the rest.
+async fn plan(
+    all: Vec<LostQueue<JournalReader<RealFileSystem>>>,
+    args: &LostArgs,
+    members: &mut Members,
+) -> Result<(Vec<Transfer>, LeftOut), Failure> {
+    let (mut transfers, mut left_out) = (Vec::new(), LeftOut::default());
+    for mut lost in all {
+        let (selection, mut earlier) = (args.selection(&lost), Vec::new());
+        for each in Selection::EACH.into_iter().filter(|it| lost.has_had_transactions || Some(*it) == selection) {
+            let body = lost.question(each).to_bytes();
+            earlier.push((each, members.ask(|| calls::AppendLost { body: Encoded(body.clone()) }).await?));
+        }
+        let name = format!("'{}' in vhost '{}'", lost.name.escape_debug(), lost.vhost.escape_debug());
+        if matches!(selection, None | Some(Selection::Transactional))
+            && lost.count_lacking(Selection::Plain, &earlier) > 0
+        {
+            left_out.compacted.push(name.clone());
+        }
+        let transactional = lost.count_lacking(Selection::Transactional, &earlier);
+        if transactional > 0 && !args.include_transactions {
+            left_out.transactional.insert(name, transactional);
+        }
+        if let Some(&(selection, progress)) = earlier.iter().find(|(of, _)| Some(*of) == selection) {
+            lost.select(selection, &earlier);
+            let has_transactions = transactional > 0 && args.include_transactions;
+            transfers.extend((lost.count() > 0).then_some(Transfer { lost, progress, has_transactions }));
+        }
     }
-    let name = |it: &LostQueue<R>| format!("'{}' in vhost '{}'", it.name.escape_debug(), it.vhost.escape_debug());
-    let names: Vec<String> = compacted.iter().map(name).collect();
-    result["streamsLeftOut"] = listed(&names).into();
-    *in_words +=
-        "\nthese compacted streams and retained messages are left out, since lost values would replace newer ones: ";
-    *in_words += &names.join(", ");
-    *in_words += "\nto append to one anyway, name it with --queue";
+    Ok((transfers, left_out))
 }
 
 /// An older member would only say that it does not know the route.
@@ -273,12 +313,12 @@ async fn append(all: &mut [Transfer], members: &mut Members) -> Result<(), Failu
 }
 
 /// A missing queue is not created, since it may have been deleted on purpose.
-fn check_none_missing(all: &[Transfer]) -> Result<(), Failure> {
+fn check_none_missing(all: &[Transfer], outcome: &str) -> Result<(), Failure> {
     let missing: Vec<String> = all.iter().filter(|it| !it.progress.exists).map(Transfer::name).collect();
     if missing.is_empty() {
         return Ok(());
     }
-    let problem = format!("the cluster lacks {}; all other lost messages are appended", listed(&missing));
+    let problem = format!("the cluster lacks {}; {outcome}", listed(&missing));
     let remedy = "declare what is missing as durable and restore again, or use --skip-missing (skipMissing)";
     Err(Failure::new(ExitKind::Data, problem, remedy))
 }

@@ -9,11 +9,12 @@
 //! | `demotion` | `archive check-demotion`: may a former primary drop its data? |
 //! | `standby` | `standby status`, `promote` and `cancel` |
 //! | `in_place` | `restore queue` and `restore vhost` with `--archive` |
-//! | `lost_messages` | `restore lost-messages` |
+//! | `lost_messages`, `left_out` | `restore lost-messages`; what it appends only on request |
 //! | `work_dir` | where they keep what they have read |
 
 mod demotion;
 pub(crate) mod in_place;
+mod left_out;
 mod listing;
 pub(crate) mod lost_messages;
 pub(crate) mod options;

@@ -39,7 +39,7 @@ pub use build::{Restored, build};
 pub use check::check;
 pub use cover::{Coverage, HoldCopy};
 pub use from_archive::{
-    ArchiveRestore, ArchivedGroup, Claiming, Contents, Failover, LostKind, LostQueue, SourceError, Standby,
+    ArchiveRestore, ArchivedGroup, Claiming, Contents, Failover, LostKind, LostQueue, Selection, SourceError, Standby,
     check_founder, is_finished, metadata_at, queue_names, read_groups,
 };
 pub use in_place::{OpenCopy, OpenQueue, some_queues};

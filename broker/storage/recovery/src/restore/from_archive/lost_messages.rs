@@ -3,22 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use holdfast_admin_types::LostProgress;
 use holdfast_archive::{Archive, Plan};
-use holdfast_journal::{EntryReader, FileSystem, Journal, JournalReader, Location};
-use holdfast_queue::codec::{Message, message_at};
+use holdfast_journal::{EntryReader, FileSystem, Journal, JournalReader};
 use holdfast_queue::ids::{GroupId, MessageRef, QueueId};
 use holdfast_queue::meta::{MetaMachine, Placement, QueueInfo};
-use holdfast_queue::queue::{Hidden, LostBatch, LostRecord, Payload, Room, Stream, StreamMessage, stored_size};
-use serde::Serialize;
+use holdfast_queue::queue::{Hidden, LostRecord, Stream, StreamMessage};
 use sha2::{Digest, Sha256};
 
 use super::SourceError;
+use super::lost_queue::{Content, Entries, LostKind, LostMessage, LostQueue, Selected, Selection, unreadable};
 use super::some_groups::{ArchivedGroup, commits_at, into_groups, metadata_at, read_groups, restore_of};
-
-/// What a message takes in a batch besides its content, roughly.
-const RECORD_BYTES: usize = 64;
 
 /// A failover, as the former primary's archive shows it.
 pub struct Failover<'a> {
@@ -30,42 +24,6 @@ pub struct Failover<'a> {
     pub meta: &'a MetaMachine,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub enum LostKind {
-    Queue,
-    Stream,
-    DelayedExchange,
-}
-
-/// The lost messages of one queue, stream or delayed exchange. Their contents stay on disk.
-pub struct LostQueue<R> {
-    pub kind: LostKind,
-    pub vhost: String,
-    /// The name of the queue, stream or exchange.
-    pub name: String,
-    /// Whether it keeps the last value of each key: a partition of a compacted Kafka topic, or MQTT's retained messages.
-    pub is_compacted: bool,
-    /// For a delayed exchange, this is the queue that holds its messages.
-    queue: String,
-    source: u64,
-    messages: Vec<(LostRecord, Content)>,
-    entries: Entries<R>,
-}
-
-/// Where a message is in the log.
-#[derive(Clone, Copy)]
-enum Content {
-    Command(MessageRef),
-    /// The message with this number among those of a stream's payload.
-    OfStream(Payload, usize),
-}
-
-/// The log entries of a group that have messages.
-struct Entries<R> {
-    places: BTreeMap<u64, Location>,
-    reader: R,
-}
-
 /// What the successor has of a stream.
 #[derive(Default)]
 struct Inherited {
@@ -74,27 +32,18 @@ struct Inherited {
     undecided: Hidden,
 }
 
-fn unreadable(index: u64, why: impl std::fmt::Display) -> SourceError {
-    SourceError::Invalid(format!("the messages of log entry {index} cannot be read: {why}"))
-}
-
 impl<R: EntryReader> Entries<R> {
-    fn read(&self, index: u64) -> Result<Bytes, SourceError> {
-        let place = self.places.get(&index).ok_or_else(|| unreadable(index, "it is missing"))?;
-        self.reader.read(*place).map_err(|error| unreadable(index, error))
-    }
-
     /// The messages of a stream that the successor lacks, other than markers and `hidden` ones.
     fn of_stream(
         &self,
         stream: &Stream,
         inherited: &Inherited,
         hidden: &Hidden,
-    ) -> Result<Vec<(LostRecord, Content)>, SourceError> {
+    ) -> Result<Vec<LostMessage>, SourceError> {
         let from = inherited.undecided.first_offset().unwrap_or(inherited.end).max(stream.first_offset());
         let is_lost = |one: &StreamMessage| {
             let is_new = one.offset >= inherited.end || inherited.undecided.has(one);
-            one.offset >= from && is_new && !one.message.is_marker() && !hidden.has(one)
+            one.offset >= from && is_new && one.message.records() > 0 && !hidden.has(one)
         };
         let mut found = Vec::new();
         for payload in stream.payloads_from(from) {
@@ -102,7 +51,10 @@ impl<R: EntryReader> Entries<R> {
                 payload.messages(&self.read(payload.index)?).map_err(|why| unreadable(payload.index, why))?;
             for (number, one) in messages.iter().enumerate().filter(|(_, one)| is_lost(one)) {
                 let record = LostRecord { position: u128::from(one.offset) + 1, ..LostRecord::default() };
-                found.push((record, Content::OfStream(payload, number)));
+                let is_transactional =
+                    stream.has_had_transactions() && one.message.batch().is_some_and(|it| it.is_transactional());
+                let (content, count) = (Content::OfStream(payload, number), one.message.records() as usize);
+                found.push(LostMessage { record, content, count, is_transactional });
             }
         }
         Ok(found)
@@ -206,30 +158,27 @@ impl Failover<'_> {
                         records.retain(|at, _| !shared.contains(&at.index));
                     }
                 }
-                let placed = |(at, record)| {
-                    (
-                        LostRecord { position: position_of(place.incarnation.counter, at), ..record },
-                        Content::Command(at),
-                    )
+                let placed = |(at, record)| LostMessage {
+                    record: LostRecord { position: position_of(place.incarnation.counter, at), ..record },
+                    content: Content::Command(at),
+                    count: 1,
+                    is_transactional: false,
                 };
                 records.into_iter().map(placed).collect()
             };
-            lost.extend((!messages.is_empty()).then(|| self.queue(id, info, messages, entries)));
+            lost.extend((!messages.is_empty()).then(|| self.queue(id, info, machine.stream(id), messages, entries)));
         }
         Ok(lost)
     }
 
-    fn queue<R>(
+    fn queue<R: EntryReader>(
         &self,
         id: QueueId,
         info: &QueueInfo,
-        mut messages: Vec<(LostRecord, Content)>,
+        stream: Option<&Stream>,
+        messages: Vec<LostMessage>,
         entries: Entries<R>,
     ) -> LostQueue<R> {
-        let mut after = 0;
-        for (record, _) in &mut messages {
-            record.after = std::mem::replace(&mut after, record.position);
-        }
         let (kind, name) = match self.meta.delayed_exchange(id) {
             Some(exchange) => (LostKind::DelayedExchange, exchange),
             None if self.meta.is_stream(id) => (LostKind::Stream, info.name.as_str()),
@@ -238,79 +187,23 @@ impl Failover<'_> {
         // Queues store sources and positions, so every later release must compute the same ones.
         let digest = Sha256::digest(format!("{} {}", id.0, self.last.author.cluster_id));
         let source = u64::from_be_bytes(std::array::from_fn(|at| digest[at]));
-        LostQueue {
+        let mut lost = LostQueue {
             kind,
             vhost: info.vhost.clone(),
             name: name.into(),
             is_compacted: self.meta.topic_settings(id).compacts() || self.meta.retained_queue(&info.vhost) == Some(id),
+            has_had_transactions: stream.is_some_and(Stream::has_had_transactions),
             queue: info.name.clone(),
             source,
             messages,
             entries,
-        }
+            selected: Selected::default(),
+        };
+        lost.select(Selection::All, &[]);
+        lost
     }
 }
 
 fn position_of(incarnation: u32, at: MessageRef) -> u128 {
     u128::from(incarnation) << 96 | u128::from(at.index) << 32 | u128::from(at.sub)
-}
-
-impl<R: EntryReader> LostQueue<R> {
-    pub fn count(&self) -> usize {
-        self.messages.len()
-    }
-
-    /// How many of the messages the target does not have yet.
-    pub fn pending(&self, progress: &LostProgress) -> usize {
-        self.count() - self.messages.partition_point(|(record, _)| record.position <= progress.position)
-    }
-
-    /// The next messages for which the target has room, up to about `most_bytes`. The default progress has no room, and
-    /// so gives the batch that only asks.
-    ///
-    /// # Errors
-    /// A message cannot be read.
-    pub fn batch(&self, progress: &LostProgress, most_bytes: usize) -> Result<LostBatch, SourceError> {
-        let mut room = Room { messages: progress.room_messages, bytes: progress.room_bytes };
-        let (mut messages, mut bytes, mut cache) = (Vec::new(), 0, Cache::default());
-        for (record, content) in &self.messages[self.count() - self.pending(progress)..] {
-            let message = cache.message(*content, &self.entries)?;
-            let body = message.body.len() as u64;
-            if bytes >= most_bytes || !room.fits(body) {
-                break;
-            }
-            room = Room { messages: room.messages - 1, bytes: room.bytes - body };
-            bytes += stored_size(&message) as usize + RECORD_BYTES;
-            messages.push((*record, message));
-        }
-        Ok(LostBatch { vhost: self.vhost.clone(), queue: self.queue.clone(), source: self.source, messages })
-    }
-}
-
-/// What was read last, since neighbouring messages share a log entry.
-#[derive(Default)]
-struct Cache {
-    index: u64,
-    entry: Bytes,
-    payload: Payload,
-    of_payload: Vec<Message>,
-}
-
-impl Cache {
-    fn message(&mut self, content: Content, entries: &Entries<impl EntryReader>) -> Result<Message, SourceError> {
-        let (Content::Command(MessageRef { index, .. }) | Content::OfStream(Payload { index, .. }, _)) = content;
-        if self.index != index {
-            (self.index, self.entry) = (index, entries.read(index)?);
-        }
-        match content {
-            Content::Command(at) => message_at(&self.entry, at.sub).map_err(|why| unreadable(index, why)),
-            Content::OfStream(payload, number) => {
-                if self.payload != payload {
-                    let messages = payload.messages(&self.entry).map_err(|why| unreadable(index, why))?;
-                    (self.payload, self.of_payload) = (payload, messages.into_iter().map(|it| it.message).collect());
-                }
-                self.of_payload.get(number).cloned().ok_or_else(|| unreadable(index, "it has changed"))
-            }
-        }
-    }
 }

@@ -20,6 +20,7 @@
 mod follower;
 mod founding;
 mod lost_messages;
+mod lost_queue;
 mod note;
 mod some_groups;
 mod standby;
@@ -36,7 +37,8 @@ use holdfast_replica::group_key;
 
 use follower::Follower;
 pub use founding::{check_founder, is_finished};
-pub use lost_messages::{Failover, LostKind, LostQueue};
+pub use lost_messages::Failover;
+pub use lost_queue::{LostKind, LostQueue, Selection};
 use note::{NOTE, Note};
 pub use some_groups::{ArchivedGroup, metadata_at, queue_names, read_groups};
 pub use standby::{Claiming, Standby};
