@@ -84,7 +84,7 @@ impl Hidden {
     pub fn has(&self, one: &StreamMessage) -> bool {
         let Some(producer) = one.message.batch().map(|batch| batch.producer) else { return false };
         let before = self.0.range(..=Run { producer, first: one.offset, end: u64::MAX }).next_back();
-        before.is_some_and(|run| run.producer == producer && one.offset < run.end)
+        before.is_some_and(|run| run.producer == producer && one.offset < run.end) && !one.message.is_marker()
     }
 }
 
