@@ -50,7 +50,7 @@ fn children_of(spec: Value, observed: &ObservedCluster) -> Vec<Object> {
     assert_eq!(validation.blockers, vec![]);
     let plan = plan(&mqc, &validation, observed, "fresh-id", now);
     let children = build(&mqc, &validation, observed, &plan, now).expect("children");
-    children.shared.into_iter().chain(children.members).chain(children.volumes).collect()
+    children.shared.into_iter().chain(children.members.into_values().flatten()).chain(children.volumes).collect()
 }
 
 /// All objects as YAML. Secrets and other random values are replaced.

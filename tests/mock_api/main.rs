@@ -38,6 +38,7 @@ mod planned;
 mod readiness;
 mod rebalancing;
 mod recovery;
+mod rejected_objects;
 mod replacement;
 mod restore;
 mod restore_in_place;

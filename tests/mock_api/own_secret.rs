@@ -3,14 +3,14 @@
 use super::{client_certificates::field, definitions::put_file, scheduler::running, *};
 
 /// Writes the Secret as External Secrets does, which controls it.
-fn put_own(world: &World, name: &str, data: Value) {
+pub fn put_own(world: &World, name: &str, data: Value) {
     let controller = json!({ "apiVersion": "external-secrets.io/v1", "kind": "ExternalSecret", "name": name, "uid": "es", "controller": true });
     world.api.put("/externalsecrets/es", json!({ "metadata": { "uid": "es" } }));
     let metadata = json!({ "name": name, "namespace": "shop", "ownerReferences": [controller] });
     world.api.put(&format!("{SECRETS}{name}"), json!({ "metadata": metadata, "data": data }));
 }
 
-fn log_in(name: &str, password: &str) -> Value {
+pub fn log_in(name: &str, password: &str) -> Value {
     json!({ "username": encoded(name), "password": encoded(password) })
 }
 
@@ -26,7 +26,7 @@ fn assert_stalled(world: &World, words: &str) {
     assert!(said.contains(words), "{said}");
 }
 
-fn pods(world: &World) -> Vec<Value> {
+pub fn pods(world: &World) -> Vec<Value> {
     world.api.below(PODS).iter().map(|pod| world.api.get(pod).expect("listed")["metadata"]["uid"].clone()).collect()
 }
 

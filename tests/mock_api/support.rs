@@ -131,6 +131,11 @@ impl FakeApi {
         self.lock().refusals.push(Refusal { method, path_part, status, message, times });
     }
 
+    /// Ends all refusals.
+    pub fn accept(&self) {
+        self.lock().refusals.clear();
+    }
+
     /// Changes the object at `path` just before the next request with this method and `path_part` in its path.
     pub fn meanwhile(
         &self,
@@ -236,7 +241,8 @@ impl FakeApi {
             change(&mut object);
             state.store(&path, object);
         }
-        if method != Method::GET && !path.contains("/events") {
+        let is_dry_run = query.contains("dryRun=All");
+        if method != Method::GET && !path.contains("/events") && !is_dry_run {
             if state.writes_left == Some(0) {
                 state.has_ended = true;
                 return failure(500, "the operator has ended");
@@ -260,6 +266,7 @@ impl FakeApi {
             return failure(refusal.status, &refusal.message);
         }
         match (method, path) {
+            _ if is_dry_run => (200, body),
             (&Method::GET, path) if is_collection(path) => state.list(path, query),
             (&Method::GET, path) => match state.objects.get(path) {
                 Some(object) => (200, object.clone()),

@@ -1,14 +1,11 @@
-//! Step 5: writes the objects, then asks the brokers, then removes at most one pod. After an error, everything that may
-//! depend on the failed step is left for the next pass.
+//! Step 5: writes the objects, then asks the brokers, then removes at most one pod. After an error, whatever may depend
+//! on the failed step is left for the next pass.
 
-use std::collections::HashMap;
+use std::collections::BTreeSet;
 
-use k8s_openapi::{
-    api::{
-        apps::v1::StatefulSet,
-        core::v1::{PersistentVolumeClaim, Pod},
-    },
-    apimachinery::pkg::apis::meta::v1::OwnerReference,
+use k8s_openapi::api::{
+    apps::v1::StatefulSet,
+    core::v1::{PersistentVolumeClaim, Pod},
 };
 use kube::{
     Api, ResourceExt,
@@ -18,8 +15,8 @@ use serde_json::json;
 
 use super::{
     super::{
-        Context, Doing, Error, applied::key, blocker::Blocker, copied_secret, counted::counted, delete_jobs,
-        digest::hex_digest, messagequeuebackup::orphans, object::Object, ownership,
+        Context, Doing, Error, blocker::Blocker, copied_secret, counted::counted, delete_jobs,
+        messagequeuebackup::orphans,
     },
     build::Children,
     canary, default_user, leave, links,
@@ -35,6 +32,10 @@ use crate::{
     api_error::in_words,
     broker_admin::{AdminError, Credentials, Endpoint},
 };
+
+mod objects;
+
+use objects::Written;
 
 /// What a pass has done. The status reports only this.
 #[derive(Debug, Default)]
@@ -58,13 +59,25 @@ pub struct ApplyOutcome {
     pub imported: Option<DefinitionsStatus>,
     /// Why the founder has refused to read an archive, or to found the cluster.
     pub founding_refused: Option<Blocker>,
-    /// Were all objects written that members and the cluster's identity need?
+    /// Were the claims and Secrets written, which record the cluster's identity?
     pub applied: bool,
+    /// The members whose ConfigMap and StatefulSet were written.
+    pub written_members: BTreeSet<u32>,
 }
 
 impl ApplyOutcome {
     pub fn failed(error: Error) -> Self {
         Self { failure: Some(error), ..Self::default() }
+    }
+
+    /// The first failure of a pass is reported.
+    fn fail(&mut self, error: Error) {
+        self.failure.get_or_insert(error);
+    }
+
+    /// For a step that nothing depends on.
+    fn check(&mut self, result: Result<(), Error>) {
+        self.failure = self.failure.take().or(result.err());
     }
 
     pub(super) fn did(&mut self, reason: Reason, message: String) {
@@ -90,35 +103,37 @@ pub async fn apply(
         outcome.failure = stopped.and(redirect_clients(ctx, mqc, observed, plan, &mut outcome).await).err();
         return outcome;
     }
-    let (mut refused, mut written) = (None, Written::new());
-    let owner = mqc.owner().unwrap_or_default();
     let result = async {
-        for (object, error) in write_objects(ctx, &owner, &children, &mut written).await? {
-            match service_refusal(mqc, object, &error) {
-                Some(message) => outcome.hold(Reason::ServiceRefused, message),
-                None => refused = refused.take().or(Some(error)),
-            }
-        }
-        refused = refused.take().or(unwanted::delete(ctx, mqc, validation.cluster.as_ref(), observed).await.err());
+        let written = objects::write(ctx, mqc, observed, &children, &mut outcome).await?;
+        outcome.applied = written.failed_claims.is_empty() && written.failed_secrets.is_empty();
+        outcome.check(unwanted::delete(ctx, mqc, validation.cluster.as_ref(), observed).await);
         let connection =
             children.shared.iter().find(|it| it.resource.kind == "Secret" && it.name == mqc.connection_secret());
-        if let Some((before, rendered)) = observed.secrets.user.as_ref().zip(connection) {
-            copied_secret::drop_former(ctx, before, rendered, &[]).await?;
+        if let Some((before, rendered)) = observed.secrets.user.as_ref().zip(connection)
+            && !written.failed_secrets.contains(&rendered.name)
+        {
+            outcome.check(copied_secret::drop_former(ctx, before, rendered, &[]).await.map(drop));
         }
-        outcome.applied = true;
-        super::demotion::unmark_volumes(ctx, mqc, observed, plan).await?;
-        if let BootstrapGuard::Record { cluster_id, adopted: true, .. } = &plan.guard {
-            outcome.did(Reason::Adopted, format!("adopted the volumes of cluster {cluster_id}"));
+        if outcome.applied && outcome.written_members == plan.write {
+            outcome.check(super::demotion::unmark_volumes(ctx, mqc, observed, plan).await);
         }
         resize_volumes(ctx, &children, &mut outcome).await;
-        change_serving(ctx, &children.namespace, plan, &mut outcome).await?;
+        let are_labelled = change_serving(ctx, &children.namespace, plan, &mut outcome).await;
+        // No broker gets the cluster's id or its first user before they are stored.
+        if !outcome.applied && !observed.is_founded(&mqc.status_or_default()) {
+            return Ok(());
+        }
+        if let (true, BootstrapGuard::Record { cluster_id, adopted: true, .. }) = (outcome.applied, &plan.guard) {
+            outcome.did(Reason::Adopted, format!("adopted the volumes of cluster {cluster_id}"));
+        }
         if let Some(recovery) = &plan.recovery {
             recover::recover(ctx, mqc, validation, observed, recovery, &mut outcome).await?;
         }
         if let Some(cluster) = &validation.cluster {
             tell_archives::tell(ctx, cluster, observed, plan, &children, &mut outcome).await;
         }
-        tell_brokers(ctx, mqc, observed, plan, &children, &written, &mut outcome).await?;
+        let told = tell_brokers(ctx, mqc, observed, plan, &children, &mut outcome).await;
+        told.and(tell_users(ctx, mqc, observed, plan, &children, &written, &mut outcome).await)?;
         if let (BootstrapGuard::Founded { .. }, Some(cluster)) = (&plan.guard, &validation.cluster) {
             links::resume(ctx, cluster, observed, &mut outcome).await;
         }
@@ -130,13 +145,18 @@ pub async fn apply(
         let answering = observed.members.values().filter(|member| member.health().is_some());
         let endpoints: Vec<&Endpoint> = answering.filter_map(|member| member.endpoint.as_ref()).collect();
         orphans::let_go(ctx, mqc, &endpoints, (ctx.clock)()).await;
-        if let Some(removal) = &plan.removal {
+        // The next pod must get its new template. A pod that stops at once must have left the Service.
+        if let Some(removal) = &plan.removal
+            && !written.blocks_pods
+            && (outcome.written_members.contains(&removal.member) || !plan.write.contains(&removal.member))
+            && (are_labelled || !removal.at_once)
+        {
             remove::remove_pod(ctx, mqc, observed, removal, &mut outcome).await?;
         }
         Ok(())
     };
     let result = result.await;
-    outcome.failure = result.err().or(refused);
+    outcome.check(result);
     outcome
 }
 
@@ -171,97 +191,6 @@ async fn redirect_clients(
     Ok(())
 }
 
-/// By name, the resource versions of the Secrets that this pass has written.
-type Written = HashMap<String, String>;
-
-/// Writes all objects. Returns `Ok` with the refusals if only objects were refused that members can run without.
-async fn write_objects<'a>(
-    ctx: &Context,
-    owner: &OwnerReference,
-    children: &'a Children,
-    secrets: &mut Written,
-) -> Result<Vec<(&'a Object, Error)>, Error> {
-    let write = |object, known| apply_object(ctx, &children.namespace, owner, object, known);
-    let mut refused = Vec::new();
-    // Return these errors only after the loops, so that one refused object does not keep the others from being written.
-    let mut needed = Ok(());
-    for volume in &children.volumes {
-        needed = needed.and(write(volume, Known::Skipped).await.map(drop));
-    }
-    for object in &children.shared {
-        let written = write(object, Known::Skipped).await;
-        match object.resource.kind.as_str() {
-            // Members run without a Service or a PodDisruptionBudget, so a refusal does not end the pass. But if
-            // something else has just taken the name, the pass ends, and the next one reports that.
-            "Service" | "PodDisruptionBudget" if !matches!(written, Err(Error::Taken { .. })) => {
-                refused.extend(written.err().map(|error| (object, error)))
-            }
-            // Brokers must not trust an authority that is not stored.
-            "Secret" => secrets.extend(written?.map(|version| (object.name.clone(), version))),
-            _ => needed = needed.and(written.map(drop)),
-        }
-    }
-    needed?;
-    for object in children.members.iter().chain(&children.loaders) {
-        write(object, Known::Written).await?;
-    }
-    Ok(refused)
-}
-
-/// Says what to do if Kubernetes finds a client Service invalid. Unlike other failures, this does not pass by itself.
-fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) -> Option<String> {
-    let Error::Api { source, .. } = error else { return None };
-    let names = mqc.names();
-    let is_invalid = matches!(&**source, kube::Error::Api(status) if status.code == 422);
-    if !is_invalid || object.resource.kind != "Service" || object.name == names.nodes_service() {
-        return None;
-    }
-    let field = match [names.client_service(), names.management_service()].contains(&object.name) {
-        true => "listeners.service".to_owned(),
-        false => format!("Service {} of listeners.additionalServices", object.name),
-    };
-    let words = in_words(source);
-    let advice = match words.contains("may not change once set") {
-        true => format!(
-            "Put the former value back, or run `kubectl delete service -n {} {}`: the operator then creates it again, with new addresses",
-            names.namespace, object.name
-        ),
-        false => "Correct the field".to_owned(),
-    };
-    Some(format!("{field} is not in effect, since Kubernetes rejects it: {words}. {advice}"))
-}
-
-/// What happens to an object that has not changed since its last write, according to the cache.
-#[derive(Clone, Copy, PartialEq)]
-enum Known {
-    Skipped,
-    /// The plan has found the object outdated, so it is written all the same.
-    Written,
-}
-
-/// Returns the object's resource version if it was written.
-async fn apply_object(
-    ctx: &Context,
-    namespace: &str,
-    owner: &OwnerReference,
-    object: &Object,
-    known: Known,
-) -> Result<Option<String>, Error> {
-    let key = key(&object.resource.kind, namespace, &object.name);
-    let hash = hex_digest(&object.body.to_string());
-    if known == Known::Skipped && ctx.applied.holds(&key, &hash) {
-        return Ok(None);
-    }
-    // Two clusters may need objects with the same name: `a` and `a-nodes` both need a Service `a-nodes`.
-    let Some(writing) = ctx.applied.begin(&key) else {
-        let what = format!("{} {}", object.resource.kind, object.name);
-        return Err(Error::Taken { what, why: "another cluster is making one at this moment".into() });
-    };
-    let applied = ownership::write(ctx, namespace, object, owner).await?;
-    writing.done(hash, &owner.uid, &applied);
-    Ok(applied.resource_version)
-}
-
 /// Requests new sizes of volumes. A refusal is reported and does not end the pass, because many storage classes do not
 /// allow expansion.
 async fn resize_volumes(ctx: &Context, children: &Children, outcome: &mut ApplyOutcome) {
@@ -292,19 +221,21 @@ async fn resize_volumes(ctx: &Context, children: &Children, outcome: &mut ApplyO
     }
 }
 
-async fn change_serving(
-    ctx: &Context,
-    namespace: &str,
-    plan: &ClusterPlan,
-    outcome: &mut ApplyOutcome,
-) -> Result<(), Error> {
+/// Returns whether all pods have got their label.
+async fn change_serving(ctx: &Context, namespace: &str, plan: &ClusterPlan, outcome: &mut ApplyOutcome) -> bool {
     let api = Api::<Pod>::namespaced(ctx.client.clone(), namespace);
+    let mut are_labelled = true;
     for (pod, serving) in &plan.serving {
         let patch = json!({ "metadata": { "labels": { SERVING_LABEL: serving.to_string() } } });
         match api.patch_metadata(pod, &PatchParams::default(), &Patch::Merge(&patch)).await {
             Err(kube::Error::Api(status)) if status.code == 404 => continue,
-            other => other.doing(|| format!("cannot label pod {pod}"))?,
-        };
+            Err(error) => {
+                outcome.check(Err(error).doing(|| format!("cannot label pod {pod}")));
+                are_labelled = false;
+                continue;
+            }
+            Ok(_) => {}
+        }
         match serving {
             true => outcome.did(Reason::PutInService, format!("{pod} responds again and gets new connections")),
             false if plan.leave.as_ref().is_some_and(|leave| leave.name == *pod) => outcome
@@ -314,7 +245,7 @@ async fn change_serving(
             }
         }
     }
-    Ok(())
+    are_labelled
 }
 
 async fn tell_brokers(
@@ -323,7 +254,6 @@ async fn tell_brokers(
     observed: &ObservedCluster,
     plan: &ClusterPlan,
     children: &Children,
-    written: &Written,
     outcome: &mut ApplyOutcome,
 ) -> Result<(), Error> {
     let endpoint = |number: &u32| observed.members.get(number).and_then(|m| m.endpoint.as_ref());
@@ -375,10 +305,30 @@ async fn tell_brokers(
             ),
         }
     }
-    let Some(user) = children.secrets.as_ref().and_then(|secrets| secrets.user.as_ref()) else { return Ok(()) };
+    Ok(())
+}
+
+/// Gives the brokers the default user, and the definitions, which that user imports.
+async fn tell_users(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    plan: &ClusterPlan,
+    children: &Children,
+    written: &Written,
+    outcome: &mut ApplyOutcome,
+) -> Result<(), Error> {
+    let endpoint = observed.quorum_member().and_then(|(number, _)| observed.members.get(&number)?.endpoint.as_ref());
+    let user = children.secrets.as_ref().and_then(|secrets| secrets.user.as_ref());
+    let (Some(endpoint), Some(user)) = (endpoint, user) else { return Ok(()) };
+    // Clients would be locked out by a password that their Secret lacks.
+    let is_unwritten = written.failed_secrets.contains(&mqc.connection_secret());
+    if is_unwritten && observed.secrets.connection_user().as_ref() != Some(user) {
+        return Ok(());
+    }
     // This pass may have written the Secret itself, for example with a new password in place of a deleted one.
     let read = observed.secrets.user.as_ref().and_then(|secret| secret.metadata.resource_version.as_ref());
-    let version = written.get(&mqc.connection_secret()).or(read);
+    let version = written.secret_versions.get(&mqc.connection_secret()).or(read);
     if plan.set_user || (version != read && matches!(plan.guard, BootstrapGuard::Founded { .. })) {
         outcome.user = Some(default_user::give(ctx, mqc, observed, endpoint, user, version.cloned()).await?);
     }

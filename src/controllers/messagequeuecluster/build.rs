@@ -32,8 +32,8 @@ pub struct Children {
     pub namespace: String,
     /// ServiceAccount, Services, Secrets and the disruption budget.
     pub shared: Vec<Object>,
-    /// ConfigMaps and StatefulSets of the members that are written now.
-    pub members: Vec<Object>,
+    /// The ConfigMap and the StatefulSet of each member that is written now.
+    pub members: BTreeMap<u32, [Object; 2]>,
     /// Annotations and owners of existing volumes.
     pub volumes: Vec<Object>,
     pub secrets: Option<Secrets>,
@@ -66,12 +66,12 @@ pub fn build(
     shared.extend(service_account_keys(cluster, observed));
     // An object is not written if its name is taken. The status reports that.
     shared.retain(|object| !observed.is_taken(&object.resource.kind, &object.name));
-    let members = plan.write.iter().flat_map(|n| {
+    let members = plan.write.iter().map(|n| {
         let last_good = plan.rollout.keep_last_good.get(n).and_then(|_| cluster.with_last_good());
-        member::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id())
+        (*n, member::objects(last_good.as_ref().unwrap_or(cluster), observed, *n, plan.leaf.id()))
     });
-    let (mut members, mut volumes) = (Vec::from_iter(members), volumes::objects(cluster, observed, plan));
-    for object in shared.iter_mut().chain(&mut members).chain(&mut volumes) {
+    let (mut members, mut volumes) = (BTreeMap::from_iter(members), volumes::objects(cluster, observed, plan));
+    for object in shared.iter_mut().chain(members.values_mut().flatten()).chain(&mut volumes) {
         cluster.template.inherited.add_to(&mut object.body);
     }
     let bootstrap = match (&plan.guard, &secrets.user) {

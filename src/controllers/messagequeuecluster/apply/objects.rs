@@ -1,0 +1,176 @@
+//! Writes the rendered objects. One that Kubernetes rejects stops only those that depend on it:
+//!
+//! | object | needs |
+//! |---|---|
+//! | the other Secrets | the CA's Secret |
+//! | a member's ConfigMap and StatefulSet | each other, its claim, and all shared objects except Services and the budget |
+//! | a Job | the same shared objects |
+
+use std::collections::{BTreeSet, HashMap};
+
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::{
+    Api,
+    api::{DynamicObject, Patch, PatchParams},
+};
+
+use super::{
+    super::{build::Children, observe::ObservedCluster},
+    ApplyOutcome,
+};
+use crate::{
+    api::v1alpha1::{MANAGER, MessageQueueCluster, Reason},
+    api_error::in_words,
+    controllers::{Context, Doing, Error, applied::key, digest::hex_digest, object::Object, ownership},
+};
+
+#[derive(Default)]
+pub struct Written {
+    /// By name, the resource versions of the Secrets that this pass has written.
+    pub secret_versions: HashMap<String, String>,
+    /// The names of the Secrets that could not be written.
+    pub failed_secrets: BTreeSet<String>,
+    /// The names of the claims that could not be written.
+    pub failed_claims: BTreeSet<String>,
+    /// A shared object that every new pod needs could not be written.
+    pub blocks_pods: bool,
+}
+
+/// Reports rejections in `outcome`. Returns an error after a conflict, since the plan may then be outdated.
+pub async fn write(
+    ctx: &Context,
+    mqc: &MessageQueueCluster,
+    observed: &ObservedCluster,
+    children: &Children,
+    outcome: &mut ApplyOutcome,
+) -> Result<Written, Error> {
+    let (names, owner) = (mqc.names(), mqc.owner().unwrap_or_default());
+    let write = |object, known| apply_object(ctx, &children.namespace, &owner, object, known);
+    let mut written = Written::default();
+    for claim in &children.volumes {
+        if let Err(error) = write(claim, Known::Skipped).await {
+            outcome.fail(unless_conflict(error)?);
+            written.failed_claims.insert(claim.name.clone());
+        }
+    }
+    for object in &children.shared {
+        let kind = object.resource.kind.as_str();
+        // Nobody must trust a CA that is not stored.
+        let is_ca_unstored =
+            written.failed_secrets.contains(&names.authority_secret()) && observed.secrets.usable_authority().is_none();
+        if kind == "Secret" && is_ca_unstored {
+            written.failed_secrets.insert(object.name.clone());
+            continue;
+        }
+        match (write(object, Known::Skipped).await, kind) {
+            (Ok(Some(version)), "Secret") => drop(written.secret_versions.insert(object.name.clone(), version)),
+            (Ok(_), _) => {}
+            (Err(error @ Error::Taken { .. }), _) => return Err(error),
+            (Err(error), "Service" | "PodDisruptionBudget") => match service_refusal(mqc, object, &error) {
+                Some(message) => outcome.hold(Reason::ServiceRefused, message),
+                None => outcome.fail(error),
+            },
+            (Err(error), _) => {
+                outcome.fail(unless_conflict(error)?);
+                written.failed_secrets.extend((kind == "Secret").then(|| object.name.clone()));
+                written.blocks_pods = true;
+            }
+        }
+    }
+    if written.blocks_pods {
+        return Ok(written);
+    }
+    for (number, [config, set]) in &children.members {
+        if written.failed_claims.contains(&names.volume(*number)) {
+            continue;
+        }
+        let both = async {
+            // Otherwise the next pod would start with the old template and the new configuration, even after a revert.
+            if observed.members.get(number).is_some_and(|member| member.has_config && member.stateful_set.is_some()) {
+                dry_run(ctx, &children.namespace, set).await?;
+            }
+            write(config, Known::Written).await?;
+            write(set, Known::Written).await
+        };
+        match both.await {
+            Ok(_) => drop(outcome.written_members.insert(*number)),
+            Err(error) => outcome.fail(unless_conflict(error)?),
+        }
+    }
+    for job in &children.loaders {
+        if let Err(error) = write(job, Known::Written).await {
+            outcome.fail(unless_conflict(error)?);
+        }
+    }
+    Ok(written)
+}
+
+/// `Err` if another writer has changed the object, or has taken its name.
+fn unless_conflict(error: Error) -> Result<Error, Error> {
+    match &error {
+        Error::Taken { .. } => Err(error),
+        Error::Api { source, .. } if matches!(&**source, kube::Error::Api(status) if status.code == 409) => Err(error),
+        _ => Ok(error),
+    }
+}
+
+async fn dry_run(ctx: &Context, namespace: &str, object: &Object) -> Result<(), Error> {
+    let api = Api::<DynamicObject>::namespaced_with(ctx.client.clone(), namespace, &object.resource);
+    let params = PatchParams::apply(MANAGER).force().dry_run();
+    let response = api.patch(&object.name, &params, &Patch::Apply(&object.body)).await;
+    response.map(drop).doing(|| format!("cannot apply {} {}", object.resource.kind, object.name))
+}
+
+/// Says what to do if Kubernetes finds a client Service invalid. Unlike other failures, this does not pass by itself.
+fn service_refusal(mqc: &MessageQueueCluster, object: &Object, error: &Error) -> Option<String> {
+    let Error::Api { source, .. } = error else { return None };
+    let names = mqc.names();
+    let is_invalid = matches!(&**source, kube::Error::Api(status) if status.code == 422);
+    if !is_invalid || object.resource.kind != "Service" || object.name == names.nodes_service() {
+        return None;
+    }
+    let field = match [names.client_service(), names.management_service()].contains(&object.name) {
+        true => "listeners.service".to_owned(),
+        false => format!("Service {} of listeners.additionalServices", object.name),
+    };
+    let words = in_words(source);
+    let advice = match words.contains("may not change once set") {
+        true => format!(
+            "Put the former value back, or run `kubectl delete service -n {} {}`: the operator then creates it again, with new addresses",
+            names.namespace, object.name
+        ),
+        false => "Correct the field".to_owned(),
+    };
+    Some(format!("{field} is not in effect, since Kubernetes rejects it: {words}. {advice}"))
+}
+
+/// What happens to an object that has not changed since its last write, according to the cache.
+#[derive(Clone, Copy, PartialEq)]
+enum Known {
+    Skipped,
+    /// The plan has found the object outdated, so it is written all the same.
+    Written,
+}
+
+/// Returns the object's resource version if it was written.
+async fn apply_object(
+    ctx: &Context,
+    namespace: &str,
+    owner: &OwnerReference,
+    object: &Object,
+    known: Known,
+) -> Result<Option<String>, Error> {
+    let key = key(&object.resource.kind, namespace, &object.name);
+    let hash = hex_digest(&object.body.to_string());
+    if known == Known::Skipped && ctx.applied.holds(&key, &hash) {
+        return Ok(None);
+    }
+    // Two clusters may need objects with the same name: `a` and `a-nodes` both need a Service `a-nodes`.
+    let Some(writing) = ctx.applied.begin(&key) else {
+        let what = format!("{} {}", object.resource.kind, object.name);
+        return Err(Error::Taken { what, why: "another cluster is making one at this moment".into() });
+    };
+    let applied = ownership::write(ctx, namespace, object, owner).await?;
+    writing.done(hash, &owner.uid, &applied);
+    Ok(applied.resource_version)
+}
