@@ -46,10 +46,11 @@ pub async fn reconcile(mqc: Arc<MessageQueueCluster>, ctx: Arc<Context>) -> Resu
     if let Some(next) = demotion::step(&ctx, &mqc, &validation, &observed, &mut plan, now).await? {
         return Ok(Action::requeue(next));
     }
-    let outcome = match build::build(&mqc, &validation, &observed, &plan, now) {
+    let mut outcome = match build::build(&mqc, &validation, &observed, &plan, now) {
         Ok(children) => apply::apply(&ctx, &mqc, &validation, &observed, &plan, children).await,
         Err(error) => apply::ApplyOutcome::failed(error),
     };
+    maintenance::report_early_starts(&validation, &plan, &mut outcome);
     let next_write = status::report(&ctx, &mqc, &validation, &observed, &plan, &outcome, now).await?;
 
     ctx.telemetry.reconciled(started.elapsed(), outcome.failure.is_some());

@@ -9,6 +9,8 @@ use super::{
     *,
 };
 
+mod early;
+
 const DAY: i64 = 24 * 3600;
 const NEW: &str = "broker:2";
 
@@ -26,6 +28,14 @@ pub fn open_window(world: &World) {
 pub fn start(world: &World) {
     let ticket = world.mqc().maintenance_ticket().expect("something waits");
     world.api.change(CLUSTER, |it| it["metadata"]["annotations"] = json!({ START_MAINTENANCE_ANNOTATION: ticket }));
+}
+
+/// Checks that there is one Event about an early start for each of `causes`.
+fn assert_early_starts(world: &World, causes: &[&str]) {
+    let events = world.api.events().into_iter().zip(world.api.notes());
+    let notes = Vec::from_iter(events.filter(|(reason, _)| reason == "MaintenanceStarted").map(|(_, note)| note));
+    assert_eq!(notes.len(), causes.len(), "{notes:#?}");
+    assert!(notes.iter().zip(causes).all(|(note, cause)| note.contains(cause)), "{notes:#?}");
 }
 
 async fn assert_waits(world: &World) {
@@ -60,6 +70,7 @@ async fn a_restart_begins_in_the_window_and_ends_after_it() {
         open_window(&world);
         until(&world, is_done).await;
         assert_eq!((on(&world, NEW), world.status().condition(MaintenancePending)), (3, None));
+        assert_early_starts(&world, &[]);
     }
 }
 
@@ -118,6 +129,7 @@ async fn a_manual_start_counts_once() {
         let world = waiting_for(NEW, rollout).await;
         start(&world);
         until(&world, is_done).await;
+        assert_early_starts(&world, &["started manually"]);
         world.set_spec("image", json!("broker:3"));
         assert_waits(&world).await;
         assert_eq!(on(&world, NEW), 3);
@@ -144,11 +156,14 @@ async fn rollbacks_and_reverts_do_not_wait() {
 }
 
 #[tokio::test]
-async fn a_member_that_cannot_start_ends_the_wait() {
+async fn the_correction_of_a_rejected_template_waits_for_the_next_window() {
     let world = waiting_for(NEW, json!({})).await;
-    fail(&world, "demo-2-0", "containerStatuses", &waiting("InvalidImageName"), 0);
-    until(&world, is_done).await;
-    assert_eq!(on(&world, NEW), 3);
+    world.api.refuse(http::Method::PATCH, "statefulsets/", 422, "invalid", 2);
+    open_window(&world);
+    rejected_objects::failing_passes(&world, 2).await;
+    world.set_spec("image", json!("broker:3"));
+    assert_waits(&world).await;
+    assert_eq!(on(&world, GOOD), 3);
 }
 
 #[tokio::test]
@@ -188,6 +203,7 @@ async fn another_certificate_waits_only_if_the_present_one_lasts() {
     let expiry = certificates::first_expiry(&pair.certificate).expect("a time").as_second();
     world.seconds.store(expiry - DAY / 2, Ordering::Relaxed);
     until(&world, is_done).await;
+    assert_early_starts(&world, &["Secret old"]);
 }
 
 #[tokio::test]

@@ -8,6 +8,8 @@ use super::{ConditionType, MessageQueueCluster, MessageQueueClusterStatus, Reaso
 
 /// On a cluster: its [`MessageQueueCluster::maintenance_ticket`], to begin now what waits for a window.
 pub const START_MAINTENANCE_ANNOTATION: &str = "holdfast.dev/start-maintenance";
+/// On a StatefulSet: its member got a waiting change early, because it could not run. That begins no rolling restart.
+pub const EARLY_UPDATE_ANNOTATION: &str = "holdfast.dev/updated-early";
 
 /// When planned restarts and moves of members may begin.
 #[derive(Serialize, Deserialize, JsonSchema, Clone, Debug, PartialEq, Eq)]

@@ -105,7 +105,7 @@ pub enum Reason {
     Paused,
     /// Work waits for a maintenance window; the message says what, and until when.
     WaitingForMaintenance,
-    /// `kubectl holdfast maintain` has ended the wait.
+    /// Work begins outside the maintenance windows; the message says why.
     MaintenanceStarted,
 
     // Warnings, which hold up nothing.

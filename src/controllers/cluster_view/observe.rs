@@ -34,10 +34,10 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{
-        BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, FOUNDER_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION,
-        MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster, MessageQueueClusterStatus,
-        Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL, SOURCE_ANNOTATION, STANDBY_ANNOTATION,
-        TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
+        BROKER_CONTAINER, CLUSTER_ID_ANNOTATION, EARLY_UPDATE_ANNOTATION, FOUNDER_ANNOTATION, INPUTS_ANNOTATION,
+        LEAST_EPOCH_ANNOTATION, MADE_FOR_ANNOTATION, MEMBER_LABEL, MEMBER_UUID_ANNOTATION, MessageQueueCluster,
+        MessageQueueClusterStatus, Names, PLACEMENT_ANNOTATION, REQUESTED_SIZE_ANNOTATION, SERVING_LABEL,
+        SOURCE_ANNOTATION, STANDBY_ANNOTATION, TRIED_ZONES_ANNOTATION, ZONE_ANNOTATION,
     },
     broker_admin::{AdminError, Credentials, Endpoint, Health},
     certificates::KeyedCertificate,
@@ -158,6 +158,8 @@ pub struct StatefulSetFacts {
     pub zone: Option<String>,
     /// The zones in which the member has found no node, from an annotation.
     pub tried_zones: Vec<String>,
+    /// Has it got its template ahead of a maintenance window? From an annotation.
+    pub is_updated_early: bool,
     pub replicas: i32,
     /// The size in the volume claim template, which is immutable.
     pub claim_size: Option<String>,
@@ -591,6 +593,7 @@ fn stateful_set_facts(set: &StatefulSet, topology_key: &str) -> StatefulSetFacts
         placement: set.annotations().get(PLACEMENT_ANNOTATION).cloned(),
         zone: pinned_zone(set, topology_key),
         tried_zones: tried.into_iter().flat_map(|zones| zones.split(',')).map(str::to_owned).collect(),
+        is_updated_early: set.annotations().contains_key(EARLY_UPDATE_ANNOTATION),
         replicas: set.spec.as_ref().and_then(|s| s.replicas).unwrap_or(1),
         claim_size: claim
             .and_then(|c| c.spec.as_ref()?.resources.as_ref())

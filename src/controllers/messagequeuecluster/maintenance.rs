@@ -1,13 +1,15 @@
 //! Before the plan: sets aside what waits for a maintenance window.
 //!
 //! While a restart waits, all later steps see the last good template, as after a rollback. So new and repaired members
-//! get what the others run, and Services and Secrets name only ports that exist. Nothing is stored but the condition.
+//! get what the others run, and Services and Secrets name only ports that exist. A member that cannot run is the
+//! exception; see [`early`].
 
 use jiff::Timestamp;
 
 use super::{
-    observe::{MemberFacts, ObservedCluster, client_tls},
-    plan,
+    apply::ApplyOutcome,
+    observe::{ObservedCluster, client_tls},
+    plan::{self, ClusterPlan},
     validate::{ValidatedCluster, Validation},
 };
 use crate::{
@@ -21,6 +23,7 @@ use crate::{
 };
 
 mod certificates;
+mod early;
 mod windows;
 
 pub async fn defer(
@@ -39,20 +42,35 @@ pub async fn defer(
     if opening.is_some_and(|at| at <= now) || !has_clients(mqc, cluster) {
         return Ok(());
     }
-    let mut unchanged = unchanged(mqc, cluster, observed, now);
-    if let Some(running) = unchanged.as_ref().and_then(last_good_spec)
-        && !certificates::last_until(ctx, mqc, &running, opening.unwrap_or(now)).await?
+    let leaf = plan::leaf(cluster, observed, now);
+    let mut restart = restart(mqc, cluster, observed, leaf.id(), now);
+    if let Restart::Waits(unchanged) = &restart
+        && let Some(running) = last_good_spec(unchanged)
+        && let Some(secret) = certificates::ending_before(ctx, mqc, &running, opening.unwrap_or(now)).await?
     {
-        unchanged = None;
+        restart = Restart::Begins(format!(
+            "the certificate in Secret {secret} is missing or about to expire, so all members restart"
+        ));
     }
+    let unchanged = match restart {
+        Restart::Waits(unchanged) => Some(*unchanged),
+        Restart::Continues => None,
+        Restart::Begins(cause) => {
+            let new = cluster.current_inputs(leaf.id());
+            let outdated =
+                observed.members.iter().filter(|(_, it)| it.stateful_set.is_some() && !early::has_template(it, &new));
+            cluster.deferred.causes = outdated.map(|(number, _)| (*number, cause.clone())).collect();
+            None
+        }
+    };
     // Volumes of a former class do not grow, so their replacement is the repair of a full disk.
     let is_disk_full = observed.health().any(|(_, health)| health.alarms.iter().any(|alarm| alarm.disk));
     let leaving = mqc.status.as_ref().and_then(|status| status.leaving_member());
-    let waiting = Deferred {
+    let mut waiting = Deferred {
         restart: unchanged.is_some(),
         class_change: cluster.of_other_classes.iter().any(|number| Some(*number) != leaving) && !is_disk_full,
         rebalancing: observed.rebalance.due.is_some(),
-        condition: None,
+        ..cluster.deferred.clone()
     };
     let work = waiting.work();
     if work.is_empty() {
@@ -72,8 +90,10 @@ pub async fn defer(
     let message =
         format!("{work} will wait until {until}{also}; to start now: kubectl holdfast maintain {name} -n {namespace}");
     if let Some(unchanged) = unchanged {
-        // Clients must go on trusting the certificate that members serve, also if it is renewed meanwhile.
         if let Some(spec) = last_good_spec(&unchanged) {
+            let changed = || early::cluster(mqc, &spec, observed, &ctx.settings);
+            early::add_to(&mut waiting, &unchanged, changed, observed, leaf.id(), now);
+            // Clients must go on trusting the certificate that members serve, also if it is renewed meanwhile.
             let running = MessageQueueCluster { spec, ..mqc.clone() };
             observed.client_tls = client_tls::read(ctx, &running, &observed.secrets).await?;
         }
@@ -94,33 +114,58 @@ fn last_good_spec(cluster: &ValidatedCluster) -> Option<MessageQueueClusterSpec>
     serde_json::from_str(cluster.rollout.recorded.as_ref()?.last_good_spec.as_ref()?).ok()
 }
 
-/// The cluster with the template that it runs, if the spec has another one that can wait.
-fn unchanged(
+/// What becomes of the spec's pod template while no window is open.
+enum Restart {
+    /// With the cluster as it runs.
+    Waits(Box<ValidatedCluster>),
+    /// It has begun, or disturbs no client.
+    Continues,
+    /// Outdated members restart, for this cause.
+    Begins(String),
+}
+
+fn restart(
     mqc: &MessageQueueCluster,
     cluster: &ValidatedCluster,
     observed: &ObservedCluster,
+    leaf: &str,
     now: Timestamp,
-) -> Option<ValidatedCluster> {
+) -> Restart {
     if cluster.rollout.is_proven() || cluster.rollout.failure().is_some() {
-        return None;
+        return Restart::Begins("rollbacks, reverts and repairs do not wait".into());
     }
-    let mut good = cluster.with_last_good()?;
-    let leaf = plan::leaf(cluster, observed, now);
-    let (old, new) = (good.current_inputs(leaf.id()), cluster.current_inputs(leaf.id()));
-    let update = mqc.status.as_ref().and_then(|status| status.rollout.as_ref()?.update.as_ref());
-    let is_updating = update.is_some_and(|update| update.failure.is_none());
-    let mut written = observed.members.values().filter_map(|member| member.stateful_set.as_ref()?.inputs.as_ref());
-    let has_begun = written.any(|inputs| new.contains(inputs) || (is_updating && !old.contains(inputs)));
-    // The change may be what such a member needs. One that only lacks a node, as in the outage of a zone, is no reason.
-    let cannot_start = |member: &MemberFacts| match &member.pod {
-        Some(pod) if pod.unschedulable.is_some() || pod.inputs.as_ref().is_some_and(|it| !old.contains(it)) => false,
-        pod => member.obstacle.is_some() || pod.as_ref().is_some_and(|pod| pod.lasting_failure(now).is_some()),
-    };
+    let good = cluster.with_last_good();
+    let (old, new) =
+        (good.as_ref().map(|it| it.current_inputs(leaf)).unwrap_or_default(), cluster.current_inputs(leaf));
+    let in_turn = observed.members.values().filter(|member| !member.is_ahead_of(&old));
+    let mut written = in_turn.filter_map(|member| member.stateful_set.as_ref()?.inputs.as_ref());
     let is_waking = observed.members.values().all(|it| it.stateful_set.as_ref().is_none_or(|set| set.replicas == 0));
-    if has_begun || is_waking || observed.members.values().any(cannot_start) {
-        return None;
+    if is_waking || written.clone().any(|inputs| new.contains(inputs)) {
+        return Restart::Continues;
+    }
+    let update = mqc.status.as_ref().and_then(|status| status.rollout.as_ref()?.update.as_ref());
+    let is_updating = update.is_some_and(|it| it.failure.is_none()) && written.any(|inputs| !old.contains(inputs));
+    let Some(mut good) = good.filter(|_| !is_updating) else {
+        return Restart::Begins("the spec changed before all members were ready with the previous one".into());
+    };
+    let mut outdated = observed.members.values().filter(|member| !early::has_template(member, &new));
+    if outdated.all(|member| early::why_down(member, now).is_some()) {
+        return Restart::Begins("no member can run with the previous template".into());
     }
     good.rollout.canary = good.rollout.canary.filter(|_| good.template.canary.is_some());
-    good.rollout.recorded.as_mut()?.update = None;
-    Some(good)
+    if let Some(recorded) = &mut good.rollout.recorded {
+        recorded.update = None;
+    }
+    Restart::Waits(Box::new(good))
+}
+
+/// Gives each member that has just got another template outside the windows its Event.
+pub fn report_early_starts(validation: &Validation, plan: &ClusterPlan, outcome: &mut ApplyOutcome) {
+    let Some(cluster) = &validation.cluster else { return };
+    for (number, cause) in &cluster.deferred.causes {
+        if outcome.written_members.contains(number) && !plan.rollout.keep_last_good.contains(number) {
+            let message = format!("{} is updated outside the maintenance windows: {cause}", cluster.names.pod(*number));
+            outcome.did(Reason::MaintenanceStarted, message);
+        }
+    }
 }

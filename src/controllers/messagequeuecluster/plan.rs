@@ -44,7 +44,7 @@ pub use leaving::{Leave, LeaveStep};
 pub use rebalancing::RebalanceStep;
 use recovery::Recovery;
 use restore::Restore;
-pub use roll::{PodRemoval, others_unfit, others_unready};
+pub use roll::{PODLESS, PodRemoval, others_unfit, others_unready};
 use rollout::RolloutPlan;
 pub use source::{Reader, SourceStep};
 

@@ -209,8 +209,12 @@ pub fn next(
         _ => status.members.iter().filter(|m| m.ready).count(),
     };
     status.ready_members = Some(format!("{ready}/{}", status.member_count));
-    status.rollout =
-        if plan.hands_off { rollout::suspended(status.rollout.take()) } else { plan.rollout.status.clone() };
+    // A template that Kubernetes has rejected begins no restart, so its correction has to wait for a window too.
+    let is_rejected = mqc.spec.maintenance.is_some() && !plan.write.is_empty() && outcome.written_members.is_empty();
+    status.rollout = match plan.hands_off {
+        true => rollout::suspended(status.rollout.take()),
+        false => plan.rollout.status.clone().or(status.rollout.take().filter(|_| is_rejected)),
+    };
     status.quorum = Some(quorum(observed));
     status.failovers = Some(failovers(observed, status.failovers.take().unwrap_or_default()));
     status.small_queue_wait = small_queue_wait(status.small_queue_wait.take(), observed, plan, outcome, now);
@@ -518,6 +522,12 @@ fn events(before: &MessageQueueClusterStatus, after: &MessageQueueClusterStatus)
         if changed && !said {
             events.push(event(EventType::Warning, &now.reason, &now.message));
         }
+    }
+    if let Some(now) = after.condition(ConditionType::MaintenancePending)
+        && now.reason == Reason::MaintenanceStarted.to_string()
+        && before.condition(ConditionType::MaintenancePending).is_none_or(|it| it.reason != now.reason)
+    {
+        events.push(event(EventType::Normal, &now.reason, &now.message));
     }
     // Another member or cause has the same reason, so the message tells what is new.
     if let Some(now) = after.condition(ConditionType::MemberSlow)

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{
     api::v1alpha1::{
-        BROKER_CONTAINER, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION, SERVING_LABEL,
-        SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, WhenUnsatisfiable, keepsake_annotations,
+        BROKER_CONTAINER, EARLY_UPDATE_ANNOTATION, INPUTS_ANNOTATION, LEAST_EPOCH_ANNOTATION, PLACEMENT_ANNOTATION,
+        SERVING_LABEL, SOURCE_ANNOTATION, TRIED_ZONES_ANNOTATION, WhenUnsatisfiable, keepsake_annotations,
     },
     controllers::pod_template::{DATA_PATH, TLS_PATH, merge::merge, security_context},
 };
@@ -22,6 +22,8 @@ const GRACE_SECONDS: i64 = 30;
 
 /// A member's objects. The ConfigMap is written first, since the pod needs it to start.
 pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u32, leaf: &str) -> [Object; 2] {
+    let early = cluster.deferred.early_for(number);
+    let cluster = early.unwrap_or(cluster);
     let names = &cluster.names;
     let labels = names.member_labels(number);
     let inputs = cluster.inputs(number, leaf);
@@ -30,6 +32,9 @@ pub fn objects(cluster: &ValidatedCluster, observed: &ObservedCluster, number: u
     let mut annotations = noted(cluster, number, &inputs);
     if let Some((cluster_id, epoch)) = &least_epoch {
         annotations[LEAST_EPOCH_ANNOTATION] = json!(format!("{cluster_id}/{epoch}"));
+    }
+    if early.is_some() {
+        annotations[EARLY_UPDATE_ANNOTATION] = json!("true");
     }
     if let tried @ [_, ..] = cluster.places.tried(number) {
         annotations[TRIED_ZONES_ANNOTATION] = json!(tried.join(","));

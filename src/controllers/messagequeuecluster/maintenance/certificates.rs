@@ -23,13 +23,13 @@ fn mounted(listeners: &ListenersSpec) -> Vec<(&str, &'static str)> {
     served.into_iter().chain(trusted).collect()
 }
 
-/// A certificate whose Secret is gone does not last, since no pod could start with it.
-pub async fn last_until(
+/// The name of a Secret whose certificate does not last. One that is gone counts too, since no pod could start with it.
+pub async fn ending_before(
     ctx: &Context,
     mqc: &MessageQueueCluster,
     running: &MessageQueueClusterSpec,
     opening: Timestamp,
-) -> Result<bool, Error> {
+) -> Result<Option<String>, Error> {
     let api = Api::<Secret>::namespaced(ctx.client.clone(), &mqc.namespace_or_default());
     let (mut replaced, wanted) = (mounted(&running.listeners), mounted(&mqc.spec.listeners));
     replaced.retain(|it| !wanted.contains(it));
@@ -37,8 +37,8 @@ pub async fn last_until(
         let secret = api.get_opt(name).await.doing(|| format!("cannot read Secret {name}"))?;
         let expiry = secret.and_then(|secret| certificates::first_expiry(&text(&secret, key)?));
         if expiry.is_none_or(|expiry| elapsed(opening, expiry) < MARGIN) {
-            return Ok(false);
+            return Ok(Some(name.to_owned()));
         }
     }
-    Ok(true)
+    Ok(None)
 }

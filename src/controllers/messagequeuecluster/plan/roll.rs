@@ -22,7 +22,7 @@ use crate::{
 
 /// If a member has had no pod for this long, its template is at fault. For example, a quota may refuse the pod.
 /// Normally, a new pod exists after about a second.
-const PODLESS: Duration = Duration::from_secs(30);
+pub const PODLESS: Duration = Duration::from_secs(30);
 
 /// A pod to remove. The module `remove` first checks whether the other members can do without it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +71,8 @@ struct Turn<'a> {
     placement: String,
     /// Is the present template the reason why the member does not run?
     broken: bool,
+    /// Is it ahead of the members that wait for a maintenance window?
+    is_early: bool,
 }
 
 /// `hold` says why no member that runs may be restarted now.
@@ -88,7 +90,17 @@ pub fn roll(
     let turns: Vec<Turn<'_>> = cluster
         .members
         .iter()
-        .map(|number| turn(cluster, *number, observed.members.get(number).unwrap_or(&absent), &inputs, now))
+        .map(|number| {
+            let member = observed.members.get(number).unwrap_or(&absent);
+            let Some(early) = cluster.deferred.early_for(*number) else {
+                return turn(cluster, *number, member, &inputs, now);
+            };
+            let turn = turn(cluster, *number, member, &early.current_inputs(leaf), now);
+            match cluster.deferred.causes.contains_key(number) {
+                true => turn,
+                false => Turn { set_differs: false, pod_differs: false, ..turn },
+            }
+        })
         .collect();
     let mut roll = Roll::default();
     let least_epoch = observed.least_epoch(&cluster.members);
@@ -120,7 +132,7 @@ pub fn roll(
         return roll;
     }
     let Some(next) = next_turn(cluster, observed, gate, &turns) else { return roll };
-    let broken = next.broken && !spoiled_others(&turns, next.number);
+    let broken = next.broken && !spoiled_others(&turns, next);
     let failed = gate.failed.contains(&next.number);
     let check = if failed { others_unready } else { others_unfit };
     let unfit = || check(&cluster.names, &cluster.members, observed, next.number);
@@ -170,6 +182,7 @@ fn turn<'a>(
             Some(pod) => pod.cannot_run(now),
             None => podless,
         },
+        is_early: cluster.deferred.early_for(number).is_some(),
     }
 }
 
@@ -217,14 +230,13 @@ fn nobody_is_up(turns: &[Turn<'_>]) -> bool {
 
 /// Does another member fail with the template that `member` would get? Then `member` has to wait until all others are
 /// healthy. If no broker is up, only failures of the template itself count.
-fn spoiled_others(turns: &[Turn<'_>], member: u32) -> bool {
+fn spoiled_others(turns: &[Turn<'_>], member: &Turn<'_>) -> bool {
     let nobody_is_up = nobody_is_up(turns);
-    turns.iter().filter(|t| t.number != member && !t.pod_differs).filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(
-        |(turn, pod)| match nobody_is_up {
-            true => pod.template_fails(),
-            false => turn.member.health().is_none(),
-        },
-    )
+    let have_it = turns.iter().filter(|t| t.number != member.number && !t.pod_differs && t.is_early == member.is_early);
+    have_it.filter_map(|t| Some((t, t.member.pod.as_ref()?))).any(|(turn, pod)| match nobody_is_up {
+        true => pod.template_fails(),
+        false => turn.member.health().is_none(),
+    })
 }
 
 /// Why the other members cannot do without `member`; None if they can. A broker that does not answer is a reason too.

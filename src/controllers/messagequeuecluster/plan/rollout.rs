@@ -82,8 +82,9 @@ pub fn plan(
             }
             let mut roll = roll(&gate);
             // No new pod may get the failed template, even before its member's turn.
-            roll.write.extend(numbers(&|member| rollout.canary.is_some() && !member.set_is_current));
-            if roll.outdated.is_empty() && cluster.template.canary.is_some() {
+            let returns = |it: &Member<'_>| !it.set_is_current && cluster.deferred.early_for(it.number).is_none();
+            roll.write.extend(numbers(&|member| rollout.canary.is_some() && returns(member)));
+            if roll.outdated.is_empty() && cluster.deferred.early.is_none() && cluster.template.canary.is_some() {
                 plan.release = observed.health().filter(|(_, it)| it.holds_machine_version).map(|(n, _)| n).collect();
             }
             roll
@@ -113,9 +114,10 @@ pub fn plan(
             let is_done = not_updated.is_empty() && members.iter().all(Member::is_ready);
             let roll = roll(&gate);
             // If the window ends before any member has had its turn, the update waits for the next one.
-            let is_untouched =
-                |it: &Member<'_>| it.stage == Stage::LastGood && !it.set_is_current && !roll.write.contains(&it.number);
-            if mqc.spec.maintenance.is_none() || !members.iter().all(is_untouched) {
+            let is_untouched = |it: &Member<'_>| {
+                (it.is_early || (it.stage == Stage::LastGood && !it.set_is_current)) && !roll.write.contains(&it.number)
+            };
+            if mqc.spec.maintenance.is_none() || not_updated.is_empty() || !members.iter().all(is_untouched) {
                 status.last_good_spec = is_done.then(|| pinned(mqc, cluster));
             }
             roll
@@ -194,10 +196,14 @@ impl Judge<'_> {
 
     /// A member is listed only before the first one is updated. It stays listed if it is updated while it fails.
     fn failing_before(&self, before: Option<&UpdateStatus>) -> Vec<String> {
-        let has_begun = self.members.iter().any(|member| member.stage == Stage::Updated);
+        let has_begun = self.members.iter().any(|member| member.stage == Stage::Updated && !member.is_early);
         let is_listed = |member: &&Member<'_>| {
             let was_listed = before.is_some_and(|it| it.failing_before.contains(&member.name));
             match member.stage {
+                // It may still lack a node. A crash or a failing canary is held against the update.
+                _ if member.is_early && !member.is_ready() && member.crash(self.now).is_none() => {
+                    was_listed || !has_begun
+                }
                 Stage::Updated => was_listed,
                 Stage::LastGood => member.trouble().is_some() && (was_listed || !has_begun),
                 Stage::Abandoned => false,

@@ -28,6 +28,8 @@ pub struct Member<'a> {
     pub stage: Stage,
     /// Does its StatefulSet have the template that is being rolled out?
     pub set_is_current: bool,
+    /// Has it got a change ahead of the maintenance window?
+    pub is_early: bool,
     facts: Option<&'a MemberFacts>,
     /// Its pod, unless that is being deleted.
     pod: Option<&'a PodFacts>,
@@ -46,7 +48,8 @@ pub fn all<'a>(cluster: &ValidatedCluster, observed: &'a ObservedCluster, leaf: 
             _ => Stage::LastGood,
         };
         let set_is_current = of_set.is_some_and(|inputs| current.contains(inputs));
-        Member { number: *number, name: cluster.names.pod(*number), stage, set_is_current, facts, pod }
+        let is_early = facts.zip(good.as_ref()).is_some_and(|(facts, good)| facts.is_ahead_of(good));
+        Member { number: *number, name: cluster.names.pod(*number), stage, set_is_current, is_early, facts, pod }
     };
     let mut members: Vec<Member<'a>> = cluster.members.iter().map(member).collect();
     // Without a record, a single failing member may have a bad template. It must not pause the change that fixes it.
