@@ -35,6 +35,7 @@ mod own_secret;
 mod peer_settings;
 mod placement;
 mod planned;
+mod pod_overrides;
 mod readiness;
 mod rebalancing;
 mod recovery;

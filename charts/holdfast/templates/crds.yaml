@@ -5379,8 +5379,8 @@ spec:
               pod:
                 description: |-
                   A partial pod template (`metadata` and `spec`), merged over the operator's: objects by key, lists whose items
-                  have a `name` by that name, other lists as a whole. `null` removes a field. The broker's container is named
-                  `broker`.
+                  have a `name` by that name, other lists as a whole. `{$patch: delete}` removes a field. The broker's
+                  container is named `broker`.
                 type: object
                 x-kubernetes-preserve-unknown-fields: true
               podIDs:

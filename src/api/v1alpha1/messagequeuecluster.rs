@@ -146,8 +146,8 @@ pub struct MessageQueueClusterSpec {
     pub pod_ids: PodIds,
 
     /// A partial pod template (`metadata` and `spec`), merged over the operator's: objects by key, lists whose items
-    /// have a `name` by that name, other lists as a whole. `null` removes a field. The broker's container is named
-    /// `broker`.
+    /// have a `name` by that name, other lists as a whole. `{$patch: delete}` removes a field. The broker's
+    /// container is named `broker`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::free_object")]
     pub pod: Option<Value>,

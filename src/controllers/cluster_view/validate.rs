@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::{
-    super::{Settings, blocker::Blocker, counted::counted, digest::hex_digest},
+    super::{Settings, blocker::Blocker, counted::counted, digest::hex_digest, pod_template::merge::without_removals},
     archives::{Archives, OwnArchive},
     authentication::{self, Authentication},
     auto_grow::AutoGrowth,
@@ -459,7 +459,7 @@ fn check_drained_zones(placement: &PlacementSpec) -> Option<Blocker> {
 
 fn check_overrides(mqc: &MessageQueueCluster) -> Result<(), Blocker> {
     let Some(overrides) = &mqc.spec.pod else { return Ok(()) };
-    serde_json::from_value::<PodTemplateSpec>(without_nulls(overrides)).map(|_| ()).map_err(|error| {
+    serde_json::from_value::<PodTemplateSpec>(without_removals(overrides)).map(|_| ()).map_err(|error| {
         invalid(format!(
             "pod is not a partial pod template: {error}; it may have metadata and spec, as in a Deployment's template"
         ))
@@ -535,17 +535,6 @@ fn resources(spec: &ResourcesSpec) -> ResourceRequirements {
         })
     };
     ResourceRequirements { claims: None, requests: quantities(&spec.requests), limits: quantities(&spec.limits) }
-}
-
-/// A copy without `null` fields, which mean "remove".
-pub fn without_nulls(value: &Value) -> Value {
-    match value {
-        Value::Object(map) => {
-            map.iter().filter(|(_, v)| !v.is_null()).map(|(k, v)| (k.clone(), without_nulls(v))).collect()
-        }
-        Value::Array(items) => items.iter().map(without_nulls).collect(),
-        other => other.clone(),
-    }
 }
 
 #[cfg(test)]

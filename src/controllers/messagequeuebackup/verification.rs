@@ -248,10 +248,10 @@ fn cluster(
     let mut pod = original.and_then(|original| original.spec.pod.clone()).map(without_labels);
     // A store trusts a service account by its name, so the cluster's own would not do.
     let is_ambient = status.archive.is_some_and(|it| it.store.credentials == Some(StoreCredentials::Ambient));
-    if let Some(original) = original.filter(|_| is_ambient) {
-        let mut with_account = json!({ "spec": { "serviceAccountName": original.names().client_service() } });
-        merge(&mut with_account, &pod.unwrap_or_else(|| json!({})));
-        pod = Some(with_account);
+    let has_account = pod.as_ref().is_some_and(|pod| pod["spec"].get("serviceAccountName").is_some());
+    if let Some(original) = original.filter(|_| is_ambient && !has_account) {
+        let account = json!({ "spec": { "serviceAccountName": original.names().client_service() } });
+        merge(pod.get_or_insert_default(), &account);
     }
     let size = spec.and_then(|spec| spec.storage_size.clone()).unwrap_or_else(|| format!("{bytes:.0}"));
     let original = original.map(|original| &original.spec);

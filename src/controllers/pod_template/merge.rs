@@ -2,38 +2,71 @@
 
 use serde_json::{Map, Value};
 
-/// Merges `overrides` into `base`. `null` removes a field. Lists whose items have a `name` (containers, volumes, env)
-/// are merged by that name, and `volumeMounts` by `mountPath`. Other lists are replaced.
+const HANDLERS: [&str; 5] = ["exec", "httpGet", "tcpSocket", "grpc", "sleep"];
+
+/// Merges `overrides` into `base`. Lists whose items have a `name` (containers, volumes, env) are merged by that name,
+/// and `volumeMounts` by `mountPath`. Other lists are replaced. `null` and `$patch: delete` remove what they stand for.
 pub fn merge(base: &mut Value, overrides: &Value) {
-    match (base, overrides) {
-        (Value::Object(base), Value::Object(overrides)) => merge_objects(base, overrides),
-        (Value::Array(base), Value::Array(overrides)) => match list_key(base, overrides) {
-            Some(key) => merge_lists(base, overrides, key),
-            None => *base = overrides.clone(),
-        },
-        (base, overrides) => *base = overrides.clone(),
+    merge_field("", base, overrides);
+}
+
+/// A copy with only what `overrides` set.
+pub fn without_removals(overrides: &Value) -> Value {
+    match overrides {
+        Value::Object(fields) => fields
+            .iter()
+            .filter(|(_, it)| !is_removal(it))
+            .map(|(key, it)| (key.clone(), without_removals(it)))
+            .collect(),
+        Value::Array(items) => items.iter().filter(|it| !is_removal(it)).map(without_removals).collect(),
+        other => other.clone(),
     }
 }
 
-fn merge_objects(base: &mut Map<String, Value>, overrides: &Map<String, Value>) {
+/// Client-side `kubectl apply` and merge patches drop `null`, so the directive of strategic merge patches counts too.
+fn is_removal(value: &Value) -> bool {
+    value.is_null() || value["$patch"] == "delete"
+}
+
+/// Is `key` among those of which Kubernetes allows only one in `field`, or in an item of that list?
+fn is_alternative(field: &str, key: &str) -> bool {
+    match field {
+        "startupProbe" | "livenessProbe" | "readinessProbe" | "preStop" => HANDLERS.contains(&key),
+        "env" | "volumes" => key != "name",
+        _ => false,
+    }
+}
+
+fn merge_field(field: &str, base: &mut Value, overrides: &Value) {
+    match (base, overrides) {
+        (Value::Object(base), Value::Object(overrides)) => merge_objects(field, base, overrides),
+        (Value::Array(base), Value::Array(items)) => match list_key(base, items) {
+            Some(key) => merge_lists(field, base, items, key),
+            None => *base = items.iter().filter(|it| !is_removal(it)).map(without_removals).collect(),
+        },
+        (base, overrides) => *base = without_removals(overrides),
+    }
+}
+
+fn merge_objects(field: &str, base: &mut Map<String, Value>, overrides: &Map<String, Value>) {
+    if overrides.iter().any(|(key, value)| is_alternative(field, key) && !is_removal(value)) {
+        base.retain(|key, _| !is_alternative(field, key) || overrides.contains_key(key));
+    }
     for (key, value) in overrides {
-        match (value, base.get_mut(key)) {
-            (Value::Null, _) => {
-                base.remove(key);
-            }
-            (value, Some(present)) => merge(present, value),
-            (value, None) => {
-                base.insert(key.clone(), value.clone());
-            }
+        match is_removal(value) {
+            true => drop(base.remove(key)),
+            false => merge_field(key, base.entry(key).or_insert(Value::Null), value),
         }
     }
 }
 
-fn merge_lists(base: &mut Vec<Value>, overrides: &[Value], key: &str) {
+fn merge_lists(field: &str, base: &mut Vec<Value>, overrides: &[Value], key: &str) {
     for item in overrides {
-        match base.iter_mut().find(|present| present.get(key) == item.get(key)) {
-            Some(present) => merge(present, item),
-            None => base.push(item.clone()),
+        match (base.iter().position(|present| present.get(key) == item.get(key)), is_removal(item)) {
+            (Some(at), true) => drop(base.remove(at)),
+            (Some(at), false) => merge_field(field, &mut base[at], item),
+            (None, true) => {}
+            (None, false) => base.push(without_removals(item)),
         }
     }
 }

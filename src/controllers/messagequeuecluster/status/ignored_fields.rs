@@ -8,8 +8,8 @@ use crate::{
     api::v1alpha1::{ConditionType, ListenersSpec, MessageQueueClusterSpec, Reason},
     controllers::{
         blocker::Blocker,
-        cluster_view::validate::without_nulls,
         conditions::{Truth, Verdict},
+        pod_template::merge::without_removals,
     },
 };
 
@@ -34,7 +34,7 @@ fn disabled_listeners(listeners: &ListenersSpec) -> Option<Blocker> {
 }
 
 fn unknown_in_pod(given: &Value) -> Option<Blocker> {
-    let (given, mut paths) = (without_nulls(given), Vec::new());
+    let (given, mut paths) = (without_removals(given), Vec::new());
     add_dropped(&given, &json!(PodTemplateSpec::deserialize(&given).ok()?), "pod", &mut paths);
     paths.truncate(MOST_NAMED);
     let message = format!(
