@@ -152,3 +152,15 @@ async fn a_certificate_gets_the_fully_qualified_names_without_a_restart() {
         rustls::client::verify_server_name(&certificate, &name.try_into().expect("a name")).expect(name);
     }
 }
+
+#[tokio::test]
+async fn an_ipv6_address_has_brackets_in_uris() {
+    let world = World::new(json!({ "listeners": { "advertisedAddress": "2001:db8::1" } }));
+    world.run(1).await;
+    let field = |key| client_certificates::field(&world, "demo-default-user", key);
+    assert_eq!(field("host"), "2001:db8::1");
+    for (key, port) in [("uri", 5672), ("managementUri", 15672), ("httpUri", 15672)] {
+        let uri: http::Uri = field(key).parse().expect(key);
+        assert_eq!((uri.host(), uri.port_u16()), (Some("[2001:db8::1]"), Some(port)), "{key}");
+    }
+}

@@ -129,6 +129,11 @@ impl ExtraListener {
     pub fn address(&self, host: &str) -> String {
         let host = self.settings["advertisedAddress"].as_str().unwrap_or(host);
         let port = self.settings["advertisedPort"].as_u64().unwrap_or(self.port.into());
-        if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
+        format!("{}:{port}", uri_host(host))
     }
+}
+
+/// A host as it is written before a port: an IPv6 address gets brackets.
+pub fn uri_host(host: &str) -> String {
+    if host.parse::<std::net::Ipv6Addr>().is_ok() { format!("[{host}]") } else { host.to_owned() }
 }

@@ -21,7 +21,7 @@ use super::{
     shared,
 };
 use crate::{
-    api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, OPTIONAL_ANNOTATION},
+    api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, OPTIONAL_ANNOTATION, uri_host},
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
 };
@@ -140,12 +140,13 @@ fn connection(
         ("port", port.to_string()),
         ("username", name.clone()),
         ("password", password.clone()),
-        ("uri", format!("{scheme}://{login}@{host}:{port}")),
+        ("uri", format!("{scheme}://{login}@{}:{port}", uri_host(&host))),
         ("ca.crt", format!("{}{}", authority.certificate, client_cas.pem)),
     ]);
     if cluster.listeners.management.enabled {
-        fields.insert("managementUri", format!("http://{}:15672", cluster.management_host()));
-        fields.insert("httpUri", format!("http://{login}@{}:15672", cluster.management_host()));
+        let host = uri_host(&cluster.management_host());
+        fields.insert("managementUri", format!("http://{host}:15672"));
+        fields.insert("httpUri", format!("http://{login}@{host}:15672"));
     }
     fields.extend(cluster.listeners.extra().iter().filter_map(|it| Some((it.secret_key?, it.address(&host)))));
     if let Some(with_tls) = fields.get(BOOTSTRAP_SERVERS_TLS).cloned() {
