@@ -142,7 +142,7 @@ async fn run(options: RunOptions) -> Result<(), Failure> {
         .map_err(|error| format!("the configuration for {server} is unusable: {error}"))?;
 
     let telemetry = Arc::new(Telemetry::default());
-    let listener = TcpListener::bind(options.http_address).await.map_err(|error| {
+    let listener = telemetry::listen(options.http_address, TcpListener::bind).await.map_err(|error| {
         format!("cannot listen on {}: {error}; choose another --http-address", options.http_address)
     })?;
     tokio::spawn(telemetry::serve(listener, telemetry.clone()));

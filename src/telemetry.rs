@@ -1,7 +1,8 @@
 //! The operator's metrics and probes, on one port without TLS.
 
 use std::{
-    fmt,
+    fmt, io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicU64, Ordering},
@@ -97,8 +98,20 @@ impl Telemetry {
     }
 }
 
+/// Listens on `address` with `bind`. On a kernel without IPv6, `0.0.0.0` replaces `[::]`.
+pub async fn listen<L>(address: SocketAddr, bind: impl AsyncFn(SocketAddr) -> io::Result<L>) -> io::Result<L> {
+    match bind(address).await {
+        // `ErrorKind` has no value for an unsupported address family.
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != io::ErrorKind::AddrInUse => {
+            tracing::info!(%error, "cannot listen on {address}, trying IPv4 only");
+            bind((Ipv4Addr::UNSPECIFIED, address.port()).into()).await
+        }
+        other => other,
+    }
+}
+
 /// Serves `/livez`, `/readyz` and `/metrics` until the process ends.
-pub async fn serve(listener: TcpListener, telemetry: Arc<Telemetry>) -> std::io::Result<()> {
+pub async fn serve(listener: TcpListener, telemetry: Arc<Telemetry>) -> io::Result<()> {
     let app = Router::new()
         .route("/livez", get(|| async { "ok\n" }))
         .route("/readyz", get(readyz))
@@ -120,5 +133,25 @@ async fn metrics(State(telemetry): State<Arc<Telemetry>>) -> impl IntoResponse {
             ([("content-type", "application/openmetrics-text; version=1.0.0; charset=utf-8")], text).into_response()
         }
         Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()).into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_the_wildcard_address_falls_back_to_ipv4() {
+        let table = [
+            ("[::]:8080", io::ErrorKind::Other, Some("0.0.0.0:8080")),
+            ("[::]:8080", io::ErrorKind::AddrNotAvailable, Some("0.0.0.0:8080")),
+            ("[::]:8080", io::ErrorKind::AddrInUse, None),
+            ("[::1]:8080", io::ErrorKind::AddrNotAvailable, None),
+        ];
+        for (address, error, expected) in table {
+            let bind = async |at: SocketAddr| if at.is_ipv4() { Ok(at.to_string()) } else { Err(error.into()) };
+            let bound = listen(address.parse().expect("an address"), bind).await;
+            assert_eq!(bound.ok().as_deref(), expected, "{address}: {error}");
+        }
     }
 }
