@@ -31,6 +31,9 @@ pub const SOURCE_ANNOTATION: &str = "holdfast.dev/source";
 pub const STANDBY_ANNOTATION: &str = "holdfast.dev/standby";
 /// On a member's StatefulSet: the zones in which its pod has found no node, separated by commas.
 pub const TRIED_ZONES_ANNOTATION: &str = "holdfast.dev/tried-zones";
+/// Annotation of the TLS Secret: when its first certificate was issued. A new value restarts the members. Renewed
+/// certificates keep the value, because brokers load changed files by themselves.
+pub const LEAF_ANNOTATION: &str = "holdfast.dev/leaf";
 /// On a volume claim whose disk has joined: the cluster whose addresses are on the disk, `namespace/name`.
 pub const MADE_FOR_ANNOTATION: &str = "holdfast.dev/made-for";
 /// On a Service or Secret that only some specs ask for: its name. It tells the object from a user's copy of another one.

@@ -1,15 +1,16 @@
 //! Fields of the spec that older brokers ignore. They reach the pods as environment variables, so such brokers start.
 
 use holdfast_admin::authentication::EXTENDED_FEATURE;
+use kube::ResourceExt;
 
 use super::{
     super::{archive_store::is_google_or_azure, blocker::Blocker},
     archives::{self, Beginning},
-    observe::ObservedCluster,
+    observe::{ObservedCluster, PodFacts},
     shovels,
     validate::ValidatedCluster,
 };
-use crate::api::v1alpha1::{ArchiveStore, Reason};
+use crate::api::v1alpha1::{ArchiveStore, LEAF_ANNOTATION, Reason};
 
 /// Reports each field that a broker would ignore, unless that broker is about to get another image.
 pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Blocker> {
@@ -42,15 +43,15 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         (template.shovels.is_some() || cluster.resumes_links, "shovels", shovels::FEATURE),
     ];
     let image = &template.image;
-    let staying =
-        observed.members.values().filter(|m| m.pod.as_ref().is_some_and(|it| it.image.as_ref() == Some(image)));
-    let brokers = staying.filter_map(|member| member.health());
     let set = fields.into_iter().filter(|(is_set, ..)| *is_set).map(|(_, field, feature)| (field.to_owned(), feature));
     let listeners = cluster.listeners.extra().into_iter().map(|it| (format!("listeners.{}", it.key), it.key));
     let listeners = listeners.chain(super::extra_listeners::additions(&cluster.listeners));
     let extensions = template.authentication.iter().flat_map(|it| it.extensions()).map(|it| (it, EXTENDED_FEATURE));
     let ignored = set.chain(listeners).chain(extensions).filter_map(|(field, feature)| {
-        let old = brokers.clone().find(|broker| !broker.features.iter().any(|it| it == feature))?;
+        let old = observed.members.values().find_map(|member| {
+            let broker = member.health().filter(|broker| !broker.features.iter().any(|it| it == feature))?;
+            keeps_image(cluster, observed, member.pod.as_ref()?).then_some(broker)
+        })?;
         let message = format!(
             "{field} has no effect, since the broker of {} ({image}) is too old for it: set image or version to a newer one, or remove the field",
             old.name
@@ -58,4 +59,18 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
         Some(Blocker { reason: Reason::BrokerTooOld, message })
     });
     ignored.collect()
+}
+
+/// A webhook or `spec.pod` may have changed the pod's image, so the template that it was made from counts too.
+fn keeps_image(cluster: &ValidatedCluster, observed: &ObservedCluster, pod: &PodFacts) -> bool {
+    let wanted = &cluster.template;
+    let leaf = observed.secrets.tls.as_ref().and_then(|secret| secret.annotations().get(LEAF_ANNOTATION));
+    let is_made_from = |source: &ValidatedCluster| {
+        leaf.zip(pod.inputs.as_ref()).is_some_and(|(leaf, inputs)| source.current_inputs(leaf).contains(inputs))
+    };
+    let has_same_image =
+        |it: &ValidatedCluster| it.template.image == wanted.image && it.template.overrides == wanted.overrides;
+    pod.image.as_ref() == Some(&wanted.image)
+        || is_made_from(cluster)
+        || cluster.with_last_good().is_some_and(|good| has_same_image(&good) && is_made_from(&good))
 }

@@ -15,7 +15,9 @@ use super::{
     validate::{ValidatedCluster, Validation},
 };
 use crate::{
-    api::v1alpha1::{ConditionType, MOST_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason},
+    api::v1alpha1::{
+        ConditionType, LEAF_ANNOTATION, MOST_REPLICAS, MessageQueueCluster, MessageQueueClusterStatus, Reason,
+    },
     broker_admin::ExpectedMember,
     controllers::elapsed,
 };
@@ -54,9 +56,6 @@ const SOON: Duration = Duration::from_secs(1);
 const DRAIN_AGAIN: Duration = Duration::from_secs(60);
 /// Storage usually provides a volume within this time. Claims are left alone until then.
 const PROVIDED_WITHIN: Duration = Duration::from_secs(60);
-/// Annotation of the TLS Secret: when its first certificate was issued. A new value restarts the members. Renewed
-/// certificates keep the value, because brokers load changed files by themselves.
-pub const LEAF_ANNOTATION: &str = "holdfast.dev/leaf";
 /// When to renew the leaf certificate, in RFC 3339.
 pub const RENEW_ANNOTATION: &str = "holdfast.dev/renew-after";
 /// The hash of the certificate's names and its authority.

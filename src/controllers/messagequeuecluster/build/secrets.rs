@@ -13,7 +13,7 @@ use super::{
     super::{
         super::{Error, protocol_logins},
         observe::{ObservedCluster, text},
-        plan::{BootstrapGuard, ClusterPlan, LEAF_ANNOTATION, LeafPlan, NAMES_ANNOTATION, RENEW_ANNOTATION, certified},
+        plan::{BootstrapGuard, ClusterPlan, LeafPlan, NAMES_ANNOTATION, RENEW_ANNOTATION, certified},
         validate::ValidatedCluster,
     },
     Object,
@@ -21,7 +21,7 @@ use super::{
     shared,
 };
 use crate::{
-    api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, OPTIONAL_ANNOTATION, uri_host},
+    api::v1alpha1::{BOOTSTRAP_SERVERS, BOOTSTRAP_SERVERS_TLS, LEAF_ANNOTATION, OPTIONAL_ANNOTATION, uri_host},
     broker_admin::Credentials,
     certificates::{self, KeyedCertificate},
 };
