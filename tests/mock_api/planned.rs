@@ -129,3 +129,21 @@ async fn replicas_that_stay_missing_are_reported_while_queues_come_and_go() {
     }
     assert_eq!(world.condition(ConditionType::Degraded), ("True".into(), "ReplicasCatchingUp".into()));
 }
+
+#[tokio::test]
+async fn a_restart_in_a_young_cluster_is_not_scaling() {
+    type Restart = fn(&World);
+    let table: [(Restart, &str); 2] = [
+        (|world| world.set_spec("image", json!("broker:2")), "RollingOut"),
+        (|world| world.api.remove(&format!("{PODS}demo-1-0")), "MembersNotReady"),
+    ];
+    for (restart, reason) in table {
+        let world = World::new(json!({}));
+        world.settle().await;
+        restart(&world);
+        for _ in 0..3 {
+            world.pass().await.expect("a pass");
+            assert_eq!(world.condition(ConditionType::Ready).1, reason);
+        }
+    }
+}

@@ -1,6 +1,6 @@
 //! Members that are not ready because the operator adds, restarts or removes them. Nobody has to act on that.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use jiff::Timestamp;
 
@@ -9,8 +9,8 @@ use super::super::{
     observe::{MemberFacts, ObservedCluster, Standing},
     validate::ValidatedCluster,
 };
-use super::progress::PATIENCE;
-use crate::api::v1alpha1::{Decision, DecisionOutcome, MessageQueueClusterStatus, Reason};
+use super::progress::{PATIENCE, SKEW};
+use crate::api::v1alpha1::{ConditionType, Decision, DecisionOutcome, MessageQueueClusterStatus, Reason};
 
 /// By member, the kind of change that explains why it is not ready.
 pub type Planned = BTreeMap<u32, Reason>;
@@ -44,14 +44,15 @@ pub fn planned(
         if fails(member) {
             return None;
         }
+        let is_joining = |since| is_recent(since, now) && !was_ready_after(status, since);
         let created = member.stateful_set.as_ref().map(|set| set.created);
-        let is_new = created.is_none_or(|at| at.is_some_and(|at| is_recent(at, now)));
+        let is_new = created.is_none_or(|at| at.is_some_and(is_joining));
         // The other members join only after the founder has read its archive.
         let promoted = status.standby.as_ref().and_then(|standby| standby.promoted_at.as_ref());
         let founded =
             promoted.or(status.restore.as_ref().and_then(|it| it.archive.as_ref().and(it.completed_at.as_ref())));
         let is_new = is_new || founded.and_then(|at| at.parse().ok()).is_some_and(|at| is_recent(at, now));
-        is_new.then_some(Reason::Scaling).or_else(|| restarted.map(|_| Reason::RollingOut))
+        restarted.map(|_| Reason::RollingOut).or(is_new.then_some(Reason::Scaling))
     };
     let members = cluster.members.iter().filter(|n| !observed.members.get(n).is_some_and(MemberFacts::is_ready));
     members.filter_map(|number| Some((*number, reason(number)?))).collect()
@@ -60,6 +61,13 @@ pub fn planned(
 /// A member that is not ready after this time needs attention, even if the operator has added or restarted it.
 fn is_recent(at: Timestamp, now: Timestamp) -> bool {
     elapsed(at, now) < PATIENCE
+}
+
+/// Has the cluster been Ready since `at`? A member that was added then is no longer new.
+fn was_ready_after(status: &MessageQueueClusterStatus, at: Timestamp) -> bool {
+    // Adding a member ends `Ready` at about the same time.
+    let margin = if status.is(ConditionType::Ready) { Duration::ZERO } else { SKEW };
+    status.condition(ConditionType::Ready).is_some_and(|ready| elapsed(at, ready.last_transition_time.0) > margin)
 }
 
 /// Has the member stopped although its present pod was ready, or is its node silent?

@@ -18,7 +18,7 @@ use crate::api::v1alpha1::{
 /// A change is stuck after this time without progress. Deployments have the same default.
 pub const PATIENCE: Duration = Duration::from_secs(600);
 /// Allowed between the clocks of the operator and the API server.
-const SKEW: Duration = Duration::from_secs(30);
+pub const SKEW: Duration = Duration::from_secs(30);
 
 /// The hash of the spec without `paused`. Default values are left out, so that a new field does not change the hash.
 pub fn digest(spec: &MessageQueueClusterSpec) -> String {
