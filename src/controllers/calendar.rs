@@ -8,6 +8,8 @@ use jiff::{Timestamp, civil::Date, tz::TimeZone};
 
 use crate::api::v1alpha1::{MessageQueueBackupSchedule, MessageQueueBackupScheduleSpec};
 
+mod wrapping;
+
 #[derive(Clone, Debug)]
 pub struct Calendar {
     cron: Cron,
@@ -19,7 +21,7 @@ pub struct Calendar {
 pub enum CalendarError {
     #[error(
         "schedule: '{schedule}' is not understood: {error}; five fields are needed, such as '0 3 * * *' (minute, hour, \
-         day of month, month, day of week), and a range of hours must ascend, as in '22-23,0-2'"
+         day of month, month, day of week)"
     )]
     Schedule { schedule: String, error: croner::errors::CronError },
     #[error("timeZone: '{0}' is not in the time zone database: use an IANA name such as 'Europe/Berlin' or 'Etc/UTC'")]
@@ -35,9 +37,11 @@ impl Calendar {
     }
 
     pub fn new(schedule: &str, time_zone: &str) -> Result<Self, CalendarError> {
-        let parser = CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).build();
-        let cron =
-            parser.parse(schedule).map_err(|error| CalendarError::Schedule { schedule: schedule.to_owned(), error })?;
+        let parser =
+            CronParser::builder().seconds(Seconds::Disallowed).year(Year::Disallowed).sloppy_ranges(true).build();
+        let cron = parser
+            .parse(&wrapping::expand(schedule))
+            .map_err(|error| CalendarError::Schedule { schedule: schedule.to_owned(), error })?;
         let zone = TimeZone::get(time_zone).map_err(|_| CalendarError::TimeZone(time_zone.to_owned()))?;
         Ok(Self { cron, zone })
     }
@@ -123,11 +127,33 @@ mod tests {
     }
 
     #[test]
+    fn ranges_wrap_around_and_steps_need_no_end() {
+        let table = [
+            ("0 22-2 * * *", "0 22,23,0,1,2 * * *"),
+            ("58-1 12,21-4/2 * * *", "58,59,0,1 12,21,23,1,3 * * *"),
+            ("0 3 30-2 nov-FEB *", "0 3 30,31,1,2 11,12,1,2 *"),
+            ("0 3 * * Fri-Mon", "0 3 * * 5,6,0,1"),
+            ("0 3 * * MON-SUN/2", "0 3 * * 1,3,5,0"),
+            ("0 3 1-7 * +7-1", "0 3 1-7 * +0,1"),
+            ("5/20 * * * *", "5,25,45 * * * *"),
+        ];
+        let times = |schedule| {
+            let calendar = calendar(schedule, "Etc/UTC").expect(schedule);
+            Vec::from_iter(std::iter::successors(Some(at("2026-01-01T00:00:00Z")), |it| calendar.next(*it)).take(30))
+        };
+        for (schedule, listed) in table {
+            assert_eq!(times(schedule), times(listed), "{schedule}");
+        }
+    }
+
+    #[test]
     fn invalid_schedules_are_refused_with_a_valid_example() {
         let told = |schedule, zone| calendar(schedule, zone).expect_err("not understood").to_string();
         assert!(told("61 3 * * *", "Etc/UTC").contains("such as '0 3 * * *'"));
         assert!(told("0 0 3 * * *", "Etc/UTC").contains("five fields"), "seconds are no field here");
-        assert!(told("0 22-2 * * *", "Etc/UTC").contains("as in '22-23,0-2'"));
+        for invalid in ["0 24-2 * * *", "0 22-2/0 * * *", "0 3 5-0 * *", "0 22-2 * * * *"] {
+            assert!(told(invalid, "Etc/UTC").contains(invalid));
+        }
         assert!(told("0 3 * * *", "Mars/Olympus").contains("Europe/Berlin"));
         assert_eq!(calendar("0 3 30 2 *", "Etc/UTC").expect("fields are fine").next(at("2026-01-01T00:00:00Z")), None);
     }

@@ -100,7 +100,7 @@ pub fn rules() -> Vec<Rule> {
     ]
 }
 
-/// The range of each field. It accepts all that the operator's parser does, and a little more.
+/// The range of each field. It accepts a few schedules that the operator's parser rejects.
 fn cron() -> String {
     let values = [
         "[0-5]?[0-9]",
