@@ -9,27 +9,44 @@ use holdfast_server::failure::{ExitKind, Failure};
 use holdfast_server::network::listen::from_here;
 use holdfast_server::security::tls::Certificates;
 
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
+
 /// When a pod is deleted, Kubernetes runs this command, and at the same time removes the pod from its Services. Until
 /// every node has noticed the removal, new connections still arrive at this member, and would fail if it had stopped.
 /// So this takes at least `serve_for`, during which the member serves clients.
 pub async fn pre_stop(config: &Config, patience: Duration, serve_for: Duration) -> Result<(), Failure> {
-    let (drained, ()) = tokio::join!(drain(config, patience), tokio::time::sleep(serve_for));
-    drained
+    let transfer = async {
+        let health = local_client(config)?.ask(calls::GetHealth {}, HEALTH_TIMEOUT).await;
+        if health.is_ok_and(|health| health.members.len() == 1) {
+            return Ok(());
+        }
+        // This is no failure: a queue may have one replica, or all members may stop together.
+        if !transfer_leaders(config, patience).await? {
+            println!("some leaderships remain, since no other member has taken them over");
+        }
+        Ok(())
+    };
+    tokio::join!(transfer, tokio::time::sleep(serve_for)).0
 }
 
-/// Asks the local member to drain, until it leads nothing or `patience` is over. While it drains, the member accepts no
-/// leaderships.
+/// Fails unless the local member leads nothing within `patience`.
 pub(crate) async fn drain(config: &Config, patience: Duration) -> Result<(), Failure> {
+    transfer_leaders(config, patience).await?.then_some(()).ok_or_else(|| unfinished("leaderships remain"))
+}
+
+/// Asks the local member to drain, until it leads nothing or `patience` is over, and returns whether it leads nothing.
+/// While it drains, the member accepts no leaderships.
+async fn transfer_leaders(config: &Config, patience: Duration) -> Result<bool, Failure> {
     let until = Instant::now() + patience;
     let client = local_client(config)?;
     loop {
         let left = until.saturating_duration_since(Instant::now());
         if left.is_zero() {
-            return Err(unfinished("leaderships remain"));
+            return Ok(false);
         }
         let body = Drain { deadline_ms: left.as_millis() as u64 };
         match client.ask(calls::DrainLeaders { body }, left + Duration::from_secs(1)).await {
-            Ok(answer) if answer.remaining == 0 => return Ok(()),
+            Ok(answer) if answer.remaining == 0 => return Ok(true),
             Ok(_) => {}
             Err(error) => return Err(unfinished(&error.to_string())),
         }

@@ -37,3 +37,22 @@ async fn a_stopping_member_leads_nothing_and_still_takes_connections() {
     assert_eq!(leads(leader).await, Some(0));
     members.publish(leader, QUEUE, 0..3).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_hook_succeeds_if_nobody_can_take_over() {
+    for count in [1, 3] {
+        let members = Members::found(count).await;
+        members.declare(0, QUEUE, count as i32).await;
+        members.ready(&Vec::from_iter(0..count)).await;
+        // All stop together, as for a hibernation.
+        let hooks = Vec::from_iter(members.members.iter().map(|member| {
+            let mut hook = program();
+            hook.args(["pre-stop", "--serve-for", "0", "--timeout", "1", "--config"]);
+            hook.arg(&member.config).stdin(Stdio::null()).spawn().unwrap()
+        }));
+        for mut hook in hooks {
+            let ended = eventually("the hook's end", || std::future::ready(hook.try_wait().unwrap())).await;
+            assert!(ended.success(), "{count} members: {ended}");
+        }
+    }
+}
