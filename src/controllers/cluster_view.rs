@@ -7,7 +7,7 @@
 pub mod archives;
 pub mod authentication;
 pub mod auto_grow;
-mod broker_settings;
+pub mod broker_settings;
 mod certificate_login;
 pub mod deferred;
 pub mod drained_zones;

@@ -9,6 +9,7 @@
 //! | `claims` | which object may have a thing |
 //! | `selected` | the teams that a label selector chooses |
 //! | `team_limits` | the limits that the cluster's spec gives teams |
+//! | `topic_defaults` | the defaults that the cluster's spec gives new topics |
 //! | `declaring`, `deleting` | a stage of a pass |
 //! | `removals`, `closing` | the deletion of what routes or holds messages |
 //! | `argo_cd` | the longer grace period for what Argo CD prunes |
@@ -63,6 +64,7 @@ mod shovel_queues;
 mod standby_users;
 mod team_limits;
 mod tombstones;
+mod topic_defaults;
 mod watch;
 
 use cluster::{Cluster, Listings, Reach};

@@ -16,7 +16,7 @@ use crate::api::v1alpha1::{
 const LOG_VARIABLE: &str = "RUST_LOG";
 const AUDIT_VARIABLE: &str = "HOLDFAST_AUDIT";
 const COMPRESSION_VARIABLE: &str = "HOLDFAST_PEER_COMPRESSION";
-const TOPICS_VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
+pub const TOPICS_VARIABLE: &str = "HOLDFAST_KAFKA_TOPICS";
 const SLOW_MEMBERS_VARIABLE: &str = "HOLDFAST_AVOID_SLOW_MEMBERS";
 /// No broker runs in less memory, so it would block publishers for ever.
 const LEAST_WATERMARK_MIB: u64 = 16;

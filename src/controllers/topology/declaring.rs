@@ -21,7 +21,7 @@ use super::{
     locked,
     record::Hold,
     restrictions::{self, Unapplied},
-    shovel_queues, team_limits,
+    shovel_queues, team_limits, topic_defaults,
 };
 use crate::{
     api::v1alpha1::{
@@ -206,6 +206,7 @@ impl<'w> Work<'w> {
         };
         let is_missing = listed.row(&key).is_none();
         if is_missing {
+            topic_defaults::add_to(&mut requests, cluster, object)?;
             status.declared_queues = shovel_queues::left_to(pass, cluster, object, &wanted.inputs(), listed)?;
         }
         status.grant_pending |= is_missing && key.listing == Listing::Vhosts;

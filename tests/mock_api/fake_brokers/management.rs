@@ -169,7 +169,10 @@ impl Things {
         add(format!("exchanges/{vhost}/{name}"), direct)?;
         add(format!("exchanges/{vhost}/{name}.by-key"), json!({ "type": "x-modulus-hash" }))?;
         for number in 0..body["partitions"].as_u64().unwrap_or(1) {
-            let arguments = json!({ "x-queue-type": "stream", "x-kafka-topic": name });
+            let mut arguments = json!({ "x-queue-type": "stream", "x-kafka-topic": name });
+            if let Some(retention) = body["defaults"].get("retentionMs") {
+                arguments["x-kafka-default-retention-ms"] = retention.clone();
+            }
             add(format!("queues/{vhost}/{stem}{number}"), json!({ "arguments": arguments, "topic_config": config }))?;
             for suffix in ["", ".by-key"] {
                 let arguments = json!({ "x-stream-partition-order": number });

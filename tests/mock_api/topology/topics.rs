@@ -51,6 +51,31 @@ async fn it_is_created_and_grown_in_one_request_each_and_never_shrinks() {
 }
 
 #[tokio::test]
+async fn it_never_gets_defaults_that_the_spec_has_replaced() {
+    for version in [11, 12] {
+        let site = with_topic().await;
+        site.set_machine_version(version);
+        site.set_features(&["shovels", "kafkaTopics"]);
+        site.set_spec("maintenance", maintenance::nightly());
+        site.set_spec("kafkaTopics", json!({ "retentionMs": -1 }));
+        site.apply("Topic shop/new", json!({ "name": "new" }));
+        site.world.run(2).await;
+        site.follow().await;
+        site.expect(TOPIC, "Ready", "");
+        if version == 11 {
+            site.expect("Topic shop/new", "Reconciling NotInEffect", "spec.kafkaTopics");
+            assert!(!site.has("exchanges/%2F/new"));
+            maintenance::open_window(&site);
+            site.settle().await;
+            site.follow().await;
+        } else {
+            assert_eq!(site.thing("queues/%2F/new%230")["arguments"]["x-kafka-default-retention-ms"], -1);
+        }
+        site.expect("Topic shop/new", "Ready", "");
+    }
+}
+
+#[tokio::test]
 async fn replicas_change_in_place_also_together_with_partitions() {
     let site = with_topic().await;
     for (replicas, partitions) in [(3, 2), (2, 3)] {

@@ -42,14 +42,15 @@ fn checked_settings(mut values: BTreeMap<String, String>, meta: &MetaMachine) ->
 /// As for a Kafka client, the permission on the topic's name covers its parts.
 pub(super) fn put_topic(
     user: &Identity,
-    WantedTopic { vhost, name, partitions, replicas, config }: WantedTopic,
+    WantedTopic { vhost, name, defaults, partitions, replicas, config }: WantedTopic,
     cluster: &mut Cluster,
     cx: &mut Cx,
 ) -> Result<MetaCommand, AdminError> {
     let meta = metadata_with_topics(cluster.replicas.metadata())?;
     let gate = Gate::new(meta, user, &vhost);
     gate.admit(Operation::Declare, Resource::Name(&name))?;
-    let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), gate, defaults: &cx.config.topic_defaults };
+    let defaults = &defaults.unwrap_or(cx.config.topic_defaults);
+    let view = View { meta, vhost: &vhost, catalog: &Catalog::default(), gate, defaults };
     let shape = Shape { partitions, replicas, settings: checked_settings(config, meta)? };
     let planned = view.creation_or_change(&name, shape).map_err(|failure| {
         bad(failure.text.unwrap_or_else(|| format!("the user may not configure the partitions of topic '{name}'")))

@@ -560,6 +560,8 @@ pub struct ClientsReport {
 pub struct WantedTopic {
     pub vhost: String,
     pub name: String,
+    /// For a new topic, in place of this member's.
+    pub defaults: Option<holdfast_kafka::topics::TopicDefaults>,
     pub partitions: Option<i32>,
     /// The replication factor that Kafka clients see.
     pub replicas: Option<i64>,

@@ -7,6 +7,7 @@ use axum::Router;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use holdfast_engine::admin::{ManagementAction, WantedTopic};
+use holdfast_server::config::kafka_topics::KafkaTopics;
 use serde_json::Value as Json;
 
 use crate::answers::refusal::Refusal;
@@ -61,7 +62,10 @@ async fn put_topic(
     };
     let (partitions, replicas) = (number("partitions")?, number("replicas")?.map(i64::from));
     let config = if body["config"].is_null() { BTreeMap::new() } else { settings_of(&body["config"])? };
-    let topic = WantedTopic { vhost, name, partitions, replicas, config };
+    let defaults = serde_json::from_value::<Option<KafkaTopics>>(body["defaults"].clone())
+        .map_err(|error| Refusal::bad(format!("defaults: {error}")))?;
+    let defaults = defaults.map(|it| it.checked("defaults")).transpose().map_err(Refusal::bad)?;
+    let topic = WantedTopic { vhost, name, defaults, partitions, replicas, config };
     management.change(ManagementAction::PutTopic { user: caller.identity, topic }).await?;
     done()
 }

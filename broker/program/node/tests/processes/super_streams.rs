@@ -30,6 +30,7 @@ async fn a_topic_is_created_and_grown_with_the_permission_on_its_name(root: &Use
         ("PUT", "holdfast/topics/%2F/other", json!({"partitions": 1}), 400),
         ("PUT", mine, json!({"partitions": 0}), 400),
         ("PUT", mine, json!([]), 400),
+        ("PUT", mine, json!({"defaults": {"retentionMs": -2}}), 400),
         ("PUT", mine, json!({"partitions": 2, "config": {"retention": 1}}), 400),
         ("GET", "queues/%2F/mine%230", Value::Null, 404),
         ("PUT", mine, json!({"partitions": 2, "config": {"retention.ms": 5}}), 204),
@@ -39,7 +40,11 @@ async fn a_topic_is_created_and_grown_with_the_permission_on_its_name(root: &Use
     User { at: root.at, name: "u", password: "p" }.steps(&steps).await;
     let added = root.get("queues/%2F/mine%232").await;
     assert!(added["arguments"]["x-kafka-topic"] == "mine" && added["topic_config"]["retention.ms"] == "5", "{added}");
-    root.steps(&[("DELETE", "stream/super-streams/%2F/mine", Value::Null, 204)]).await;
+    let delete = [("DELETE", "stream/super-streams/%2F/mine", Value::Null, 204)];
+    root.steps(&delete).await;
+    root.steps(&[("PUT", mine, json!({"defaults": {"partitions": 2, "retentionMs": -1}}), 204)]).await;
+    assert_eq!(root.get("queues/%2F/mine%231").await["arguments"]["x-kafka-default-retention-ms"], -1);
+    root.steps(&delete).await;
 }
 
 async fn a_shovel_continues_at_its_stored_offset(root: &User<'_>) {

@@ -34,6 +34,23 @@ impl KafkaTopics {
         }
     }
 
+    /// The defaults of a section that a request has brought in its field `place`. The error names the invalid value.
+    pub fn checked(self, place: &str) -> Result<TopicDefaults, String> {
+        self.check(place).map(|()| self.defaults()).map_err(|it| format!("{}: {}", it.problem, it.remedy))
+    }
+
+    fn defaults(self) -> TopicDefaults {
+        let KafkaTopics { auto_create, partitions, retention_ms, retention_bytes, max_message_bytes } = self;
+        let unset = TopicDefaults::default();
+        TopicDefaults {
+            auto_create: auto_create.unwrap_or(unset.auto_create),
+            partitions: partitions.unwrap_or(unset.partitions),
+            retention_ms,
+            retention_bytes,
+            max_message_bytes,
+        }
+    }
+
     fn check(&self, place: &str) -> Result<(), Complaint> {
         let unlimited = "write a limit, or -1 for none";
         for (key, value, range, remedy) in [
@@ -63,15 +80,6 @@ impl Config {
     }
 
     pub fn topic_defaults(&self) -> TopicDefaults {
-        let KafkaTopics { auto_create, partitions, retention_ms, retention_bytes, max_message_bytes } =
-            self.kafka_topics();
-        let unset = TopicDefaults::default();
-        TopicDefaults {
-            auto_create: auto_create.unwrap_or(unset.auto_create),
-            partitions: partitions.unwrap_or(unset.partitions),
-            retention_ms,
-            retention_bytes,
-            max_message_bytes,
-        }
+        self.kafka_topics().defaults()
     }
 }
