@@ -62,11 +62,28 @@ pub(super) fn links(
                     crowded.insert(vhost.to_owned());
                     continue 'vhosts;
                 }
-                links.push((name, definition.clone()));
+                let mut definition = definition.clone();
+                if !is_exchange && has_message_groups(meta, vhost, local) {
+                    definition.plan = Err(splits_message_groups(local));
+                }
+                links.push((name, definition));
             }
         }
     }
     links
+}
+
+fn has_message_groups(meta: &MetaMachine, vhost: &str, queue: &str) -> bool {
+    meta.vhost(vhost).and_then(|vhost| meta.grouping_of(*vhost.queues.get(queue)?)).is_some()
+}
+
+fn splits_message_groups(queue: &str) -> Trouble {
+    Trouble {
+        cause: format!(
+            "queue '{queue}' has message groups, and federation would give one group to a consumer at each end"
+        ),
+        advice: "exclude the queue from the federation policy, and use a shovel or a federated exchange".into(),
+    }
 }
 
 fn too_many(allowed: usize) -> Trouble {

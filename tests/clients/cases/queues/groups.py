@@ -74,16 +74,29 @@ class Groups(Case):
             self.assertEqual(status, 400)
             self.assertIn(name, content["reason"])
 
-    def test_federation_keeps_groups_and_order(self) -> None:
+    def test_a_shovel_keeps_groups_and_order(self) -> None:
         upstream = Tenant(self.cluster, self.vhost(self.cluster))
         for tenant in upstream, self.tenant:
             tenant.declare("q", {"x-message-group-by": "routing-key"})
         upstream.bind("q", "amq.fanout", "")
         for body in "a1", "a2", "b1":
             self.cluster.publish(upstream.vhost, body[0], [body], "amq.fanout")
-        self.cluster.set_parameter("federation-upstream", self.tenant.vhost, "u", {"uri": self.cluster.uri(upstream.vhost)})
-        self.tenant.put("policies", "p", {"pattern": "^q$", "definition": {"federation-upstream-set": "all"}})
+        shovel = {"src-uri": self.cluster.uri(upstream.vhost), "src-queue": "q", "dest-uri": self.cluster.uri(self.tenant.vhost), "dest-queue": "q"}
+        self.cluster.set_parameter("shovel", self.tenant.vhost, "s", shovel)
         worker = self.consumer()
         worker.expect("a1", "b1")
         worker.ack("a1")
         worker.expect("a2")
+
+    def test_a_queue_with_groups_at_either_end_is_not_federated(self) -> None:
+        for here, there in (BY_ORDER, BY_ORDER), (BY_ORDER, {}), ({}, BY_ORDER):
+            with self.subTest(downstream=here, upstream=there):
+                self.tenant, upstream = (Tenant(self.cluster, self.vhost(self.cluster)) for _ in range(2))
+                self.tenant.declare("q", here)
+                upstream.declare("q", there)
+                self.cluster.publish(upstream.vhost, "q", ["a1", "a2"], headers={"order": "a"})
+                self.consumer()
+                self.cluster.set_parameter("federation-upstream", self.tenant.vhost, "u", {"uri": self.cluster.uri(upstream.vhost)})
+                self.tenant.put("policies", "p", {"pattern": "^q$", "definition": {"federation-upstream-set": "all"}})
+                until("the link's error", lambda: "has message groups" in str(self.tenant.get("federation-links")))
+                self.assertEqual(upstream.ready("q"), 2)

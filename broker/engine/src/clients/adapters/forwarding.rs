@@ -13,6 +13,7 @@ use holdfast_queue::mutants::{Mutant, is_planted};
 use holdfast_queue::queue::{Delivery, Provenance, QueueCommand};
 use holdfast_queue::{Machine, MachineVersion};
 use holdfast_session::{ChannelId, Outcome, Publish, Settle};
+use holdfast_shovel::federation::CONNECTION_NAME;
 use holdfast_shovel::once::{CAPABILITY, CONSUMER_ARGUMENT, DUPLICATE, Mark};
 use sha2::{Digest, Sha256};
 
@@ -146,6 +147,12 @@ impl Client {
         let property = self.session.client_properties().and_then(|properties| properties.get(CAPABILITY));
         self.forwarder =
             (property == Some(FieldValue::Bool(true)) && self.session.has_own_channels()).then(Box::default);
+    }
+
+    /// Whether this is the federation link of another broker. Only the name of the connection tells that.
+    pub(in crate::clients) fn is_federation_link(&self) -> bool {
+        let name = self.session.client_properties().and_then(|properties| properties.get("connection_name"));
+        name.is_some_and(|name| name.as_text().is_some_and(|name| name.starts_with(CONNECTION_NAME)))
     }
 
     /// Adds a mark to the message if its consumer has asked for that.

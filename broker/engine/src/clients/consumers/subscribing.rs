@@ -47,6 +47,15 @@ impl Consuming<'_> {
             let text = format!("queue '{}' in vhost '{}' in exclusive use", name.as_str(), vhost);
             return Err(Refusal::new(ReplyCode::AccessRefused, text));
         }
+        if cluster.metadata().is_some_and(|meta| meta.grouping_of(queue).is_some())
+            && self.connections.connected.get(&conn).is_some_and(|client| client.is_federation_link())
+        {
+            let text = format!(
+                "queue '{}' in vhost '{vhost}' has message groups, which federation would split: use a shovel",
+                name.as_str()
+            );
+            return Err(Refusal::new(ReplyCode::PreconditionFailed, text));
+        }
         let priority = priority_of(&arguments, name.as_str(), &vhost)?;
         let object = Object::Consumer { channel, number: consumer };
         self.connections.count_short_lived((conn, channel), object, &arguments_of(&arguments), cluster, cx)?;

@@ -21,6 +21,8 @@ use crate::plan::{LinkKind, LinkName, Upstream};
 use crate::route::{Refusal, Route};
 use crate::status::Trouble;
 
+/// How the name of a link's connection begins, here and in RabbitMQ.
+pub const CONNECTION_NAME: &str = "Federation link";
 const NOT_FOUND: u16 = 404;
 
 /// What a federation link knows of its local exchange or queue. It is told at its start, and after each change.

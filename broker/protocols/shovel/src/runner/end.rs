@@ -143,7 +143,7 @@ impl End {
         };
         let name = match &setting.name.kind {
             LinkKind::Shovel => format!("Shovel {}", setting.name.name),
-            _ => format!("Federation link (upstream: {})", setting.name.name),
+            _ => format!("{} (upstream: {})", crate::federation::CONNECTION_NAME, setting.name.name),
         };
         let login = Login {
             credentials,

@@ -60,6 +60,7 @@ pub(super) fn consumer_refused(end: &str, code: u16, text: &str) -> Trouble {
     let advice = match code {
         403 => "let the URI's user read the queue, and end its exclusive consumer if it has one",
         404 => "make sure that the queue exists, and that its node runs",
+        406 if text.contains("has message groups") => "exclude the queue from the federation policy",
         406 => {
             "check the consumer's arguments and prefetch; after a consumer timeout, see why the destination was slow"
         }
