@@ -51,6 +51,29 @@ class Groups(Case):
         until("the requeue", lambda: self.listed("unacked")["total"] == 0)
         self.assertEqual(self.act("move", to_queue="parked")["moved"], 2)
 
+    def test_a_move_does_not_overtake_a_rejected_message(self) -> None:
+        bodies = ["a1", "a2" + "." * 1000, "a3"]
+        for source, destination in (BY_ORDER, BY_ORDER), (BY_ORDER, {}), ({}, BY_ORDER):
+            with self.subTest(source=source, destination=destination):
+                self.tenant = Tenant(self.cluster, self.vhost(self.cluster))
+                self.tenant.put("policies", "p", {"pattern": "^small$", "definition": {"max-length-bytes": 500, "overflow": "reject-publish"}})
+                self.tenant.declare("q", source)
+                self.tenant.declare("small", destination)
+                self.publish(*bodies)
+                self.assertRaisesRegex(AssertionError, "400.*queue limits", self.act, "move", to_queue="small")
+                self.assertEqual(self.tenant.ready("small"), 1)
+                self.assertEqual([it["payload"][:2] for it in self.listed("messages")], ["a2", "a3"])
+
+    def test_a_move_does_not_overtake_an_unroutable_message(self) -> None:
+        for queue in "q", "parked":
+            self.tenant.declare(queue, BY_ORDER)
+        self.tenant.bind("q", "amq.fanout", "")
+        self.tenant.bind("parked", "amq.direct", "bound")
+        for key, body in ("bound", "a1"), ("unbound", "a2"), ("bound", "a3"), ("bound", "b1"), ("bound", "b2"), ("bound", "a4"):
+            self.cluster.publish(self.tenant.vhost, key, [body], "amq.fanout", headers={"order": body[0]})
+        self.assertEqual(self.act("move", to_exchange="amq.direct"), {"moved": 3, "kept": 0, "unroutable": 3, "done": True})
+        self.assertEqual([it["payload"] for it in self.listed("messages")], ["a2", "a3", "a4"])
+
     def test_mqtt_topics_and_stomp_headers_are_groups(self) -> None:
         self.tenant.declare("q", {"x-message-group-by": "routing-key"})
         self.tenant.bind("q", "amq.topic", "#")

@@ -28,6 +28,13 @@ pub(crate) struct Destination {
     pub(crate) routing_key: ShortStr,
 }
 
+impl Destination {
+    /// The queue that it names, if it uses the default exchange.
+    pub(crate) fn queue(&self) -> Option<&str> {
+        self.exchange.is_empty().then(|| self.routing_key.as_str())
+    }
+}
+
 /// The answer to a published message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {

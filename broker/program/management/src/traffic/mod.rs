@@ -5,6 +5,7 @@ mod addresses;
 pub(crate) mod amqp;
 mod batches;
 mod chosen;
+mod group_order;
 pub(crate) mod messages;
 pub(crate) mod moving;
 pub(crate) mod steering;

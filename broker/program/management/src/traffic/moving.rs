@@ -26,6 +26,7 @@ use crate::traffic::addresses::{self, Mover};
 use crate::traffic::amqp::{Amqp, Content, short};
 use crate::traffic::batches::{Destination, Fate, Taken};
 use crate::traffic::chosen::{Chosen, id_of, without_count};
+use crate::traffic::group_order::{GroupOrder, MessageGroup, rounds};
 use crate::traffic::messages::{payload_of, properties_json};
 use crate::{Answer, Management, Shared, json as answer, parse};
 
@@ -240,7 +241,9 @@ struct Progress {
     gone: u64,
     /// Messages that stay in their queue, see [`Step::Stays`].
     kept: u64,
+    /// Messages without a route, and those behind them in their message groups.
     unroutable: u64,
+    order: GroupOrder,
     /// A queue did not take a message, so the move ends.
     is_refused: bool,
     /// Whether nothing is left to do. If not, the time has run out.
@@ -368,7 +371,7 @@ impl Queue<'_> {
                 None if batch.bytes > LARGE_BATCH_BYTES => (together / 2).max(1),
                 None => (together * 4).min(TOGETHER),
             };
-            session.settle(batch, &mut mover, &mut progress).await?;
+            session.settle(self.name, batch, &mut mover, &mut progress).await?;
             if was_first || taken == 0 || left == 0 {
                 // Others may have taken messages, or returned some to the front of the queue.
                 left = match self.reach(errand).await? {
@@ -411,12 +414,28 @@ impl Batch {
     }
 }
 
+/// A message that stays in its queue until its copy is stored.
+struct Original {
+    delivery_tag: u64,
+    /// Its message groups, in the source and in the destination.
+    groups: Vec<MessageGroup>,
+}
+
+/// A message that is to be moved.
+struct Transfer {
+    original: Original,
+    /// The queue of [`Step::MovesInto`].
+    into: Option<String>,
+    address: Destination,
+    content: Content,
+}
+
 /// Consecutive messages that take the same session. Each run is stored before the next, which keeps their order.
 #[derive(Default)]
 struct Run {
     /// The queue of [`Step::MovesInto`].
     into: Option<String>,
-    tags: Vec<u64>,
+    originals: Vec<Original>,
     messages: Vec<(Destination, Content)>,
 }
 
@@ -438,9 +457,15 @@ impl Amqp {
     }
 
     /// Moves or deletes the taken messages that the request selects.
-    async fn settle(&mut self, batch: Batch, mover: &mut Mover<'_>, progress: &mut Progress) -> Result<(), Refusal> {
-        let mut runs: Vec<Run> = Vec::new();
-        for (step, Taken { delivery_tag, content, .. }) in batch.steps {
+    async fn settle(
+        &mut self,
+        source: &str,
+        batch: Batch,
+        mover: &mut Mover<'_>,
+        progress: &mut Progress,
+    ) -> Result<(), Refusal> {
+        let mut transfers = Vec::new();
+        for (step, Taken { delivery_tag, exchange, routing_key, content, .. }) in batch.steps {
             let (into, address) = match step {
                 Step::Passes => continue,
                 Step::Stays => {
@@ -455,27 +480,61 @@ impl Amqp {
                 Step::Moves(destination) => (None, destination),
                 Step::MovesInto { queue, address } => (Some(queue), address),
             };
-            let mut run = runs.pop_if(|run| run.into == into).unwrap_or(Run { into, ..Run::default() });
-            run.tags.push(delivery_tag);
-            run.messages.push((address, Content { properties: without_count(&content.properties), ..content }));
-            runs.push(run);
+            let old_address = Destination { exchange, routing_key };
+            let mut groups = Vec::from_iter(progress.order.group_in(source, &old_address, &content, mover).await?);
+            if let Some(target) = into.as_deref().or(address.queue()) {
+                groups.extend(progress.order.group_in(target, &address, &content, mover).await?);
+            }
+            transfers.push(Transfer { original: Original { delivery_tag, groups }, into, address, content });
         }
-        for Run { into, tags, messages } in runs {
-            let fates = match into {
-                Some(queue) => mover.store(&queue, &messages).await?,
-                None => self.store_all(&messages).await?,
-            };
-            self.remove_stored(tags, &fates, progress).await?;
+        for round in rounds(transfers, |transfer| &transfer.original.groups) {
+            self.move_round(round, mover, progress).await?;
         }
         Ok(())
     }
 
-    async fn remove_stored(&mut self, tags: Vec<u64>, fates: &[Fate], progress: &mut Progress) -> Result<(), Refusal> {
-        for (delivery_tag, fate) in tags.into_iter().zip(fates) {
+    /// Moves messages of different message groups, unless the destination has already rejected one.
+    async fn move_round(
+        &mut self,
+        round: Vec<Transfer>,
+        mover: &mut Mover<'_>,
+        progress: &mut Progress,
+    ) -> Result<(), Refusal> {
+        let mut runs: Vec<Run> = Vec::new();
+        for Transfer { original, into, address, content } in round {
+            if progress.order.is_blocked(&original.groups) {
+                progress.order.block(original.groups);
+                progress.unroutable += 1;
+                continue;
+            }
+            let mut run = runs.pop_if(|run| run.into == into).unwrap_or(Run { into, ..Run::default() });
+            run.originals.push(original);
+            run.messages.push((address, Content { properties: without_count(&content.properties), ..content }));
+            runs.push(run);
+        }
+        for Run { into, originals, messages } in runs {
+            let fates = match into {
+                _ if progress.is_refused => break,
+                Some(queue) => mover.store(&queue, &messages).await?,
+                None => self.store_all(&messages).await?,
+            };
+            self.remove_stored(originals, &fates, progress).await?;
+        }
+        Ok(())
+    }
+
+    async fn remove_stored(
+        &mut self,
+        originals: Vec<Original>,
+        fates: &[Fate],
+        progress: &mut Progress,
+    ) -> Result<(), Refusal> {
+        for (Original { delivery_tag, groups }, fate) in originals.into_iter().zip(fates) {
             if *fate == Fate::Stored {
                 self.tell(Method::BasicAck { delivery_tag, multiple: false }).await?;
                 progress.gone += 1;
             } else {
+                progress.order.block(groups);
                 progress.unroutable += u64::from(*fate == Fate::Unroutable);
                 progress.is_refused |= *fate == Fate::Refused;
             }

@@ -59,7 +59,14 @@ impl Grouping {
 
     /// Whether a queue with these arguments takes its groups from routing keys.
     pub fn is_by_routing_key(arguments: &Arguments) -> bool {
-        arguments.get(Self::BY).and_then(group_by) == Some(GroupBy::RoutingKey)
+        GroupBy::of(arguments) == Some(GroupBy::RoutingKey)
+    }
+}
+
+impl GroupBy {
+    /// What names the groups of a queue with these arguments, if it has groups.
+    pub fn of(arguments: &Arguments) -> Option<GroupBy> {
+        arguments.get(Grouping::BY).and_then(group_by)
     }
 }
 

@@ -37,7 +37,8 @@ codec_struct! {
 codec_enum!(GroupBy, "source of message groups" { 1 => Header { name }, 2 => RoutingKey, 3 => GroupId });
 
 impl GroupBy {
-    pub(super) fn group_of(&self, message: &Message) -> Option<Bytes> {
+    /// The name of the message's group, if it has one.
+    pub fn group_of(&self, message: &Message) -> Option<Bytes> {
         let name = self.whole_name(message)?;
         if name.len() <= MOST_NAME_BYTES {
             return Some(name);
