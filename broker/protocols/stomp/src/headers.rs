@@ -1,6 +1,9 @@
 //! Headers as the properties of a message, and as the arguments of a queue or consumer.
 
+use std::collections::BTreeMap;
+
 use holdfast_amqp_codec::{BasicProperties, FieldArray, FieldTable, FieldValue, Properties, ShortStr};
+use holdfast_queue::meta::ArgumentType;
 use holdfast_session::Refusal;
 
 use crate::destination::reply_destination;
@@ -29,18 +32,6 @@ const RESERVED: [&str; 20] = [
     "type",
     "user-id",
 ];
-/// The queue arguments that are numbers. Headers have no types, so these must be known by name.
-const QUEUE_NUMBERS: [&str; 7] = [
-    "x-expires",
-    "x-max-length",
-    "x-max-length-bytes",
-    "x-max-priority",
-    "x-message-ttl",
-    "x-stream-filter-size-bytes",
-    "x-stream-max-segment-size-bytes",
-];
-const QUEUE_TEXTS: [&str; 5] =
-    ["x-dead-letter-exchange", "x-dead-letter-routing-key", "x-max-age", "x-overflow", "x-queue-type"];
 /// With these, ActiveMQ and Artemis deliver a message later. Ignoring them would deliver it too early.
 const SCHEDULING: [&str; 6] = [
     "AMQ_SCHEDULED_CRON",
@@ -117,14 +108,15 @@ pub(crate) fn headers_of(properties: &Properties) -> impl Iterator<Item = (Strin
 
 /// The arguments of a queue that a `SEND` or `SUBSCRIBE` declares. Unknown headers are ignored.
 pub(crate) fn queue_arguments(frame: &Frame) -> Result<FieldTable, Refusal> {
-    let mut entries = Vec::new();
-    for name in QUEUE_NUMBERS {
-        entries.extend(frame.parsed(name)?.map(|number| (name, FieldValue::I64(number))));
-    }
-    for name in QUEUE_TEXTS {
-        if let Some(text) = frame.get(name) {
-            entries.push((name, FieldValue::LongStr(short(name, text)?.into_bytes())));
-        }
+    let mut entries = BTreeMap::new();
+    for (name, text) in &frame.headers {
+        let value = match ArgumentType::of(name).filter(|_| !entries.contains_key(name.as_str())) {
+            Some(ArgumentType::Integer) => frame.parsed(name)?.map(FieldValue::I64),
+            Some(ArgumentType::Boolean) => frame.parsed(name)?.map(FieldValue::Bool),
+            Some(ArgumentType::Text) => Some(FieldValue::LongStr(short(name, text)?.into_bytes())),
+            None => None,
+        };
+        entries.extend(value.map(|value| (name.as_str(), value)));
     }
     table(entries)
 }

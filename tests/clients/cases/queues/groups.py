@@ -83,6 +83,15 @@ class Groups(Case):
             client.do("send", "/amq/queue/q", "m", JMSXGroupID="desk")
         until("the groups", lambda: self.sizes() == {"meters.7": 2, "desk": 1})
 
+    def test_stomp_declares_queues_with_all_arguments(self) -> None:
+        arguments = BY_ORDER | {"x-message-group-max-unacked": 2, "x-delivery-limit": 3, "x-message-deduplication": True}
+        headers = {name: str(value) for name, value in arguments.items()} | {"x-deduplication-header": "7", "x-trace": "1"}
+        self.tenant.declare("existing", arguments)
+        with Stomp(self.tenant.login()) as client:
+            for queue in "new", "existing":
+                client.do("send", f"/queue/{queue}", "m", **headers)
+        self.assertEqual(self.tenant.get("queues", "new")["arguments"], self.tenant.get("queues", "existing")["arguments"])
+
     def test_definitions_have_the_arguments(self) -> None:
         self.tenant.declare("q", BY_ORDER | {"x-message-group-max-unacked": 2})
         definitions, self.tenant = self.tenant.get("definitions"), Tenant(self.cluster, self.vhost(self.cluster))

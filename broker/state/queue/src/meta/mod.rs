@@ -76,6 +76,6 @@ pub use topology::internal_queues::{
     InternalQueue, QueueOperation, QueueRule, RestoreRule, TOPICS_EXCHANGE, Treatment,
 };
 pub use topology::queue_types::{Capabilities, QueueType, UnknownDefaultType};
-pub use topology::queues::queue_settings;
+pub use topology::queues::{ArgumentType, queue_settings};
 pub use topology::super_streams::{MOST_PARTITIONS, NewSuperStream, Partitions, exchange_by_key};
 pub use topology::tracing::TRACE_EXCHANGE;

@@ -471,7 +471,43 @@ const RULES: [(&str, Rule); 15] = [
     ("x-single-active-consumer", Rule::Boolean),
 ];
 
+/// The type of a queue argument's value, for protocols whose headers are all text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ArgumentType {
+    Integer,
+    Boolean,
+    Text,
+}
+
+/// The arguments that have no [`Rule`], because other code checks them or they have no effect.
+const WITHOUT_RULES: [(&str, ArgumentType); 5] = [
+    (QueueType::ARGUMENT, ArgumentType::Text),
+    (Grouping::BY, ArgumentType::Text),
+    (Grouping::MOST_UNACKED, ArgumentType::Integer),
+    ("x-max-in-memory-length", ArgumentType::Integer),
+    ("x-max-in-memory-bytes", ArgumentType::Integer),
+];
+
+impl ArgumentType {
+    /// `None` if queues have no argument of this name.
+    pub fn of(name: &str) -> Option<ArgumentType> {
+        let rules = RULES.iter().chain(&LIMIT_RULES).chain(&STREAM_RULES).chain([&MULTIPLIER_RULE]);
+        let mut all = rules.map(|(name, rule)| (*name, rule.argument_type())).chain(WITHOUT_RULES);
+        all.find(|(known, _)| *known == name).map(|(_, kind)| kind)
+    }
+}
+
 impl Rule {
+    fn argument_type(&self) -> ArgumentType {
+        match self {
+            Rule::NotNegative | Rule::LimitOrNone | Rule::Positive | Rule::AtMost(_) | Rule::AtLeast(_) => {
+                ArgumentType::Integer
+            }
+            Rule::Interval | Rule::Text | Rule::OneOf(_) => ArgumentType::Text,
+            Rule::Boolean => ArgumentType::Boolean,
+        }
+    }
+
     /// Says why a value is not permitted, in RabbitMQ's words.
     fn broken_by(&self, value: &Value) -> Option<String> {
         let wrong_type = || Some(format!("{{unacceptable_type,{}}}", value.type_name()));
@@ -626,4 +662,17 @@ pub(in crate::meta) fn check_arguments(queue: &QueueInfo, version: MachineVersio
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Otherwise a STOMP client could not declare an existing queue that has the argument.
+    #[test]
+    fn each_compared_argument_has_a_type() {
+        for name in COMPARED.into_iter().chain(COMPARED_OF_STREAMS) {
+            assert!(ArgumentType::of(name).is_some(), "{name}");
+        }
+    }
 }
