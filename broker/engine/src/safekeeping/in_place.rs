@@ -176,6 +176,21 @@ impl InPlace<'_> {
             },
             RestoreStep::Progress { target } => return self.fill(request, &target, 0, Vec::new()),
             RestoreStep::Messages { target, first, messages } => return self.fill(request, &target, first, messages),
+            RestoreStep::Pause { target } => {
+                if self.cluster.metadata().is_some_and(|meta| meta.version() < MachineVersion::STEERING) {
+                    let error = "queues can be paused once all members run this release";
+                    return Err(refused(AdminErrorKind::Conflict, error, "finish the upgrade first"));
+                }
+                let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
+                    return Ok(Some(COMPLETE));
+                };
+                return self.ask(
+                    request,
+                    group,
+                    QueueCommand::SetPaused { queue, is_paused: true },
+                    RestoreThen::Count,
+                );
+            }
             RestoreStep::CompleteQueue { target, messages } => {
                 let Some((group, queue)) = target_of(&target, self.cluster.metadata())? else {
                     return Ok(Some(COMPLETE));

@@ -102,6 +102,8 @@ pub enum RestoreStep {
     Chunks { target: RestoreTarget, chunks: Vec<RestoredChunk> },
     /// As `CompleteQueue`, but the stream stays locked until all of that restore is complete.
     CompleteStream { target: RestoreTarget, outline: StreamOutline },
+    /// Pauses the deliveries of a queue that is not complete yet.
+    Pause { target: RestoreTarget },
 }
 
 codec_struct! {
@@ -126,6 +128,7 @@ codec_enum!(RestoreStep, "restore step" {
     13 => Offsets { target, offsets },
     14 => Chunks { target, chunks },
     15 => CompleteStream { target, outline },
+    16 => Pause { target },
 });
 
 /// Format version, the first byte of each encoded step. Other versions are refused.

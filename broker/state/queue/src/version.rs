@@ -133,6 +133,8 @@ impl MachineVersion {
     pub const MESSAGE_GROUPS: MachineVersion = MachineVersion(11);
     /// Queues can be paused, and browsed by clients. They record the time of each delivery, and leaders list these.
     pub const STEERING: MachineVersion = MachineVersion(11);
+    /// Members accept [`crate::in_place::RestoreStep::Pause`].
+    pub const RESTORED_PAUSES: MachineVersion = MachineVersion(12);
     /// Leaders send [`crate::queue::Delivery::was_only_released`].
     pub const RELEASED_DELIVERIES: MachineVersion = MachineVersion(11);
     /// Gateways take the messages of deliveries from their own replicas.

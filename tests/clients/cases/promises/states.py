@@ -394,7 +394,7 @@ class ShovelBacklog(State):
 
 
 class HttpPause(State):
-    lacks: ClassVar = NO_MESSAGES | {"RestoreVhost": "the copy is a new queue, which nobody paused"}
+    lacks: ClassVar = NO_MESSAGES
 
     def steer(self, action: str) -> None:
         self.tenant.cluster.api("POST", "holdfast", "queues", self.tenant.vhost, "q", action)

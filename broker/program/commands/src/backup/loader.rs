@@ -131,6 +131,9 @@ impl Loader {
         target: &RestoreTarget,
         mut queue: OpenQueue<R>,
     ) -> Result<(), Failure> {
+        if queue.is_paused() {
+            self.pause(target).await?;
+        }
         let total = queue.len();
         let next = |first| {
             Ok(RestoreStep::Messages { target: target.clone(), first, messages: queue.read(first, STEP_BYTES)? })
@@ -138,6 +141,16 @@ impl Loader {
         let extent = Extent { positions: total, messages: total };
         self.send_all(target, extent, next, RestoreStep::CompleteQueue { target: target.clone(), messages: total })
             .await
+    }
+
+    async fn pause(&mut self, target: &RestoreTarget) -> Result<(), Failure> {
+        let what = format!("queue '{}' in vhost '{}'", target.name, target.vhost);
+        if self.machine_version().await? < MachineVersion::RESTORED_PAUSES {
+            eprintln!("{what} is restored without its pause, since not all members run this release: pause it again");
+        } else if self.later_step(RestoreStep::Pause { target: target.clone() }).await?.complete != Some(true) {
+            eprintln!("{what} is paused, as its original was");
+        }
+        Ok(())
     }
 
     /// `next` makes the step for a queue or stream that has so many positions. `completion` follows once it has all.

@@ -12,6 +12,7 @@ use holdfast_queue::codec::message_at;
 use holdfast_queue::ids::{MessageRef, QueueId};
 use holdfast_queue::in_place::RestoredMessage;
 use holdfast_queue::meta::MetaMachine;
+use holdfast_queue::queue::QueueMachine;
 use holdfast_replica::{GroupCopy, group_key};
 
 use super::{ArchivedGroup, HoldCopy, NAMED, RestoreError, listed, queues_of};
@@ -33,6 +34,7 @@ pub struct OpenCopy<F: FileSystem> {
 pub struct OpenQueue<R> {
     /// The position of each message, and how often it was returned to the queue.
     messages: Vec<(MessageRef, u32)>,
+    is_paused: bool,
     places: BTreeMap<u64, Location>,
     reader: R,
     /// The entry that was read last. Messages that were published together are in one entry.
@@ -114,7 +116,7 @@ impl<F: FileSystem> OpenCopy<F> {
         let ArchivedGroup { mut machine, places } = self.group(group)?;
         machine.forget_gateways();
         let open = |queue: &holdfast_manifests::manifest::QueueEntry| {
-            OpenQueue::new(machine.waiting(QueueId(queue.id)), places.clone(), self.reader.clone())
+            OpenQueue::new(&machine, QueueId(queue.id), places.clone(), self.reader.clone())
         };
         Ok(group.state.queues.iter().map(open).collect())
     }
@@ -125,14 +127,21 @@ impl<R: EntryReader> OpenQueue<R> {
     /// redelivered. Without its group it is empty.
     pub fn archived(group: Option<&mut ArchivedGroup>, queue: QueueId, reader: R) -> Self {
         let Some(ArchivedGroup { machine, places }) = group else {
-            return Self::new(Vec::new(), BTreeMap::new(), reader);
+            return Self { messages: Vec::new(), is_paused: false, places: BTreeMap::new(), reader, last: None };
         };
         machine.forget_gateways();
-        Self::new(machine.waiting(queue), places.clone(), reader)
+        Self::new(machine, queue, places.clone(), reader)
     }
 
-    fn new(messages: Vec<(MessageRef, u32)>, places: BTreeMap<u64, Location>, reader: R) -> Self {
-        Self { messages, places, reader, last: None }
+    fn new(machine: &QueueMachine, queue: QueueId, places: BTreeMap<u64, Location>, reader: R) -> Self {
+        let is_paused = machine.paused_since_ms(queue).is_some();
+        Self { messages: machine.waiting(queue), is_paused, places, reader, last: None }
+    }
+
+    /// Whether the queue's deliveries were paused.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.is_paused
     }
 
     /// Keeps only the messages that came with entries above `index`.
