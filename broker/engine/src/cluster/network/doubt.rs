@@ -32,6 +32,17 @@ impl Doubt {
         }
     }
 
+    /// Most doubts also fit a member that has only restarted. Stopping that one could cost the quorum.
+    pub(super) fn advice(self) -> &'static str {
+        match self {
+            Self::StillHeard | Self::Denounced | Self::LacksWrites => "Stop it if it is a copy",
+            Self::UnknownBoot | Self::Moved | Self::JustStarted => {
+                "First check that DNS resolves that address, and that the other members can connect to it. Stop the \
+                 process only if it runs on a copied disk"
+            }
+        }
+    }
+
     /// Whether this doubt, if it lasts, proves that there are two disks.
     pub(super) fn is_proof(self) -> bool {
         matches!(self, Self::StillHeard | Self::LacksWrites)
@@ -125,6 +136,15 @@ mod tests {
     use super::Incumbent::{Gone, Heard, NotTried, Silent};
     use super::Met::{AtAddress, Elsewhere, Unverified};
     use super::*;
+
+    /// This member was down during boot 2, so it cannot tell that disk from a copy that was started twice.
+    #[test]
+    fn the_advice_after_a_missed_restart_names_dns_first() {
+        let known = Known { registered: Some(BootId(1)), ..Known::default() };
+        let said = Provenance { disk: Some(DiskProgress { boot: BootId(2), sequence: 9 }), ..Provenance::default() };
+        let doubt = known.doubt(BootId(3), said, Unverified).expect("a doubt");
+        assert!(doubt.advice().starts_with("First check that DNS"), "{doubt:?}");
+    }
 
     #[test]
     fn a_restart_is_believed_at_once_and_a_copy_only_at_the_address() {

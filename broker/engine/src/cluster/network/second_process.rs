@@ -103,9 +103,10 @@ impl SecondProcesses {
         let (LinkOrigin::Dialled { address } | LinkOrigin::Accepted { from: address }) = &known.origin;
         let reason = format!(
             "the process at {address} may be a copy of member {}: {}. It is ignored until it responds at the \
-             member's address. Stop it if it is a copy; if the member has moved, store its address with PUT /v1/members",
+             member's address. {}; if the member has moved, store its address with PUT /v1/members",
             doubted.hello.name,
-            doubt.in_words()
+            doubt.in_words(),
+            doubt.advice()
         );
         cx.event(Severity::Warning, reason.clone());
         cx.send_on(link, &PeerMessage::Refused { reason });
