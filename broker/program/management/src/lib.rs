@@ -95,7 +95,8 @@ pub fn start(running: Running<'_>) -> Router {
     });
     if let Some(file) = config.definitions().map(Path::to_path_buf) {
         let management = management.clone();
-        tokio::spawn(async move { definitions::files::load(management, &file).await });
+        let user = config.management.as_ref().and_then(|it| it.definitions_user.clone());
+        tokio::spawn(async move { definitions::files::load(management, &file, user).await });
     }
     router(management)
 }

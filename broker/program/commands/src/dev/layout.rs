@@ -136,6 +136,7 @@ impl MemberPlan {
     fn config(&self, tls: TlsFiles, cluster_id: &str, workers: Option<usize>, definitions: Option<PathBuf>) -> Config {
         let management = ManagementConfig {
             listen: Listen::At(self.management),
+            definitions_user: definitions.is_some().then(|| "guest".to_owned()),
             definitions,
             allow_remote_guest: true,
             ..Default::default()

@@ -58,7 +58,8 @@ async fn read(bytes: Bytes) -> Result<Definitions, UnusableFile> {
 }
 
 /// Imports a file as soon as this member serves clients. What cannot be imported is logged, and the member goes on.
-pub async fn load(management: Arc<Management>, file: &Path) {
+/// If `user` exists, it gets all permissions in new virtual hosts.
+pub async fn load(management: Arc<Management>, file: &Path, mut user: Option<String>) {
     while !management.health().await.is_ok_and(|health| health.ready && health.quorum) {
         tokio::time::sleep(READY_EVERY).await;
     }
@@ -70,10 +71,15 @@ pub async fn load(management: Arc<Management>, file: &Path) {
             return tracing::error!(?file, "cannot load definitions: {error}: {hint}");
         }
     };
+    if let Some(name) = &user
+        && management.access().await.is_ok_and(|access| access.users.iter().all(|it| it.name != *name))
+    {
+        user = None;
+    }
     let import = Import {
         management,
         vhost: None,
-        importer: None,
+        importer: user,
         reports_differences: true,
         pause: None,
         guest: OnceLock::new(),

@@ -761,6 +761,7 @@ async fn files_of_definitions_are_loaded_at_the_start_and_from_forms() {
         (queues.body.as_array().map(Vec::len) == Some(300)).then_some(())
     })
     .await;
+    assert_eq!(root.get("permissions/shop/guest").await["read"], ".*");
     let form = "--b1\r\ncontent-disposition: form-data; name=\"file\"; filename=\"d.json\"\r\n\r\n\u{feff}\
                 {\"queues\": [{\"name\": \"uploaded\", \"durable\": true}]}\r\n--b1--\r\n";
     let sent = root.send("POST", "definitions/shop", "multipart/form-data; boundary=b1", form.into()).await;

@@ -161,6 +161,9 @@ pub struct ManagementConfig {
     /// A file of definitions that the member imports whenever it starts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub definitions: Option<PathBuf>,
+    /// The user who gets all permissions in the virtual hosts that this file creates.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub definitions_user: Option<String>,
     /// Imports do not restrict `guest` with the password `guest` to localhost.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub allow_remote_guest: bool,
@@ -270,7 +273,13 @@ impl Config {
 
 impl Default for ManagementConfig {
     fn default() -> Self {
-        Self { listen: Listen::Off, listen_tls: Listen::Off, definitions: None, allow_remote_guest: false }
+        Self {
+            listen: Listen::Off,
+            listen_tls: Listen::Off,
+            definitions: None,
+            definitions_user: None,
+            allow_remote_guest: false,
+        }
     }
 }
 
@@ -634,6 +643,7 @@ fn every_key() -> Value {
         canary: Some(CanaryConfig::default()),
         management: Some(ManagementConfig {
             definitions: Some(PathBuf::new()),
+            definitions_user: Some(String::new()),
             allow_remote_guest: true,
             ..ManagementConfig::default()
         }),
