@@ -17,13 +17,14 @@ fn r08a7e79() -> Value {
     answers
 }
 
-fn releases() -> [Value; 4] {
+fn releases() -> [Value; 5] {
     let recorded = |text| serde_json::from_str(text).expect("JSON");
     [
         r08a7e79(),
         b10af57(),
         recorded(include_str!("released/720532a3.json")),
         recorded(include_str!("released/5c2e8d3b.json")),
+        recorded(include_str!("released/a93be347.json")),
     ]
 }
 

@@ -61,7 +61,7 @@ fn queues_written_by_released_versions_hold_the_same_messages() {
         return;
     }
     let formats = formats("dev-data.tar.xz");
-    assert!(formats.len() >= 4, "{formats:?}");
+    assert!(formats.len() >= 5, "{formats:?}");
     for format in formats {
         let dir = unpacked(&format.join("dev-data.tar.xz"));
         assert_eq!(read(&format, &dir.path().join("data")), expected(&format), "{}", format.display());
