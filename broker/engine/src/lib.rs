@@ -65,7 +65,7 @@ pub use cx::budgets::{Budgets, QueueLimit};
 pub use cx::config::{ArchiveSettings, Compression, MaxBacklog, MemberConfig};
 pub use cx::metrics::{Metrics, Savings, Sizes};
 pub use holdfast_kafka::topics::{Address, TopicDefaults};
-pub use holdfast_replica::{Encoded, Encoding, is_guarded};
+pub use holdfast_replica::{Encoded, Encoding, ReplayProgress, is_guarded};
 pub use holdfast_session::TaggedPosition;
 pub use holdfast_session::origin::ORIGIN_HEADER;
 pub use member::lease_facts::{LeaseMessage, Overheard, overhear};

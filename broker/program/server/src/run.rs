@@ -35,6 +35,7 @@ use crate::monitoring::memory::{self, Watermark};
 use crate::monitoring::metrics::NodeMetrics;
 use crate::monitoring::probes;
 use crate::monitoring::queue_metrics;
+use crate::monitoring::startup::{LateRoutes, Startup};
 use crate::monitoring::usage;
 use crate::network::clients::Clients;
 use crate::network::descriptors::Budget;
@@ -106,10 +107,14 @@ pub fn run_prepared<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     let opening = prepare()?;
     audit::start(config).map_err(|error| internal("cannot start the audit log's thread", &error))?;
     let (tls, renewal) = Renewal::begin(&config.tls, config.client_tls())?;
-    let listeners = Listeners::bind(config, &runtimes)?;
+    let mut listeners = Listeners::bind(config, &runtimes)?;
     let metrics = NodeMetrics::new();
     metrics.member.get_or_init(|| config.member.name.clone());
     runtimes.sockets.spawn(renewal.watch(metrics.clone()));
+    let (startup, budget) =
+        (Startup::new(metrics.disk.read_bytes.clone()), Budget::of_process(config.limits.connections));
+    runtimes.sockets.spawn(startup.clone().watch());
+    listeners.serve_during_start(&startup, tls.clone(), budget, &runtimes);
     let (mut journal, mut recovered) = open_journal(&data_dir, config, metrics.disk.clone())?;
     if let Some(pod) = Pod::own() {
         pod.claim(data_dir.path(), &config.advertise, !belongs_to_a_cluster(&recovered))?;
@@ -133,8 +138,9 @@ pub fn run_prepared<F: Future<Output = Result<(), Failure>> + Send + 'static>(
     let open = opened.clone();
     let opening = async move { opening.await.map_or_else(end_process, |()| open.cancel()) };
     runtimes.http.spawn(stop.told.clone().run_until_cancelled_owned(opening));
-    let process = Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop, management, opened };
-    let ended = process.work(listeners, journal, recovered)?;
+    let process =
+        Process { config, data_dir: &data_dir, tls, runtimes: &runtimes, metrics, stop, management, opened, startup };
+    let ended = process.work(listeners, budget, journal, recovered)?;
     runtimes.end(LAST_BYTES);
     match ended.clean {
         true => {
@@ -161,6 +167,8 @@ struct Listeners {
     peer: Option<TcpListener>,
     admin: Option<TcpListener>,
     http: Option<TcpListener>,
+    admin_routes: LateRoutes,
+    http_routes: LateRoutes,
     management: Option<TcpListener>,
     management_tls: Option<TcpListener>,
     extra: Vec<(Arc<ExtraListener>, Option<TcpListener>)>,
@@ -183,10 +191,25 @@ impl Listeners {
             peer: at(l.peer, "peer", links)?,
             admin: at(l.admin, "admin", http)?,
             http: at(l.http, "http", sockets)?,
+            admin_routes: LateRoutes::default(),
+            http_routes: LateRoutes::default(),
             management: at(config.management(), MANAGEMENT, http)?,
             management_tls: at(config.management_tls(), MANAGEMENT, http)?,
             extra: config.extra_listeners().map(extra).collect::<Result<_, _>>()?,
         })
+    }
+
+    /// Begins to serve the ports that report the progress of the start.
+    fn serve_during_start(&mut self, startup: &Arc<Startup>, tls: CurrentTls, budget: Budget, runtimes: &Runtimes) {
+        if let Some(listener) = self.admin.take() {
+            let acceptor: http_server::Acceptor = Box::new(move || tls.from_administrator());
+            let router = startup.clone().router(self.admin_routes.clone());
+            runtimes.http.spawn(http_server::serve(listener, Some(acceptor), router, budget.http));
+        }
+        if let Some(listener) = self.http.take() {
+            let router = startup.clone().router(self.http_routes.clone());
+            runtimes.sockets.spawn(http_server::serve(listener, None, router, budget.http));
+        }
     }
 }
 
@@ -297,10 +320,17 @@ struct Process<'a> {
     management: StartManagement,
     /// Cancelled when clients may be served.
     opened: CancellationToken,
+    startup: Arc<Startup>,
 }
 
 impl Process<'_> {
-    fn work(&self, listeners: Listeners, journal: OpenJournal, recovered: Recovered) -> Result<Ended, Failure> {
+    fn work(
+        &self,
+        listeners: Listeners,
+        budget: Budget,
+        journal: OpenJournal,
+        recovered: Recovered,
+    ) -> Result<Ended, Failure> {
         let (clock, metrics) = (Clock::start(), self.metrics.clone());
         metrics.disk_free_limit_bytes.store(disk_free_limit_bytes(self.config), Ordering::Relaxed);
         let (inbox, lanes) = Inbox::new();
@@ -314,7 +344,6 @@ impl Process<'_> {
             now: clock.now(),
             wall_ms: wall_ms(),
         };
-        let budget = Budget::of_process(self.config.limits.connections);
         let member = Member::new(self.member_config(budget.clients), start).map_err(|error| {
             let remedy = "start the version of holdfast-broker that wrote it; nothing was deleted";
             Failure::new(ExitKind::Data, format!("{}: {error}", self.data_dir.path().display()), remedy)
@@ -374,7 +403,7 @@ impl Process<'_> {
         };
         let (name, data_dir) = (&self.config.member.name, self.data_dir.path().display());
         tracing::info!(member = name, %data_dir, "the member runs");
-        let ended = start_core(Core::new(member, services), lanes)?;
+        let ended = start_core(Core::new(member, services), lanes, self.startup.clone())?;
         self.stop.runs.store(true, Ordering::Relaxed);
         let patience = Duration::from_secs(self.config.limits.shutdown_seconds);
         self.runtimes.sockets.block_on(async {
@@ -443,6 +472,7 @@ impl Process<'_> {
         let eighth = usize::try_from(memory_bytes / 8).unwrap_or(usize::MAX);
         replication.cache_bytes = replication.cache_bytes.min(eighth);
         replication.copy_bytes_per_second = self.config.limits.copy_mib_per_second << 20;
+        replication.replay = self.startup.replay.clone();
         let budgets = Budgets::within(memory_bytes)
             .with_queues(self.config.limits.queues)
             .with_disk_limit(disk_free_limit_bytes(self.config));
@@ -532,7 +562,7 @@ impl Process<'_> {
         if let Some(listener) = listeners.peer {
             links.spawn(peers.clone().serve(listener, budget.unproven));
         }
-        if let Some(listener) = listeners.admin {
+        if self.config.listeners.admin != Listen::Off {
             let router = admin::routes::router(inbox.clone(), data_dir.clone(), disk.clone())
                 .merge(admin::recovery::router(inbox.clone(), data_dir.clone(), brake.clone(), end_process));
             let restore = admin::restore::router(inbox.clone(), data_dir.clone(), brake, end_process)?;
@@ -544,15 +574,10 @@ impl Process<'_> {
             // The management API is served here too, so that users, permissions and limits can be managed if its own
             // port is off.
             let router = http_server::beside(router.layer(axum::middleware::from_fn(audit_admin)), management);
-            let tls = self.tls.clone();
-            let acceptor: http_server::Acceptor = Box::new(move || tls.from_administrator());
-            http.spawn(http_server::serve(listener, Some(acceptor), router, budget.http));
+            listeners.admin_routes.get_or_init(|| router);
         }
-        if let Some(listener) = listeners.http {
-            let router = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
-            let router = router.merge(queue_metrics::router(inbox.clone(), metrics.clone(), disk));
-            sockets.spawn(http_server::serve(listener, None, router, budget.http));
-        }
+        let probes = probes::router(inbox.clone(), metrics.clone(), clock, disk.clone());
+        listeners.http_routes.get_or_init(|| probes.merge(queue_metrics::router(inbox.clone(), metrics.clone(), disk)));
         Ok(())
     }
 }
@@ -563,7 +588,7 @@ fn with_ipv6(listener: Option<TcpListener>, runtime: &Runtime) -> impl Iterator<
     listener.into_iter().chain(other)
 }
 
-fn start_core(core: Core, lanes: Lanes) -> Result<oneshot::Receiver<Ended>, Failure>
+fn start_core(core: Core, lanes: Lanes, startup: Arc<Startup>) -> Result<oneshot::Receiver<Ended>, Failure>
 where
     Core: Send,
 {
@@ -571,7 +596,7 @@ where
     std::thread::Builder::new()
         .name("core".into())
         .spawn(move || {
-            let _ = sender.send(core.run(lanes));
+            let _ = sender.send(core.run(lanes, &startup));
         })
         .map_err(|error| internal("cannot start the core thread", &error))?;
     Ok(receiver)

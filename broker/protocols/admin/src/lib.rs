@@ -11,4 +11,4 @@ mod refusal;
 pub use call::{Call, Done, Encoded, percent_encoded};
 pub use client::{ADMIN_PORT, AdminClient, Answer, TOKEN_HEADER};
 pub use holdfast_admin_types::*;
-pub use refusal::{CallError, ErrorBody};
+pub use refusal::{CallError, ErrorBody, STARTING};

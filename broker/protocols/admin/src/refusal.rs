@@ -10,6 +10,9 @@ const MOST_REFUSED: usize = 10;
 /// An error quotes at most this many characters of an answer of an unknown form.
 const MOST_QUOTED: usize = 200;
 
+/// A member whose start takes long responds to `/v1/health` with 503. The error is this text and its progress.
+pub const STARTING: &str = "starting: ";
+
 /// The body of every error.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]

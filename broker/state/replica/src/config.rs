@@ -1,5 +1,6 @@
 use std::time::Duration;
 
+use crate::log::replay::ReplayProgress;
 use crate::snapshot::room::Claims;
 
 /// Limits and times of a [`crate::Host`].
@@ -83,6 +84,11 @@ pub struct HostConfig {
     pub keeps_for_archive: bool,
     /// The disk space that was reserved or taken to copy groups. All replica hosts of the member share this count.
     pub claims: Claims,
+    /// All replica hosts of the member share it.
+    pub replay: ReplayProgress,
+    /// Whether each entry that a queue's replica replays gives a [`crate::HostOutput::Applied`], or only the last one.
+    /// Their effects are never carried out, and would all be in memory at once.
+    pub reports_replayed_entries: bool,
 }
 
 impl Default for HostConfig {
@@ -123,6 +129,8 @@ impl Default for HostConfig {
             slow_links_again: Duration::from_secs(5),
             keeps_for_archive: false,
             claims: Claims::default(),
+            replay: ReplayProgress::default(),
+            reports_replayed_entries: true,
         }
     }
 }

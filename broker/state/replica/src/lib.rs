@@ -69,6 +69,7 @@ pub use host::guard::is_guarded;
 pub use load::turns::Turns;
 pub use load::window::Window;
 pub use log::encoding::{Encoded, Encoding};
+pub use log::replay::ReplayProgress;
 pub use membership::changes::CAUGHT_UP_LAG;
 pub use membership::in_force::Membership;
 pub use recovery::copy_error::CopyError;

@@ -16,7 +16,7 @@ use super::super::{
 use crate::controllers::cluster_view::exposure;
 use crate::{
     api::v1alpha1::{ConditionType, DeletionPolicy, MOST_REPLICAS, Reason},
-    broker_admin::MemberState,
+    broker_admin::{AdminError, MemberState},
 };
 
 mod alarms;
@@ -413,6 +413,9 @@ pub fn state(member: &MemberFacts) -> String {
             (MemberState::Joining, ..) => "joining".into(),
             (MemberState::Started, ..) => "catching up".into(),
         },
+        (Some(Err(AdminError::Refused { error, .. })), _) if error.starts_with(holdfast_admin::STARTING) => {
+            error.clone()
+        }
         (Some(Err(_)), _) => "does not respond".into(),
         (None, Some((reason, _))) => reason.clone(),
         (None, None) if pod.unschedulable.is_some() => "unschedulable".into(),

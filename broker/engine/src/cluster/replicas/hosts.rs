@@ -57,6 +57,7 @@ impl Hosts {
             campaigns_per_tick: config.campaigns_per_tick.div_ceil(count),
             copy_bytes_per_second: copy_share(copy_bytes_per_second, count),
             claims: Claims::default(),
+            reports_replayed_entries: false,
             ..config
         };
         let worker = |index: usize| {

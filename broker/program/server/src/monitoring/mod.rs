@@ -13,6 +13,7 @@ mod peer_metrics;
 pub(crate) mod probes;
 pub(crate) mod queue_metrics;
 mod quota_metrics;
+pub(crate) mod startup;
 mod stream_metrics;
 pub(crate) mod usage;
 

@@ -23,6 +23,8 @@ pub struct DiskMeter {
     /// Time of each `fsync` of the directory, in seconds.
     pub directory_sync_seconds: Histogram,
     pub written_bytes: Counter,
+    /// Bytes of the reads that may wait for the disk.
+    pub read_bytes: Counter,
 }
 
 impl Default for DiskMeter {
@@ -32,6 +34,7 @@ impl Default for DiskMeter {
             sync_seconds: Histogram::new(times()),
             directory_sync_seconds: Histogram::new(times()),
             written_bytes: Counter::default(),
+            read_bytes: Counter::default(),
         }
     }
 }
@@ -167,7 +170,9 @@ impl StoredFile for MeasuredFile {
     }
 
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
-        self.retries.read(|| StoredFile::read_at(&self.file, offset, buffer))
+        let count = self.retries.read(|| StoredFile::read_at(&self.file, offset, buffer))?;
+        self.meter.read_bytes.inc_by(count as u64);
+        Ok(count)
     }
 
     fn read_cached(&self, offset: u64, buffer: &mut [u8]) -> io::Result<Option<usize>> {

@@ -28,6 +28,7 @@ use crate::archive::threads::ArchiveThreads;
 use crate::clock::{Clock, wall_ms};
 use crate::monitoring::logging::EventLog;
 use crate::monitoring::metrics::NodeMetrics;
+use crate::monitoring::startup::Startup;
 use crate::network::clients::{ClientHandle, Port};
 use crate::network::peers::{LinkHandle, Peers};
 use crate::network::remote::Remotes;
@@ -155,16 +156,20 @@ impl Core {
     }
 
     /// Runs until the member ends.
-    pub fn run(mut self, mut lanes: Lanes) -> Ended {
+    pub fn run(mut self, mut lanes: Lanes, startup: &Startup) -> Ended {
+        let mut startup = Some(startup);
         let mut arrivals = Vec::with_capacity(ROUND);
         let mut pacer = Pacer::new(std::time::Instant::now());
         loop {
-            // The first round has no arrivals. It carries out what the member wants at its start.
+            // The first round has no arrivals. It replays the logs, and carries out what the member wants at its start.
             let began = std::time::Instant::now();
             let ended = self.round(&mut arrivals);
             self.services.metrics.round_seconds.observe(began.elapsed().as_secs_f64());
             if let Some(ended) = ended {
                 return ended;
+            }
+            if let Some(startup) = startup.take() {
+                startup.finish();
             }
             if let Some(pace) = pacer.judge(began, self.traffic()) {
                 pace.apply();
@@ -232,7 +237,7 @@ impl Core {
                 took.as_millis()
             );
         }
-        self.count(now.0 / 1000);
+        self.count(self.services.clock.now().0 / 1000);
         ended
     }
 

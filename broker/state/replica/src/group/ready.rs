@@ -232,6 +232,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
                 _ => self.apply_change(entry, cx),
             }
             self.applying = false;
+            if entry.index <= self.started_commit {
+                cx.config.replay.add_replayed();
+            }
             if self.outdated.is_some() {
                 return;
             }
@@ -296,6 +299,9 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         invariant!(self.machine.version() >= version, "no entry lowers a machine's version");
         #[cfg(feature = "mutants")]
         cx.maybe_panic(self);
+        if index < self.started_commit && self.id != GroupId::META && !cx.config.reports_replayed_entries {
+            return;
+        }
         let leading = self.announced.me_leading;
         let output = HostOutput::Applied { group: self.id, index, term, leading, effects };
         self.emit(output, cx);

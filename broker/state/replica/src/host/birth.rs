@@ -257,6 +257,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         let checkpoint_size = recovered.checkpoint.as_ref().map_or(0, |checkpoint| checkpoint.machine.len() as u64);
         match self.restored_start(recovered) {
             Ok(start) => {
+                self.cx.config.replay.add_total(start.commit - start.applied);
                 self.start(start);
                 // The size of the checkpoint decides when the next one is worthwhile. With size 0, the replica would
                 // immediately take another large checkpoint for a few new entries, while clients wait for this member
