@@ -594,6 +594,10 @@ impl Member {
             }
             Some(Stopping::Closing { until }) if self.clients.connections.has_no_clients() || self.cx.now >= until => {
                 self.stopping = Some(Stopping::Done);
+                if let Some(hosts) = self.cluster.replicas.hosts_mut() {
+                    hosts.checkpoint_for_shutdown();
+                }
+                self.drain_host();
                 self.cx.outputs.push_back(Output::Exit { clean: true, reason: "shut down as asked".into() });
             }
             _ => {}

@@ -82,6 +82,7 @@ pub fn small_limits() -> HostConfig {
     HostConfig {
         checkpoint_entries: 60,
         checkpoint_bytes: 48 << 10,
+        max_tail_bytes: 48 << 10,
         encode_aside_records: 20,
         give_up_at_once: 16,
         max_log_bytes: 128 << 10,

@@ -51,7 +51,7 @@ use crate::security::renewal::{CurrentTls, Renewal};
 use crate::storage::data_dir::DataDir;
 use crate::storage::demoted;
 use crate::storage::disk_figures::{DiskFigures, measure};
-use crate::storage::journal_thread::{self, JournalBrake};
+use crate::storage::journal_thread::{self, JournalBrake, LAST_CHECKPOINTS_WITHIN};
 use crate::storage::measured_files::{DiskMeter, MeasuredFiles};
 use crate::storage::whereabouts::{self, Pod};
 use crate::threads::core::{Core, Ended, Services};
@@ -409,7 +409,7 @@ impl Process<'_> {
         self.runtimes.sockets.block_on(async {
             let ended = until_ended(self.stop.told.clone(), inbox, ended, patience).await;
             let joined = tokio::task::spawn_blocking(|| drop(journal_thread.join()));
-            let _ = tokio::time::timeout(JOURNAL_ENDS_WITHIN, joined).await;
+            let _ = tokio::time::timeout(LAST_CHECKPOINTS_WITHIN + JOURNAL_ENDS_WITHIN, joined).await;
             ended
         })
     }

@@ -34,6 +34,8 @@ pub struct HostConfig {
     pub checkpoint_entries: u64,
     /// The same limit in applied bytes.
     pub checkpoint_bytes: u64,
+    /// The bytes that all groups together may have applied since their checkpoints, which a start would replay.
+    pub max_tail_bytes: u64,
     /// Machines with at least this many records are encoded on another thread. Encoding them here would block the
     /// replica host for 10 ms or more.
     pub encode_aside_records: usize,
@@ -106,6 +108,7 @@ impl Default for HostConfig {
             max_apply_bytes: 4 << 20,
             checkpoint_entries: 20_000,
             checkpoint_bytes: 16 << 20,
+            max_tail_bytes: 512 << 20,
             encode_aside_records: 100_000,
             give_up_at_once: 1_000_000,
             max_log_bytes: 512 << 20,

@@ -51,6 +51,7 @@ impl Hosts {
         let (cache_bytes, copy_bytes_per_second) = (config.cache_bytes, config.copy_bytes_per_second);
         let share = HostConfig {
             cache_bytes: cache_bytes / count,
+            max_tail_bytes: config.max_tail_bytes / count as u64,
             parked_groups: config.parked_groups.div_ceil(count),
             window: config.window.div_ceil(count),
             crowd: config.crowd.div_ceil(count),
@@ -322,6 +323,10 @@ impl Hosts {
         for worker in &mut self.workers {
             worker.host_mut().drain(until, now);
         }
+    }
+
+    pub(crate) fn checkpoint_for_shutdown(&mut self) {
+        self.all_mut().for_each(Host::checkpoint_for_shutdown);
     }
 
     pub fn create_group(&mut self, birth: GroupBirth<AnyMachine>, now: Instant) -> Result<(), CreateError> {

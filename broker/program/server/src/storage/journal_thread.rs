@@ -37,6 +37,8 @@ const SMALL_BYTES: u64 = 64 << 10;
 
 /// While space is running out, the next write waits up to this long for relocation to catch up.
 const MAX_CATCH_UP: Duration = Duration::from_millis(100);
+/// How long a shutdown stores checkpoints. Groups that get none replay more at the next start.
+pub const LAST_CHECKPOINTS_WITHIN: Duration = Duration::from_secs(5);
 
 /// A write that takes this long is logged. It is half the time that a failover may take.
 const SLOW: Duration = Duration::from_millis(500);
@@ -163,7 +165,7 @@ pub fn start<F: HoldingFileSystem>(
             scrub_at,
         };
         writer.journal.resume_scrub();
-        if let Err(error) = writer.work(&work).and_then(|()| writer.journal.close()) {
+        if let Err(error) = writer.work(&work).and_then(|()| writer.close(&work)) {
             failed(Failure::new(
                 ExitKind::Io,
                 format!("the journal cannot go on: {error}"),
@@ -332,15 +334,37 @@ impl<F: HoldingFileSystem> Writer<F> {
         self.inbox.send_blocking(Arrival::Input(Input::Hold(news))).is_ok()
     }
 
+    /// Writes the core's last batches, stores their checkpoints, and closes the journal.
+    fn close(mut self, work: &Receiver<Work>) -> Result<(), JournalError> {
+        let until = Instant::now() + LAST_CHECKPOINTS_WITHIN;
+        for last in work.try_iter() {
+            match last {
+                Work::Write(batches, ..) => drop(self.journal.write_many(&batches)?),
+                Work::Pause => return self.journal.close(),
+                Work::ChoreDone | Work::Hold(_) | Work::LateHold(_) | Work::End => {}
+            }
+        }
+        if self.journal.has_pending_checkpoints() {
+            self.wait_for_chores()?;
+            self.journal.finish_checkpoints(|| Instant::now() < until)?;
+        }
+        self.journal.close()
+    }
+
     /// Pauses after all chores are done, since they change files too.
     fn pause(&mut self) -> Result<(), JournalError> {
+        self.wait_for_chores()?;
+        self.pause.wait_while_paused();
+        Ok(())
+    }
+
+    fn wait_for_chores(&mut self) -> Result<(), JournalError> {
         while self.busy > 0
             && let Ok(done) = self.chores.done.recv()
         {
             self.busy -= 1;
             self.journal.chore_done(done)?;
         }
-        self.pause.wait_while_paused();
         Ok(())
     }
 
@@ -502,6 +526,22 @@ mod tests {
         arrival(&mut lanes, is_held(9)).await;
         let left = holds.list().await.unwrap();
         assert_eq!(left.iter().map(|note| note.id.as_str()).collect::<Vec<_>>(), ["b"], "orders keep their order");
+    }
+
+    #[tokio::test]
+    async fn a_shutdown_stores_the_checkpoints_of_its_last_round() {
+        let Blank { files, journal, inbox, lanes: _lanes, holds, directory: _directory } = blank();
+        let (handle, thread) = start(journal, inbox.control, NodeMetrics::new(), holds, FIRST_SCRUB, |_| {}).unwrap();
+        let (key, machine) = (GroupKey::default(), Bytes::from(vec![7; 10_000]));
+        let ops = vec![
+            Op::Entry { key, index: 1, term: 1, payload: Bytes::from_static(b"m") },
+            Op::CheckpointAside { key, id: 1, index: 1, term: 1, conf: Bytes::new(), machine: machine.clone() },
+        ];
+        handle.submit(vec![Batch { id: BatchId(1), ops }]);
+        drop(handle);
+        thread.join().unwrap();
+        let (_, recovered) = Journal::open(files, config(1)).unwrap();
+        assert_eq!(recovered.groups[0].checkpoint.as_ref().map(|it| &it.machine), Some(&machine));
     }
 
     /// Regression: the last write of a member that had stopped in order was damaged, and the next start took it for a

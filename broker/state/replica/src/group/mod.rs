@@ -128,8 +128,12 @@ pub(crate) struct Group<M: Machine, R: EntryReader> {
     pub checkpoint_pending: Option<(u64, u64)>,
     /// The size of the machine's state in the last checkpoint, which may be from before the start; 0 for a new replica.
     pub checkpoint_size: u64,
-    /// Entries and bytes applied since the last checkpoint.
+    /// Entries and bytes applied since the last checkpoint that was not an early one.
     pub applied_since: (u64, u64),
+    /// What a start would have to replay: see [`crate::log::tails`].
+    pub tail_bytes: u64,
+    /// After early checkpoints, the index of the last regular one. The log is compacted only up to there.
+    pub regular_checkpoint: Option<u64>,
     /// How often the journal has reported that this log keeps old segments, since the log was last compacted.
     pub pinning: u32,
     /// The last durable checkpoint is damaged.
@@ -268,6 +272,8 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
             checkpoint_pending: None,
             checkpoint_size: 0,
             applied_since: (0, 0),
+            tail_bytes: 0,
+            regular_checkpoint: None,
             pinning: 0,
             checkpoint_lost: false,
             checkpoint_wanted: false,

@@ -54,6 +54,8 @@ pub(crate) struct Context<E> {
     /// Groups whose last checkpoint found no room on the disk, with the time of the retry. They are listed here because
     /// a quiesced group gets no ticks.
     pub checkpoint_retries: BTreeSet<(Instant, GroupId)>,
+    /// How much the tails of all groups have grown since they were last added up.
+    pub unchecked_tail_bytes: u64,
     /// The id of the last encoding of a machine's state that was started. By the id, a group tells a late result from
     /// the one that it waits for.
     pub last_encoding: u64,

@@ -101,6 +101,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
             rebuilt: BTreeSet::new(),
             campaigns: BTreeSet::new(),
             checkpoint_retries: BTreeSet::new(),
+            unchecked_tail_bytes: 0,
             last_encoding: 0,
             draining_until: None,
             room,
@@ -567,6 +568,7 @@ impl<M: Machine, R: EntryReader> Host<M, R> {
         self.run_campaigns();
         self.retry_checkpoints();
         self.end_history();
+        self.limit_tails();
         self.cx.raft_warnings.tick(now);
         let tick = self.cx.config.tick;
         let missed = now.since(self.last_tick).as_micros() / tick.as_micros().max(1);

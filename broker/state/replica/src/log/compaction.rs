@@ -37,10 +37,31 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         let worthwhile = bytes + entries * ENTRY_OVERHEAD_BYTES >= self.checkpoint_size;
         let differs = self.checkpoint_lost || self.applied > self.checkpoint;
         let forced = self.checkpoint_wanted && differs && cx.now >= self.forced_after;
-        if cx.keeps_history() || !(forced || due && worthwhile) || self.checkpoint_pending.is_some() || self.installing
-        {
-            return;
+        if (forced || due && worthwhile) && self.can_checkpoint(cx) {
+            self.checkpoint_wanted = false;
+            self.begin_checkpoint_interval();
+            self.take_checkpoint(cx);
         }
+    }
+
+    /// Takes a checkpoint only to shorten the next start. It lets no entries go, or a member that restarts would need
+    /// a Raft snapshot of every group.
+    pub fn checkpoint_early(&mut self, cx: &mut Context<M::Effect>) {
+        self.regular_checkpoint.get_or_insert(self.checkpoint);
+        self.tail_bytes = 0;
+        self.take_checkpoint(cx);
+    }
+
+    /// Called when the present state becomes a regular checkpoint.
+    pub fn begin_checkpoint_interval(&mut self) {
+        (self.applied_since, self.tail_bytes, self.regular_checkpoint) = ((0, 0), 0, None);
+    }
+
+    pub fn can_checkpoint(&self, cx: &Context<M::Effect>) -> bool {
+        !cx.keeps_history() && self.checkpoint_pending.is_none() && !self.installing
+    }
+
+    fn take_checkpoint(&mut self, cx: &mut Context<M::Effect>) {
         let index = self.applied;
         let Ok(term) = self.log().term(index) else {
             impossible!("the log knows the term of the last applied entry");
@@ -54,8 +75,6 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.push_applied_lazily(cx);
         let id = cx.next_encoding();
         self.checkpoint_pending = Some((id, index));
-        self.checkpoint_wanted = false;
-        self.applied_since = (0, 0);
         let label = StateLabel { id, index, term, conf: self.stored_conf() };
         self.encode(Purpose::Checkpoint, label, cx);
     }
@@ -106,18 +125,19 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
 
     fn compact_if_due(&mut self, cx: &mut Context<M::Effect>) {
         let prefix = self.log().prefix().0;
+        let checkpoint = self.regular_checkpoint.filter(|_| self.pinning == 0).unwrap_or(self.checkpoint);
         // A compaction drops all bodies between the old and the new prefix that it does not list. It would not list the
         // bodies of a snapshot that is being received, so it waits until that snapshot is installed.
         let receiving = self.incoming.is_some() || self.install.is_some() || self.installing;
         // While a snapshot is being prepared, nothing is compacted: nobody knows yet which payloads the snapshot needs.
-        if self.checkpoint <= prefix || receiving || self.preparing.is_some() || cx.keeps_history() {
+        if checkpoint <= prefix || receiving || self.preparing.is_some() || cx.keeps_history() {
             return;
         }
         let floor = if self.is_leader() { self.held_by_live(cx) } else { self.floor };
         let too_large = self.is_log_too_large(cx);
-        let up_to = if too_large { self.checkpoint } else { self.checkpoint.min(floor) };
+        let up_to = if too_large { checkpoint } else { checkpoint.min(floor) };
         // A small step is not worth a compaction, unless it reaches the checkpoint.
-        let worthwhile = self.pinning > 0 || up_to == self.checkpoint || up_to >= prefix + cx.config.checkpoint_entries;
+        let worthwhile = self.pinning > 0 || up_to == checkpoint || up_to >= prefix + cx.config.checkpoint_entries;
         // The archived index rises only with a page, and may never catch up with the checkpoint. So each step counts.
         let archived = if self.pinning >= PINNED_BEYOND_MEASURE { u64::MAX } else { self.archive_floor(cx) };
         let (up_to, worthwhile) = (up_to.min(archived), worthwhile || archived < up_to);

@@ -7,6 +7,7 @@
 //! | `bodies` | payloads of live messages whose log entries were compacted, and their places on disk |
 //! | `needless` | drops payloads from memory |
 //! | `compaction` | takes checkpoints, and compacts the log |
+//! | `tails` | takes early checkpoints, so that a start has little to replay |
 //! | `replay` | the progress of the replay at a start |
 //! | `encoding` | encodes large machine states on another thread |
 //! | `history` | how the last terms began, by which diverged replicas are found after compaction |
@@ -19,6 +20,7 @@ pub(crate) mod history;
 pub(crate) mod needless;
 pub(crate) mod replay;
 mod storage;
+pub(crate) mod tails;
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeSet, VecDeque};

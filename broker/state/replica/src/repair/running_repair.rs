@@ -220,7 +220,8 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             let (conf, machine) = (group.stored_conf().encode(), group.machine.snapshot());
             group.checkpoint_size = machine.len() as u64;
             cx.writes.push(Op::Checkpoint { key, index, term, conf, machine });
-            (group.checkpoint, group.checkpoint_pending, group.applied_since) = (index, None, (0, 0));
+            (group.checkpoint, group.checkpoint_pending) = (index, None);
+            group.begin_checkpoint_interval();
         }
         let up_to = group.checkpoint;
         if !group.log().is_durable_to(up_to) {
@@ -266,6 +267,8 @@ impl<M: Machine, R: EntryReader> RunningRepair<M, R> {
             checkpoint_pending: before.checkpoint_pending,
             checkpoint_size: before.checkpoint_size,
             applied_since: before.applied_since,
+            tail_bytes: before.tail_bytes,
+            regular_checkpoint: before.regular_checkpoint,
             pinning: before.pinning,
             checkpoint_lost: before.checkpoint_lost,
             checkpoint_wanted: before.checkpoint_wanted,

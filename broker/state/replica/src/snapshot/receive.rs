@@ -361,7 +361,7 @@ impl<M: Machine, R: EntryReader> Group<M, R> {
         self.machine = install.machine;
         self.history = install.conf.history;
         self.applied = index;
-        self.applied_since = (0, 0);
+        self.begin_checkpoint_interval();
         self.checkpoint_pending = None;
         self.deferred_dead.clear();
         self.dead_but_needed.clear();

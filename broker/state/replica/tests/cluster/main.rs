@@ -26,3 +26,4 @@ mod running_repair;
 mod slow_links;
 mod snapshots;
 mod succession;
+mod tails;

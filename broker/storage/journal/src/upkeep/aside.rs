@@ -116,6 +116,29 @@ impl Aside {
 }
 
 impl<F: FileSystem> Journal<F> {
+    /// Whether a checkpoint of [`Op::CheckpointAside`] is not valid yet.
+    pub fn has_pending_checkpoints(&self) -> bool {
+        let aside = &self.keeper.aside;
+        !aside.waiting.is_empty() || aside.storing.is_some() || aside.has_stored()
+    }
+
+    /// Before [`Journal::close`], stores pending checkpoints on this thread for as long as `has_time` allows. No chore
+    /// may be under way.
+    pub fn finish_checkpoints(&mut self, mut has_time: impl FnMut() -> bool) -> Result<(), JournalError> {
+        while !self.keeper.aside.waiting.is_empty()
+            && has_time()
+            && let Some(chore) = self.next_chore()
+        {
+            self.chore_done(chore.run())?;
+        }
+        if self.keeper.aside.has_stored() && !self.is_poisoned() {
+            self.poison();
+            self.append_own_records()?;
+            self.unpoison();
+        }
+        Ok(())
+    }
+
     /// Handles the operations on checkpoints in the batches that are about to be written.
     pub(crate) fn note_aside(&mut self, batches: &[Batch]) {
         let mut number = 0;
