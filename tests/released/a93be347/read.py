@@ -52,6 +52,11 @@ def connect(port, user="guest", vhost="/"):
     return pika.BlockingConnection(pika.ConnectionParameters("127.0.0.1", port, vhost, pika.PlainCredentials(user, password_of(user)), heartbeat=0))
 
 
+def offset_in(headers):
+    """As a plain number, since some versions of pika print it with an L."""
+    return int(headers["x-stream-offset"]) if "x-stream-offset" in headers else None
+
+
 def consumed(connection, queue, count, tag=None, acks=True, **arguments):
     """The offset, routing key, id and body of at least `count` messages, and of those that come before the channel is closed."""
     channel, got = connection.channel(), []
@@ -62,7 +67,7 @@ def consumed(connection, queue, count, tag=None, acks=True, **arguments):
     channel.queue_declare(queue, passive=True)
     connection.process_data_events()
     channel.close()
-    return [((properties.headers or {}).get("x-stream-offset"), method.routing_key, properties.message_id, body) for method, properties, body in got]
+    return [(offset_in(properties.headers or {}), method.routing_key, properties.message_id, body) for method, properties, body in got]
 
 
 def servers(port):
