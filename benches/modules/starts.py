@@ -11,7 +11,7 @@ import members
 from figures import report
 from harness import LIBRARIES
 from meters import bytes_from_disk, peak_resident_mib, resident_mib
-from suite import Given, Option, Suite
+from suite import Given, Option
 
 TOPIC = "events"
 BATCH_BYTES = 16 << 10
@@ -70,7 +70,7 @@ def topic_with(partitions: int, given: Given, folder: Path) -> Iterator[Topic]:
         yield Topic(member, partitions)
 
 
-def reads(given: Given, folder: Path) -> None:
+def replay(given: Given, folder: Path) -> None:
     """bytes read from the disk after a kill and after a graceful shutdown"""
     with topic_with(given.partitions, given, folder) as topic:
         for what, end, max_mib in ("a kill", topic.member.kill, 1024), ("a graceful shutdown", topic.member.stop, 256):
@@ -95,11 +95,10 @@ def memory(given: Given, folder: Path) -> None:
         topic.check()
 
 
-def check(_: Given) -> None:
+def find_kafka_client() -> None:
     if not any(Path(it, "confluent_kafka").exists() for it in LIBRARIES):
-        raise OSError("start needs a Kafka client: run make install-clients")
+        raise OSError("age.replay and age.memory need a Kafka client: run make install-clients")
     sys.path += [it for it in LIBRARIES if it not in sys.path]
 
 
-OPTIONS = [Option("partitions", 2000, "for reads"), Option("partition-mib", 8, "of each partition"), Option("batches", 800_000, "for memory")]
-SUITE = Suite.of(__doc__, [reads, memory], OPTIONS, check=check)
+OPTIONS = [Option("partitions", 2000, "in `replay`"), Option("partition-mib", 8, "of each partition"), Option("batches", 800_000, "in `memory`")]
