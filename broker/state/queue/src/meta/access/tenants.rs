@@ -7,6 +7,7 @@ use crate::meta::access::users::Permission;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::names::{Spelling, literal};
+use crate::meta::pattern::routing_keys::KeyPattern;
 use crate::meta::pattern::{ClientIdInKeys, Pattern};
 use crate::meta::queue_names;
 use crate::meta::state::{ExchangeKind, QueueInfo};
@@ -65,41 +66,15 @@ impl TopicPermission {
     }
 }
 
-/// One pattern of a [`TopicPermission`].
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct KeyPattern {
-    /// As it was set.
-    text: String,
-    with_names: Pattern,
-    /// Only if MQTT spells the names differently.
-    for_mqtt: Option<Box<Pattern>>,
-}
-
-impl KeyPattern {
-    /// A stored pattern that was valid only while names were a part of its syntax allows nothing.
-    fn new(permission: &TopicPermission, text: &str) -> KeyPattern {
-        let [usual, mqtt] = [Spelling::Unchanged, Spelling::Mqtt].map(|spelling| permission.with_names(text, spelling));
-        let compiled = |text: &str| Pattern::of_permission(text).unwrap_or_else(|_| Pattern::nothing());
-        let for_mqtt = (mqtt != usual).then(|| Box::new(compiled(&mqtt)));
-        KeyPattern { text: text.to_owned(), with_names: compiled(&usual), for_mqtt }
-    }
-
-    fn matches(&self, key: &str, client_id: Option<&ClientIdInKeys>) -> bool {
-        match client_id {
-            Some(id) => id.matches(self.for_mqtt.as_deref().unwrap_or(&self.with_names), key),
-            None => self.with_names.matches(key),
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct TopicGrant {
+    exchange: String,
     write: KeyPattern,
     read: KeyPattern,
 }
 
-/// Topic permissions by virtual host, user and exchange.
-type Topics = BTreeMap<String, BTreeMap<String, BTreeMap<String, TopicGrant>>>;
+/// Topic permissions by virtual host and user, ordered by exchange. Most users have one, for which a map is too large.
+type Topics = BTreeMap<String, BTreeMap<String, Vec<TopicGrant>>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::meta) struct Tenants {
@@ -180,9 +155,13 @@ impl Codec for Tenants {
 impl Tenants {
     fn set_topic(&mut self, permission: TopicPermission) {
         let [write, read] = [&permission.write, &permission.read].map(|text| KeyPattern::new(&permission, text));
-        let grant = TopicGrant { write, read };
         let TopicPermission { vhost, user, exchange, .. } = permission;
-        self.topics.entry(vhost).or_default().entry(user).or_default().insert(exchange, grant);
+        let grants = self.topics.entry(vhost).or_default().entry(user).or_insert_with(|| Vec::with_capacity(1));
+        let grant = TopicGrant { exchange, write, read };
+        match grants.binary_search_by(|it| it.exchange.cmp(&grant.exchange)) {
+            Ok(at) => grants[at] = grant,
+            Err(at) => grants.insert(at, grant),
+        }
     }
 
     fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
@@ -192,8 +171,8 @@ impl Tenants {
 
     fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
         let exchanges = self.topics.get(vhost).and_then(|users| users.get(user)).into_iter().flatten();
-        let permission = |(exchange, grant): (&String, &TopicGrant)| {
-            let (write, read) = (grant.write.text.clone(), grant.read.text.clone());
+        let permission = |TopicGrant { exchange, write, read }: &TopicGrant| {
+            let (write, read) = (write.text.to_string(), read.text.to_string());
             TopicPermission { vhost: vhost.to_owned(), user: user.to_owned(), exchange: exchange.clone(), write, read }
         };
         exchanges.map(permission).collect()
@@ -233,7 +212,7 @@ impl MetaMachine {
         client_id: Option<&ClientIdInKeys>,
     ) -> bool {
         let Some(pattern) = self.key_pattern(user, vhost, permission, exchange) else { return true };
-        std::str::from_utf8(key).is_ok_and(|key| pattern.matches(key, client_id))
+        std::str::from_utf8(key).is_ok_and(|key| pattern.matches(key, user, vhost, client_id))
     }
 
     /// Whether no topic permission limits a user on this exchange.
@@ -243,7 +222,8 @@ impl MetaMachine {
     }
 
     fn key_pattern(&self, user: &str, vhost: &str, permission: Permission, exchange: &str) -> Option<&KeyPattern> {
-        let grant = self.tenants.topics.get(vhost)?.get(user)?.get(exchange)?;
+        let grants = self.tenants.topics.get(vhost)?.get(user)?;
+        let grant = &grants[grants.binary_search_by(|it| it.exchange.as_str().cmp(exchange)).ok()?];
         if self.exchange(vhost, exchange).is_ok_and(|exchange| exchange.kind != ExchangeKind::Topic) {
             return None;
         }
@@ -295,7 +275,7 @@ impl MetaMachine {
             return Err(Refusal { code: 404, text: format!("no user '{}'", permission.user) });
         }
         self.vhost_mut(&permission.vhost)?;
-        let compiled = |text| Pattern::of_permission(&permission.as_validated(text, self.version));
+        let compiled = |text| Pattern::compact(&permission.as_validated(text, self.version));
         for pattern in [compiled(&permission.write)?, compiled(&permission.read)?] {
             self.check_pattern(&pattern)?;
         }
@@ -313,7 +293,7 @@ impl MetaMachine {
         if let Some(users) = self.tenants.topics.get_mut(vhost)
             && let Some(exchanges) = users.get_mut(user)
         {
-            exchanges.retain(|name, _| !exchange.is_empty() && name != exchange);
+            exchanges.retain(|it| !exchange.is_empty() && it.exchange != exchange);
             if exchanges.is_empty() {
                 users.remove(user);
             }

@@ -6,8 +6,10 @@
 mod backtracking;
 mod client_id;
 mod error;
+mod interpreted;
 pub(super) mod names;
 mod plain;
+pub(super) mod routing_keys;
 
 use super::command::MetaCommand;
 use super::effect::Refusal;
@@ -23,6 +25,8 @@ const ANYTHING: &str = ".*";
 
 /// The longest pattern that can be set. A permission may list many names.
 const MOST_TEXT_BYTES: usize = 16 << 10;
+/// A longer pattern for queues and exchanges is compiled. Few users have one, and it is checked for each publish.
+const MAX_INTERPRETED_BYTES: usize = 256;
 
 /// A regular expression. As in RabbitMQ, it matches a name if any part of the name fits.
 #[derive(Clone, Debug)]
@@ -35,8 +39,11 @@ pub struct Pattern {
 enum Matcher {
     Everything,
     Nothing,
+    Empty,
+    /// Takes no memory besides the text.
+    Interpreted,
     /// Takes time in proportion to the length of the name.
-    Plain(Plain),
+    Plain(Box<Plain>),
     /// A pattern with look-around or back-references, which needs a backtracking matcher. Definitions that were
     /// exported from RabbitMQ contain such patterns.
     Perl(Box<Backtracking>),
@@ -45,7 +52,7 @@ enum Matcher {
 impl Matcher {
     fn new(text: &str) -> Result<Matcher, PatternError> {
         if let Some(plain) = Plain::new(text) {
-            return Ok(Matcher::Plain(plain));
+            return Ok(Matcher::Plain(plain.into()));
         }
         Backtracking::new(text).map(|regex| Matcher::Perl(Box::new(regex)))
     }
@@ -99,6 +106,9 @@ impl Pattern {
     /// The text is not a regular expression, or matching it would cost too much.
     pub fn bounded(text: &str) -> Result<Pattern, PatternError> {
         check_length(text)?;
+        if let Some(pattern) = Pattern::interpreted(text) {
+            return Ok(pattern);
+        }
         match plain::is_small(text) {
             Some(true) => {}
             Some(false) => return Err(PatternError::TooManyRepetitions { text: text.to_owned() }),
@@ -116,10 +126,20 @@ impl Pattern {
     /// # Errors
     /// The text is not a regular expression.
     pub(super) fn of_permission(text: &str) -> Result<Pattern, PatternError> {
-        if text.is_empty() {
-            return Ok(Pattern { text: String::new(), matcher: Matcher::new("^$")? });
+        match text {
+            "" => Ok(Pattern { text: String::new(), matcher: Matcher::Empty }),
+            _ if text == ANYTHING || text.len() > MAX_INTERPRETED_BYTES => Pattern::new(text),
+            _ => Pattern::compact(text),
         }
-        Pattern::new(text)
+    }
+
+    /// Compiles the text only if it cannot be interpreted.
+    pub(super) fn compact(text: &str) -> Result<Pattern, PatternError> {
+        Pattern::interpreted(text).map_or_else(|| Pattern::new(text), Ok)
+    }
+
+    fn interpreted(text: &str) -> Option<Pattern> {
+        interpreted::supports(text).then(|| Pattern { text: text.to_owned(), matcher: Matcher::Interpreted })
     }
 
     /// Creates any other pattern. An empty one matches everything.
@@ -152,6 +172,8 @@ impl Pattern {
         match &self.matcher {
             Matcher::Everything => true,
             Matcher::Nothing => false,
+            Matcher::Empty => name.is_empty(),
+            Matcher::Interpreted => interpreted::matches(&self.text, interpreted::Variables::UNEXPANDED, name),
             Matcher::Plain(regex) => regex.matches(name),
             Matcher::Perl(regex) => regex.matches(name),
         }
@@ -159,7 +181,11 @@ impl Pattern {
 
     /// Whether members of the first release can read the pattern.
     pub(super) fn is_plain(&self) -> bool {
-        !matches!(self.matcher, Matcher::Perl(_))
+        match self.matcher {
+            Matcher::Perl(_) => false,
+            Matcher::Interpreted => Plain::without_automaton(&self.text).is_some(),
+            _ => true,
+        }
     }
 
     /// Whether only members with [`crate::MachineVersion::COUNTED_CLASSES`] can read the pattern.
