@@ -6,7 +6,7 @@ use holdfast_queue::meta::{
     CANARY_VHOST, ClientIdInKeys, ExchangeKind, MetaMachine, Permission, Spelling, TOPICS_EXCHANGE,
 };
 
-use crate::{Delegation, ObjectKind, Scopes, Wish, canary};
+use crate::{Delegation, MQTT_ONLY_TAG, ObjectKind, Scopes, Wish, canary};
 
 /// The default is a client that has not logged in, and may do nothing.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -171,7 +171,12 @@ impl Identity {
         match &self.rights {
             Rights::None => false,
             Rights::Stored => {
-                meta.may_use_topic(&self.name, vhost, permission, exchange, key, self.client_id.as_deref())
+                let id = self.client_id.as_deref();
+                let may_with = |id| meta.may_use_topic(&self.name, vhost, permission, exchange, key, id);
+                // In Mosquitto's rules, `%c` is one level. A longer id gains nothing by them, and its denials still apply.
+                let stricter =
+                    id.and_then(ClientIdInKeys::without_levels).filter(|_| self.has_tag(meta, MQTT_ONLY_TAG));
+                may_with(id) && (stricter.is_none() || may_with(stricter))
             }
             Rights::Canary { member } => key == member.as_bytes(),
             Rights::Scopes(scopes) => {

@@ -77,6 +77,7 @@ pub fn convert(args: &ConvertArgs) -> Result<bool, Failure> {
     let mut hashes = read(args.password_file.as_deref(), |text| password_file::parse(text, &mut of_passwords))?;
     let acl = read(args.acl_file.as_deref(), Acl::parse)?;
     add_users_without_password(&mut hashes, &acl, args, &mut of_rules)?;
+    of_rules.extend(acl.patterns.iter().filter_map(permissions::remark_on_filtering));
     let definitions = definitions(&hashes, &acl, args, &mut of_rules);
     writeln!(std::io::stdout(), "{definitions:#}").map_err(|error| {
         Failure::new(ExitKind::Io, format!("cannot print the definitions: {error}"), "redirect them to a file")
@@ -88,7 +89,10 @@ pub fn convert(args: &ConvertArgs) -> Result<bool, Failure> {
     if args.acl_file.is_some() {
         eprintln!("{SUBSCRIPTIONS}");
     }
-    eprintln!("Users converted: {}. An import replaces the cluster's users of the same names.", hashes.len());
+    eprintln!(
+        "Users converted: {}. An import replaces the cluster's users of the same names, except administrators.",
+        hashes.len()
+    );
     Ok(of_passwords.is_empty() && of_rules.is_empty())
 }
 

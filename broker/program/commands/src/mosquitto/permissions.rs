@@ -30,6 +30,12 @@ pub(super) fn pattern(acl: &Acl, user: Option<&str>, permission: Permission, rem
     }
     let applies = |rule: &&Rule| !name.contains(['+', '#']) && (user.is_some() || !rule.filter.contains("%u"));
     for rule in acl.patterns.iter().filter(applies) {
+        if rule.access != Access::Deny && rule.filter.contains("%u") && name.contains('/') {
+            let text =
+                format!("left out for {name:?}, as in Mosquitto 2.1: a name with / reaches another user's topics");
+            remarks.insert(Remark { line: rule.line, text });
+            continue;
+        }
         shared.add(rule, &Filter::of_pattern(&rule.filter, name), permission, remarks);
     }
     loop {
@@ -45,6 +51,19 @@ pub(super) fn pattern(acl: &Acl, user: Option<&str>, permission: Permission, rem
             format!("{name:?} may not {} this, since its rules exceed the size of a permission", permission.name());
         remarks.insert(Remark { line, text });
     }
+}
+
+/// Applications subscribe to the topics of all clients, and count on such a rule to select their own.
+pub(super) fn remark_on_filtering(rule: &Rule) -> Option<Remark> {
+    let levels =
+        rule.filter.split('/').map(|level| if level.contains("%u") || level.contains("%c") { "+" } else { level });
+    let wider = Vec::from_iter(levels).join("/");
+    let text = format!(
+        "{:?}: a subscription such as {wider} is rejected, not filtered: each client must subscribe with its own name",
+        rule.filter
+    );
+    (matches!(rule.access, Access::Read | Access::ReadWrite) && wider != rule.filter)
+        .then_some(Remark { line: rule.line, text })
 }
 
 impl Tier {
