@@ -276,16 +276,12 @@ impl Login {
         }
         self.entering = None;
         let Clients { logins, connections, .. } = serving.clients;
-        let old = std::mem::replace(&mut self.user.identity, new.clone());
+        self.user.identity = new;
         if self.user.vhost.is_empty() {
             logins.open_vhost(serving.conn, &self.vhost, connections, serving.cluster, serving.cx);
             return Ok(());
         }
-        match new.name == old.name
-            && new.source == old.source
-            && *self.user.vhost == self.vhost
-            && self.may_enter(serving)
-        {
+        match *self.user.vhost == self.vhost && self.may_enter(serving) {
             true => self.opened(Ok(()), serving),
             false => self.refuse(
                 serving.deny_login("Authentication failed: a connection must keep its user and virtual host"),

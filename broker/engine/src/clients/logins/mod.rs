@@ -30,6 +30,7 @@ use holdfast_session::Refusal;
 
 use crate::clients::Connections;
 use crate::clients::connections::charges;
+use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::sessionless::Notice;
 use crate::clients::connections::sessions::Client;
 use crate::clients::logins::proof::{Applicant, Finding, Proof};
@@ -65,7 +66,7 @@ pub(crate) struct Logins {
 
 impl Logins {
     /// With `EXTERNAL` and `ANONYMOUS`, the name must come from the certificate or the configuration, never from the
-    /// client.
+    /// client. A connection that logs in again keeps its owner, to whom its memory is charged, whatever the result.
     pub(crate) fn authenticate(
         &mut self,
         conn: ConnId,
@@ -74,7 +75,9 @@ impl Logins {
         cluster: &Cluster,
         cx: &mut Cx,
     ) {
-        if let Some((endpoint, meta)) = connections.endpoint_mut(conn).zip(cluster.metadata()) {
+        if let Some((endpoint, meta)) =
+            connections.endpoint_mut(conn).filter(|it| !it.has_entered).zip(cluster.metadata())
+        {
             endpoint.login_era = meta.access_era();
         }
         if connections.connected.get_mut(&conn).is_some_and(Client::log_in_as_principal) {
@@ -89,15 +92,21 @@ impl Logins {
         let is_restricted = !endpoint.caller.is_link() && !matches!(proof, Proof::Anonymous);
         let restricted = cluster.metadata().and_then(LoopbackUsers::of).filter(|_| is_restricted);
         let wrong_host = restricted.and_then(|users| users.refusal(&name, origin.address));
-        let finding = proof.examine(&name, stored, endpoint.plain_port, cx);
+        let mut finding = proof.examine(&name, stored, endpoint.plain_port, cx);
         if let (Finding::Proven, Some(user), None) = (&finding, stored, &wrong_host) {
-            endpoint.identity = Identity::stored(&name, &user.tags).into();
-            return connections.logged_in(conn, true, cx);
+            match check_owner(endpoint, Identity::stored(&name, &user.tags)) {
+                Ok(identity) => {
+                    endpoint.identity = identity.into();
+                    return connections.logged_in(conn, true, cx);
+                }
+                Err(refusal) => finding = Finding::Refused(refusal),
+            }
         }
-        endpoint.identity = Identity { name: name.clone(), ..Identity::default() }.into();
+        if !endpoint.has_entered {
+            endpoint.identity = Identity { name: name.clone(), ..Identity::default() }.into();
+        }
         // Every refusal takes this way, so that its time tells nothing.
-        let mut attempt =
-            Box::new(LoginAttempt { name: name.clone(), stored: stored.cloned(), origin, ..LoginAttempt::default() });
+        let mut attempt = Box::new(LoginAttempt { name, stored: stored.cloned(), origin, ..LoginAttempt::default() });
         let mut failure = None;
         match finding {
             Finding::Password(password) => attempt.password = Some(password),
@@ -110,8 +119,8 @@ impl Logins {
         endpoint.login = Some(token);
         endpoint.is_of_provider = cx.config.has_password_provider && stored.is_none_or(|user| user.hash.is_empty());
         let audit = endpoint.audit(AuditLevel::Changes, AuditRecord::LOGIN, cx);
-        self.pending
-            .insert(token, Pending { conn, user: name, peer: endpoint.peer.clone(), failure, wrong_host, audit });
+        let (user, peer) = (endpoint.identity.name.clone(), endpoint.peer.clone());
+        self.pending.insert(token, Pending { conn, user, peer, failure, wrong_host, audit });
         cx.outputs.push_back(Output::CheckPassword { token, attempt });
     }
 
@@ -128,6 +137,10 @@ impl Logins {
         // A token names its own user, whatever name the client has sent.
         let is_of_provider = outcome.as_ref().is_ok_and(|identity| identity.source != Source::Stored);
         let outcome = wrong_host.filter(|_| !is_of_provider).or(failure).map_or(outcome, Err);
+        let outcome = match connections.endpoint(conn) {
+            Some(endpoint) => outcome.and_then(|identity| check_owner(endpoint, identity)),
+            None => outcome,
+        };
         // A client that has not waited for its refusal is counted and logged, too.
         if let Err(refusal) = &outcome {
             cx.metrics.logins_refused += 1;
@@ -205,6 +218,18 @@ impl Logins {
             connections.vhost_opened(conn, result.map_err(|text| Refusal::new(ReplyCode::NotAllowed, text)), cx);
         }
     }
+}
+
+/// Once a connection has asked for its virtual host, only the same user can log in on it.
+fn check_owner(endpoint: &Endpoint, new: Identity) -> Result<Identity, LoginRefusal> {
+    let owner = &endpoint.identity;
+    if endpoint.has_entered && (&new.name, &new.source) != (&owner.name, &owner.source) {
+        let (name, source) = (&new.name, new.source.name());
+        return Err(LoginRefusal::because(format!(
+            "a connection must keep its user, and this login is for {name:?} of {source}"
+        )));
+    }
+    Ok(new)
 }
 
 impl Connections {
