@@ -29,7 +29,12 @@ ENTRIES = [
     user("Ann", "ann@shop.test"),
     user("left", "left@shop.test", is_disabled=True),
     user("namesake", "ann@other.test", "Other-123"),
-    group("team", "Ann", "left"),
+    user("jdoe", "john.doe@shop.test"),
+    user("chris", "chris.lee@shop.test"),
+    user("cmiller", "chris@brand.test", "Other-123"),
+    user("outsider", "chris@outside.test", "Other-123").replace(USERS, BASE),
+    user("twin", "jdoe@outside.test").replace(USERS, BASE),
+    group("team", "Ann", "left", "jdoe", "chris", "cmiller"),
     group("sales", "team"),
     group("staff", "sales"),
 ]
@@ -63,9 +68,24 @@ class Domain(WithBroker):
     def test_a_wrong_password_a_disabled_account_and_a_namesake_are_refused(self) -> None:
         self.start()
         self.assert_refused("", "the password is empty", "ann")
-        for name, password in ("ann", "wrong"), ("left", PASSWORD), ("ann@other.test", "Other-123"):
+        for name, password in ("ann", "wrong"), ("left", PASSWORD), ("ann@other.test", PASSWORD):
             self.assert_refused(password, "rejects the credentials", name)
         self.assert_recorded("rejects the credentials")
+        self.assert_refused("Other-123", "its groups are", "ann@other.test")
+
+    def test_a_principal_name_need_not_resemble_the_account_name(self) -> None:
+        self.start()
+        for name in "john.doe@shop.test", "jdoe@shop.test", "jdoe", r"SHOP\jdoe":
+            self.assert_publishes(self.connect(PASSWORD, name), "jdoe")
+
+    def test_a_password_is_tried_only_on_the_account_that_was_named(self) -> None:
+        self.start(userSearch={"base": USERS, "attribute": "sAMAccountName"})
+        # Five wrong passwords lock an account. Each spelling has its own entry in the cache.
+        for name in "chris", "Chris", "cHris", "chRis", "chrIs":
+            self.assert_publishes(self.connect("Other-123", f"{name}@brand.test"), "cmiller")
+            self.assert_refused("Other-123", "is not below", f"{name}@outside.test")
+        self.assert_publishes(self.connect(PASSWORD, "chris"), "chris")
+        self.assert_refused(PASSWORD, "is not below", "jdoe@outside.test")
 
     def test_a_group_beyond_the_depth_does_not_count(self) -> None:
         self.start(nestedGroupDepth=1)

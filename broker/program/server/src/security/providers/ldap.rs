@@ -13,7 +13,7 @@ use ldap3::{Ldap, LdapConnAsync, LdapConnSettings, LdapError, Scope, SearchEntry
 use tokio::task::JoinSet;
 use url::Url;
 
-use super::bind_name::BindName;
+use super::bind_name::{BindName, domain_root};
 use super::{TimedOut, bounded_socket, files};
 
 /// For all responses to one login. That is enough for about 10,000 groups.
@@ -25,6 +25,9 @@ const REFERRAL: u32 = 10;
 const NO_SUCH_OBJECT: u32 = 32;
 const INVALID_CREDENTIALS: u32 = 49;
 const MEMBER_OF: &str = "memberOf";
+const PRINCIPAL_NAME: &str = "userPrincipalName";
+const ACCOUNT_NAME: &str = "sAMAccountName";
+const LOGON_NAME: &str = "msDS-PrincipalName";
 /// Asks for no attribute (RFC 4511).
 const NO_ATTRIBUTES: &str = "1.1";
 const ANY_ENTRY: &str = "(objectClass=*)";
@@ -62,6 +65,8 @@ pub enum Rejection {
     NoName { dn: String, attribute: String },
     #[error("{count} entries below {base} have this {attribute}")]
     NotOneEntry { count: usize, base: String, attribute: String },
+    #[error("the account {name:?} is not below {base}")]
+    OutsideBase { name: String, base: String },
     #[error("the user is in more than {MOST_NESTED_GROUPS} groups: lower nestedGroupDepth, or narrow groupSearch")]
     TooManyGroups,
 }
@@ -113,6 +118,13 @@ fn explained(failure: Failure, is_cut: &AtomicBool) -> Failure {
 fn values_of(entries: &[SearchEntry], attribute: &str) -> Vec<String> {
     let all = entries.iter().flat_map(|entry| &entry.attrs);
     all.filter(|(key, _)| key.eq_ignore_ascii_case(attribute)).flat_map(|(_, values)| values.clone()).collect()
+}
+
+fn only_entry(found: Vec<String>, search: &LdapSearch) -> Result<String, Failure> {
+    <[String; 1]>::try_from(found).map(|[only]| only).map_err(|all| {
+        let LdapSearch { base, attribute } = search.clone();
+        Failure::Refused(Rejection::NotOneEntry { count: all.len(), base, attribute })
+    })
 }
 
 impl<'a> Server<'a> {
@@ -170,23 +182,32 @@ impl<'a> Server<'a> {
 
     async fn account(&mut self, name: &str, password: &str) -> Result<Account, Failure> {
         let settings = self.settings;
-        let mut spellings = vec![name.to_owned()];
-        if let Some(bind_name) = settings.user_bind_pattern.as_ref().map(|it| BindName::new(it, name.trim())) {
-            self.bind(&bind_name.whole, password).await?;
-            self.bind_as_reader().await?;
-            spellings = bind_name.spellings;
-        }
-        let dn = self.dn_of(name, &spellings).await?;
-        // Also after a bind by name, since one account's principal name can be another one's `sAMAccountName`.
+        let bind_name = settings.user_bind_pattern.as_ref().map(|it| BindName::new(it, name.trim()));
+        let dn = match bind_name.as_ref().zip(settings.user_search.as_ref()) {
+            Some((bind_name, search)) => {
+                self.bind(&bind_name.whole, password).await?;
+                self.bind_as_reader().await?;
+                self.dn_of_bound(bind_name, &search.base).await?
+            }
+            None => self.dn_of(name).await?,
+        };
+        // Also after a bind by name, so that no entry which the search cannot see can pass for another one.
         self.bind(&dn, password).await?;
         self.bind_as_reader().await?;
         let attribute = settings.name_attribute();
         let entry = self.search(&dn, Scope::Base, ANY_ENTRY, &[attribute, MEMBER_OF]).await?;
         // Directories ignore case and some spaces, so the client's spelling would give one account many names.
+        let spellings = bind_name.as_ref().map_or([name; 2], |it| [it.account.as_str(), it.whole.as_str()]);
         let is_meant = |value: &String| spellings.iter().any(|it| it.trim().to_lowercase() == value.to_lowercase());
-        let spelled = values_of(&entry, attribute).into_iter().find(is_meant);
+        let mut names = values_of(&entry, attribute);
+        let spelled =
+            if bind_name.is_some() && names.len() == 1 { names.pop() } else { names.into_iter().find(is_meant) };
         let unreadable = || Failure::Refused(Rejection::NoName { dn: dn.clone(), attribute: attribute.to_owned() });
         let name = spelled.ok_or_else(unreadable)?;
+        // The entry was found by another attribute, and two accounts must not share one name.
+        if bind_name.is_some() {
+            self.dn_of(&name).await?;
+        }
         let groups = match &settings.group_search {
             Some(search) => self.find(search, &[if search.lists_names() { name.clone() } else { dn }]).await?,
             None => values_of(&entry, MEMBER_OF),
@@ -226,8 +247,31 @@ impl<'a> Server<'a> {
         Ok(values_of(&Vec::from_iter(entries.into_iter().map(SearchEntry::construct)), MEMBER_OF))
     }
 
-    async fn dn_of(&self, name: &str, spellings: &[String]) -> Result<String, Failure> {
-        let Some(search @ LdapSearch { base, attribute }) = &self.settings.user_search else {
+    /// Resolves the name in Active Directory's order, so that the password reaches no other account.
+    async fn dn_of_bound(&self, name: &BindName, base: &str) -> Result<String, Failure> {
+        let by = |attribute: &str, base: &str| LdapSearch { base: base.to_owned(), attribute: attribute.to_owned() };
+        let outside = || Failure::Refused(Rejection::OutsideBase { name: name.whole.clone(), base: base.to_owned() });
+        if name.is_principal_name() {
+            let (search, whole) = (by(PRINCIPAL_NAME, base), std::slice::from_ref(&name.whole));
+            let found = self.find(&search, whole).await?;
+            if !found.is_empty() {
+                return only_entry(found, &search);
+            }
+            // Users need not have the permission to search the whole domain.
+            if let Some(root) = domain_root(base)
+                && self.find(&by(PRINCIPAL_NAME, &root), whole).await.is_ok_and(|found| !found.is_empty())
+            {
+                return Err(outside());
+            }
+        }
+        let search = by(ACCOUNT_NAME, base);
+        let dn = only_entry(self.find(&search, std::slice::from_ref(&name.account)).await?, &search)?;
+        let entry = self.search(&dn, Scope::Base, ANY_ENTRY, &[LOGON_NAME]).await?;
+        if name.fits(&dn, values_of(&entry, LOGON_NAME).pop().as_deref()) { Ok(dn) } else { Err(outside()) }
+    }
+
+    async fn dn_of(&self, name: &str) -> Result<String, Failure> {
+        let Some(search) = &self.settings.user_search else {
             return Ok(self
                 .settings
                 .user_dn_pattern
@@ -235,14 +279,7 @@ impl<'a> Server<'a> {
                 .unwrap_or_default()
                 .replace(USERNAME, &dn_escape(name)));
         };
-        match &self.find(search, spellings).await?[..] {
-            [only] => Ok(only.clone()),
-            all => Err(Failure::Refused(Rejection::NotOneEntry {
-                count: all.len(),
-                base: base.clone(),
-                attribute: attribute.clone(),
-            })),
-        }
+        only_entry(self.find(search, &[name.to_owned()]).await?, search)
     }
 
     /// The DNs of the entries whose attribute has one of these values.
