@@ -51,6 +51,8 @@ pub struct MemberConfig {
     pub accepts_tokens: bool,
     /// Whether LDAP or the HTTP back end checks the passwords of users who have none here.
     pub has_password_provider: bool,
+    /// How long a client may take to log in and enter its virtual host.
+    pub login_timeout: Duration,
     pub offers_scram: bool,
     /// The memory budgets of all connections together.
     pub budgets: Budgets,
@@ -128,6 +130,7 @@ impl Default for MemberConfig {
             certificate_users: CertificateUsers::default(),
             accepts_tokens: false,
             has_password_provider: false,
+            login_timeout: Duration::from_secs(10),
             offers_scram: false,
             budgets: Budgets::default(),
             workers: 1,

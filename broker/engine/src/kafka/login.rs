@@ -136,6 +136,7 @@ impl Login {
             _ if !self.is_late(serving.cx.now) => Ok(()),
             // Clients open connections before they need them.
             Step::Fresh => self.without_sasl(serving),
+            Step::UnderWay(_) => Err(CloseReason::LoginTimedOut(serving.cx.config.login_timeout)),
             _ => Err(CloseReason::LoginTimedOut(WITHIN)),
         }
     }
@@ -159,7 +160,7 @@ impl Login {
     }
 
     fn begin(&mut self, awaited: Awaited, applicant: Applicant, serving: &mut Serving<'_>) {
-        (self.step, self.until) = (Step::UnderWay(awaited), serving.cx.now + WITHIN);
+        (self.step, self.until) = (Step::UnderWay(awaited), serving.cx.now + serving.cx.config.login_timeout);
         let Clients { logins, connections, .. } = serving.clients;
         logins.authenticate(serving.conn, applicant, connections, serving.cluster, serving.cx);
     }
@@ -209,8 +210,10 @@ impl Login {
                 None
             }
             _ => mechanism.credentials(message).map(|sasl::Credentials { vhost, user, login_name, secret }| {
-                let name = self.read_name(vhost.as_deref(), &user, &login_name, candidates(serving.cx), serving);
-                Applicant { name, proof: Proof::Password(secret) }
+                let proof = Proof::Password(secret);
+                let name =
+                    self.read_name(vhost.as_deref(), &user, &login_name, candidates(&proof, serving.cx), serving);
+                Applicant { name, proof }
             }),
         };
         let Some(applicant) = applicant else {

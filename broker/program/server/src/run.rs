@@ -498,6 +498,7 @@ impl Process<'_> {
             anonymous_password: self.config.clients.as_ref().and_then(|clients| clients.anonymous_password.clone()),
             accepts_tokens: self.config.accepts_tokens(),
             has_password_provider: self.config.has_password_provider(),
+            login_timeout: self.config.login_timeout(),
             offers_scram: self.config.offers_scram(),
             certificate_users: self.config.client_tls().map(ClientTls::users).unwrap_or_default(),
             archive: self.config.archive.as_ref().map(ArchiveConfig::settings),

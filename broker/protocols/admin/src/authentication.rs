@@ -16,6 +16,11 @@ pub const FEATURE: &str = "authentication";
 pub const EXTENDED_VARIABLE: &str = "HOLDFAST_AUTHENTICATION_EXTENDED";
 /// What a broker lists if it knows that variable, and the alternative names of certificates.
 pub const EXTENDED_FEATURE: &str = "extendedAuthentication";
+/// Replaces `http.timeoutSeconds`, with which an older broker would not start.
+pub const HTTP_TIMEOUT_VARIABLE: &str = "HOLDFAST_AUTHENTICATION_HTTP_TIMEOUT_SECONDS";
+/// What a broker lists if it knows that variable.
+pub const HTTP_TIMEOUT_FEATURE: &str = "httpBackendTimeout";
+const MAX_TIMEOUT_SECONDS: u32 = 60;
 const MOST_GROUP_DEPTH: u32 = 10;
 const MOST_CACHE_SECONDS: u32 = 86_400;
 /// The placeholder in `userDnPattern` and `userBindPattern`.
@@ -59,6 +64,7 @@ pub struct HttpBackend {
     pub topic_url: Option<String>,
     pub method: HttpMethod,
     pub cache_seconds: Option<u32>,
+    pub timeout_seconds: Option<u32>,
     pub ca_file: Option<PathBuf>,
     pub client_cert_file: Option<PathBuf>,
     pub client_key_file: Option<PathBuf>,
@@ -235,6 +241,10 @@ impl Authentication {
 }
 
 impl HttpBackend {
+    pub fn timeout(&self) -> Duration {
+        Duration::from_secs(self.timeout_seconds.unwrap_or(5).into())
+    }
+
     pub fn cached_for(&self) -> Duration {
         Duration::from_secs(self.cache_seconds.unwrap_or(15).into())
     }
@@ -258,6 +268,8 @@ impl HttpBackend {
         need(has_tls || !needs_tls, "userUrl", "has no TLS, so certificates have no effect", "write https://")?;
         let remedy = format!("set at most {MOST_CACHE_SECONDS}");
         need(self.cache_seconds <= Some(MOST_CACHE_SECONDS), "cacheSeconds", "is more than a day", &remedy)?;
+        let is_in_range = self.timeout_seconds.is_none_or(|it| (1..=MAX_TIMEOUT_SECONDS).contains(&it));
+        need(is_in_range, "timeoutSeconds", "is out of range", &format!("set 1 to {MAX_TIMEOUT_SECONDS}"))?;
         let is_pair = self.client_cert_file.is_some() == self.client_key_file.is_some();
         need(is_pair, "clientKeyFile", "and clientCertFile belong together", "set both")?;
         let is_pair = self.username_file.is_some() == self.password_file.is_some();
@@ -433,6 +445,8 @@ mod tests {
             ("/http", "resourceUrl", json!("http://a/r#")),
             ("/http", "topicUrl", json!(null)),
             ("/http", "cacheSeconds", json!(86_401)),
+            ("/http", "timeoutSeconds", json!(0)),
+            ("/http", "timeoutSeconds", json!(61)),
             ("/http", "clientKeyFile", json!("/key")),
             ("/http", "passwordFile", json!("/password")),
         ] {

@@ -174,7 +174,7 @@ impl Mqtt {
             Task::Ask(call) => session.ask(*self.awaited.insert(CONTROL_CHANNEL), call),
             Task::ConsumeOwnQueue => self.consume_own_queue(session),
             Task::Accept { is_resumed } => self.accept(is_resumed, session),
-            Task::Subscribe(wish) => self.subscribe(wish),
+            Task::Subscribe(wish) => self.subscribe(wish, session),
             Task::Join(filter) => self.join(filter, session)?,
             Task::Subscribed(wish, subscription) => self.subscribed(wish, subscription),
             Task::SubAck(id) => self.end_subscribing(id, session),

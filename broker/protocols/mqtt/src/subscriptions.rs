@@ -205,7 +205,8 @@ impl Mqtt {
 
     /// Plans the tasks for one filter. A known filter is replaced without losing messages (§3.8.4), so its new binding
     /// is made before the old one is removed.
-    pub(crate) fn subscribe(&mut self, wish: Wish) {
+    pub(crate) fn subscribe(&mut self, wish: Wish, session: &mut Session) {
+        session.set_subscription_qos(Some(wish.options.qos.value()));
         let (filter, is_shared) = (&wish.filter, shared(&wish.filter).is_some());
         if !is_filter(filter) || (is_shared && shared_queue(filter).is_none()) {
             return self.add_result(SubscribeAckReason::TopicFilterInvalid);
@@ -292,6 +293,7 @@ impl Mqtt {
     }
 
     pub(crate) fn end_subscribing(&mut self, packet_id: NonZeroU16, session: &mut Session) {
+        session.set_subscription_qos(None);
         let status = self.subscriptions.results.take().unwrap_or_default();
         self.respond(SubscribeAck { packet_id, properties: Vec::new(), reason_string: None, status }.into(), session);
     }

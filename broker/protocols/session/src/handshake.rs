@@ -144,6 +144,11 @@ impl Connection {
         self.shared.client.device.take()
     }
 
+    /// The QoS of the MQTT subscription that the present calls make, if they make one.
+    pub fn subscription_qos(&self) -> Option<u8> {
+        self.shared.client.subscription_qos
+    }
+
     /// For a client that passes messages on: see [`crate::origin`].
     pub fn deliver_origins(&mut self) {
         self.shared.client.needs.original_form = true;

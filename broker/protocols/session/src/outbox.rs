@@ -61,6 +61,8 @@ pub(crate) struct Client {
     /// See [`crate::Connection::has_bad_sasl`].
     pub has_bad_sasl: bool,
     pub device: Option<Box<crate::dialect::Device>>,
+    /// See [`crate::Connection::subscription_qos`].
+    pub subscription_qos: Option<u8>,
 }
 
 impl Client {

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use holdfast_queue::meta::Permission;
+use holdfast_queue::meta::{Permission, qos_0_queue_name};
 use holdfast_queue::time::{Duration, Instant};
 
 use crate::Origin;
@@ -17,6 +17,8 @@ const KEPT_BYTES: usize = 256 << 10;
 const MOST_BYTES: usize = 4 << 20;
 /// About what a decision takes besides its names.
 const ENTRY_BYTES: usize = 224;
+/// For how many of the service's timeouts in a row a request waits.
+const MAX_TIMEOUTS: u32 = 6;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ObjectKind {
@@ -61,7 +63,7 @@ impl Question {
 pub enum Decision {
     Allow,
     Deny,
-    /// The service has failed, which denies too.
+    /// The service has failed until its timeout. The question stays open.
     Undecided,
 }
 
@@ -113,6 +115,10 @@ struct State {
     began: Instant,
     stage: Stage,
     last_was_undecided: bool,
+    /// How many inquiries in a row the service has not decided.
+    timeouts: u32,
+    /// The QoS of the MQTT subscription that the present request is a part of.
+    subscription_qos: Option<u8>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -153,8 +159,33 @@ impl Delegation {
         decision == Decision::Allow
     }
 
+    /// RabbitMQ gives an MQTT session a queue for QoS 0 and one for QoS 1, and services know those names. Here it has only
+    /// the second. Either name permits it, except that a subscription with a higher QoS needs the second.
+    pub(crate) fn allows_object(&self, vhost: &str, permission: Permission, kind: ObjectKind, name: &str) -> bool {
+        let allows = |name: &str| self.allows(vhost, Wish::Object { permission, kind, name: name.to_owned() });
+        let either = |first: &str, second: &str| allows(first) || (!self.was_undecided() && allows(second));
+        let client_id = self.asker.origin.client_id.as_deref().filter(|_| kind == ObjectKind::Queue);
+        let Some(for_qos_0) = client_id.and_then(|id| qos_0_queue_name(name, id)) else { return allows(name) };
+        let qos = self.state().subscription_qos;
+        match qos {
+            Some(0) => either(&for_qos_0, name),
+            Some(_) => allows(name),
+            None => either(name, &for_qos_0),
+        }
+    }
+
+    pub fn set_subscription_qos(&self, qos: Option<u8>) {
+        self.state().subscription_qos = qos;
+    }
+
+    /// Whether the service has failed for so long that the connection must be closed. A denial would be final for many
+    /// clients, but they all retry after a lost connection.
+    pub fn has_timed_out(&self) -> bool {
+        self.state().timeouts >= MAX_TIMEOUTS
+    }
+
     /// Whether the last check has failed for lack of a decision.
-    pub(crate) fn was_undecided(&self) -> bool {
+    pub fn was_undecided(&self) -> bool {
         self.state().last_was_undecided
     }
 
@@ -176,7 +207,8 @@ impl Delegation {
     /// Called before each rehearsal of a request.
     pub fn begin_rehearsal(&self, now: Instant) {
         if self.is_about_to_forget() {
-            *self.state() = State::default();
+            let mut state = self.state();
+            (state.known, state.known_bytes) = Default::default();
         }
         let mut state = self.state();
         (state.open, state.new_bytes) = Default::default();
@@ -208,10 +240,22 @@ impl PartialEq for Delegation {
 impl Eq for Delegation {}
 
 impl Rulings {
+    pub fn are_complete(&self) -> bool {
+        self.all.iter().all(|it| it.decision != Decision::Undecided)
+    }
+
     pub fn record(self, now: Instant) {
         let mut state = self.of.state();
         (state.stage, state.new_bytes) = (Stage::Answered, 0);
+        state.timeouts = if self.are_complete() { 0 } else { state.timeouts + 1 };
         for Ruling { question, decision, valid_for } in self.all {
+            if decision == Decision::Undecided {
+                // A login has no time to wait longer.
+                if question.wish == Wish::Enter {
+                    state.timeouts = MAX_TIMEOUTS;
+                }
+                continue;
+            }
             let (bytes, until) = (question.bytes(), (now + valid_for).max(state.began + Duration::from_micros(1)));
             if state.known.insert(question, Known { decision, until }).is_none() {
                 state.known_bytes += bytes;

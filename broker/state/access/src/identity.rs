@@ -151,8 +151,8 @@ impl Identity {
             Rights::Canary { member } => vhost == CANARY_VHOST && canary::may(member, permission, name),
             Rights::Scopes(scopes) => scopes.may(vhost, permission, name),
             Rights::Delegated(delegation) => {
-                let name = if name.is_empty() { "amq.default" } else { name }.to_owned();
-                vhost != CANARY_VHOST && delegation.allows(vhost, Wish::Object { permission, kind, name })
+                let name = if name.is_empty() { "amq.default" } else { name };
+                vhost != CANARY_VHOST && delegation.allows_object(vhost, permission, kind, name)
             }
             Rights::All => true,
         }

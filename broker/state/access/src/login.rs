@@ -39,6 +39,8 @@ pub struct Origin {
 pub struct LoginRefusal {
     /// For the log. `None` for an unknown user or a wrong password.
     pub reason: Option<String>,
+    /// The credentials could not be checked. The client learns that much, so that it tries again.
+    pub is_temporary: bool,
 }
 
 impl LoginAttempt {
@@ -54,10 +56,12 @@ impl LoginAttempt {
 }
 
 impl LoginRefusal {
+    /// What a client is told if its login or operation could not be decided.
+    pub const UNAVAILABLE: &str = "the HTTP back end is unavailable: try again later";
     pub const UNKNOWN_CERTIFICATE: &str = "no user has the name in the certificate";
 
     pub fn because(reason: impl fmt::Display) -> Self {
-        Self { reason: Some(reason.to_string()) }
+        Self { reason: Some(reason.to_string()), is_temporary: false }
     }
 
     /// For the audit log, and for administrators.

@@ -16,7 +16,9 @@ pub struct LoginName<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Candidates {
     StoredUsers,
-    /// An identity provider may know any name.
+    /// LDAP or the HTTP back end may know any name, also one with colons.
+    AnyName,
+    /// A token names its own user.
     AlsoExternal,
     /// The client sees the choice before it is authenticated, so that must not depend on which users exist.
     Undisclosed,
@@ -38,7 +40,7 @@ impl<'a> LoginName<'a> {
             Candidates::StoredUsers => readings.chain([whole]).find(is_stored),
             // A token is valid with any name, and a mistyped virtual host must not become the default one.
             Candidates::AlsoExternal => readings.find(has_vhost).or(Some(whole).filter(is_stored)),
-            Candidates::Undisclosed => readings.chain([whole]).find(has_vhost),
+            Candidates::AnyName | Candidates::Undisclosed => readings.chain([whole]).find(has_vhost),
         };
         found.unwrap_or(self)
     }

@@ -39,6 +39,6 @@ impl LoopbackUsers {
         let is_local = from.map(|ip| ip.to_canonical()).is_some_and(|ip| ip.is_loopback() && ip != SIDECAR);
         let reason =
             "the user can only connect via localhost: use another user, or change the global parameter loopback_users";
-        (self.contains(user) && !is_local).then(|| LoginRefusal { reason: Some(reason.into()) })
+        (self.contains(user) && !is_local).then(|| LoginRefusal::because(reason))
     }
 }

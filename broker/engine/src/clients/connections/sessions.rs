@@ -335,6 +335,7 @@ impl Connections {
         let config = Config {
             channel_max: cx.config.channel_max,
             frame_max: cx.config.frame_max,
+            handshake_timeout_us: cx.config.login_timeout.as_micros() as u64,
             token_max_bytes: if cx.config.accepts_tokens { holdfast_access::MAX_TOKEN_BYTES as u32 } else { 0 },
             heartbeat_s: if endpoint.caller.is_link() { 0 } else { cx.config.heartbeat_s },
             message_max_bytes: cx.config.max_message_bytes,

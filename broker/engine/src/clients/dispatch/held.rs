@@ -12,6 +12,7 @@ use holdfast_session::{Outcome, Request};
 
 use super::rehearsals;
 use crate::clients::connections::sessions::Client;
+use crate::clients::gate::inquiries;
 use crate::clients::{Clients, Connections};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
@@ -71,8 +72,9 @@ impl Clients {
         self.connections.touch(conn);
     }
 
-    /// Called when the HTTP back end has decided what a session has asked.
+    /// Called when the HTTP back end has decided what a connection has asked, or has failed to.
     pub(crate) fn authorized(&mut self, conn: ConnId, cluster: &mut Cluster, cx: &mut Cx) {
+        inquiries::close_if_timed_out(conn, &mut self.connections, cx);
         let Some(client) = self.connections.connected.get(&conn) else { return };
         if let Some(delegation) = client.endpoint.identity.delegation()
             && !client.held.iter().any(needs_metadata)

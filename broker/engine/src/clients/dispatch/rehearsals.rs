@@ -33,6 +33,8 @@ pub(super) fn is_decided(
     {
         open.next_queue_name.get_or_insert_with(|| queues::generated_name(cx).into());
     }
+    delegation
+        .set_subscription_qos(clients.connections.connected.get(&conn).and_then(|it| it.session.subscription_qos()));
     inquiries::rehearse(conn, &delegation, cx, |cx| {
         if let Ok(gate) = clients.connections.gate(conn, cluster, cx) {
             Rehearsal { gate: gate.unrecorded(), clients, cluster }.request(request);

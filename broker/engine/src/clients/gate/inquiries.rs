@@ -2,15 +2,17 @@
 
 use std::sync::Arc;
 
-use holdfast_access::Delegation;
+use holdfast_access::{Delegation, LoginRefusal};
 
+use crate::clients::Connections;
 use crate::cx::Cx;
+use crate::seam::audit::{AuditLevel, AuditOutcome};
 use crate::seam::{ConnId, Output};
 
 /// Runs a request's `checks`, which must have no effect. Returns false if it has to wait for
 /// [`crate::Input::Authorized`], and then be rehearsed again.
 pub(crate) fn rehearse(conn: ConnId, delegation: &Arc<Delegation>, cx: &mut Cx, checks: impl FnOnce(&Cx)) -> bool {
-    if delegation.is_asking() {
+    if delegation.is_asking() || delegation.has_timed_out() {
         return false;
     }
     delegation.begin_rehearsal(cx.now);
@@ -23,4 +25,14 @@ pub(crate) fn inquire(conn: ConnId, delegation: &Arc<Delegation>, cx: &mut Cx) -
     let Some(inquiry) = delegation.take_inquiry() else { return false };
     cx.outputs.push_back(Output::Authorize { conn, inquiry });
     true
+}
+
+/// Closes a connection whose request has waited too long for the service. The request stays held until then.
+pub(in crate::clients) fn close_if_timed_out(conn: ConnId, connections: &mut Connections, cx: &Cx) {
+    let Some(endpoint) = connections.endpoint(conn) else { return };
+    if endpoint.identity.delegation().is_some_and(|it| it.has_timed_out()) {
+        let record = endpoint.audit(AuditLevel::Changes, "authorize", cx);
+        connections.audit.record(record, AuditOutcome::Failed, LoginRefusal::UNAVAILABLE);
+        connections.close_client(conn, LoginRefusal::UNAVAILABLE, cx);
+    }
 }

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
-use holdfast_access::{Candidates, LoginName, MQTT_ONLY_TAG, Source};
+use holdfast_access::{Candidates, LoginName, MQTT_ONLY_TAG, Source, Token};
 use holdfast_amqp_codec::ShortStr;
 use holdfast_queue::meta::MetaMachine;
 use holdfast_session::mqtt::FOREIGN_CLIENT_ID;
 
 use crate::clients::connections::endpoint::Endpoint;
 use crate::clients::connections::sessions::Client;
+use crate::clients::logins::proof::Proof;
 use crate::cx::Cx;
 use crate::seam::certificates::CertifiedUser;
 use crate::seam::listeners::{ClientIdRule, Listener};
@@ -32,20 +33,30 @@ impl Doorway {
 }
 
 /// Whom a password can be for.
-pub(crate) fn candidates(cx: &Cx) -> Candidates {
-    match cx.config.accepts_tokens || cx.config.has_password_provider {
-        true => Candidates::AlsoExternal,
-        false => Candidates::StoredUsers,
+pub(crate) fn candidates(proof: &Proof, cx: &Cx) -> Candidates {
+    let resembles_token =
+        matches!(proof, Proof::Password(it) if Token::resembles(it.strip_prefix("\u{feff}".as_bytes()).unwrap_or(it)));
+    match (cx.config.accepts_tokens, cx.config.has_password_provider) {
+        (true, true) if resembles_token => Candidates::AlsoExternal,
+        (_, true) => Candidates::AnyName,
+        (true, false) => Candidates::AlsoExternal,
+        (false, false) => Candidates::StoredUsers,
     }
 }
 
 /// Settles the virtual host and the `user` of an MQTT client, and returns its id. `None` for all other clients.
-pub(super) fn introduce(client: &mut Client, user: &mut String, meta: &MetaMachine, cx: &Cx) -> Option<String> {
+pub(super) fn introduce(
+    client: &mut Client,
+    user: &mut String,
+    proof: &Proof,
+    meta: &MetaMachine,
+    cx: &Cx,
+) -> Option<String> {
     let (device, doorway) = (client.session.take_device()?, client.endpoint.doorway.as_mut()?);
     let mut name = LoginName { vhost: client.session.vhost()?.as_str(), user };
     // `VHOST:` leaves the user to the certificate or the listener.
     if device.login_name.contains(':') && !device.login_name.ends_with(':') {
-        name = name.or_other(&device.login_name, &doorway.listener.default_vhost, candidates(cx), meta);
+        name = name.or_other(&device.login_name, &doorway.listener.default_vhost, candidates(proof, cx), meta);
     }
     let vhost = name.vhost.to_owned();
     *user = name.user.to_owned();

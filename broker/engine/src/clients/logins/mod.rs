@@ -84,7 +84,7 @@ impl Logins {
             return connections.logged_in(conn, true, cx);
         }
         let session = connections.connected.get_mut(&conn).zip(cluster.metadata());
-        let client_id = session.and_then(|(client, meta)| devices::introduce(client, &mut name, meta, cx));
+        let client_id = session.and_then(|(client, meta)| devices::introduce(client, &mut name, &proof, meta, cx));
         let vhost = connections.connected.get(&conn).and_then(|it| it.session.vhost()).map(|it| it.as_str().to_owned());
         let Some(endpoint) = connections.endpoint_mut(conn) else { return };
         let origin = Origin { address: endpoint.peer.parse().ok().as_ref().map(SocketAddr::ip), vhost, client_id };
@@ -152,6 +152,10 @@ impl Logins {
             }
         }
         let Some(endpoint) = connections.endpoint_mut(conn).filter(|it| it.login == Some(token)) else { return };
+        if outcome.as_ref().is_err_and(|refusal| refusal.is_temporary) {
+            endpoint.login = None;
+            return connections.close_client(conn, LoginRefusal::UNAVAILABLE, cx);
+        }
         let ok = outcome.map(|identity| endpoint.identity = identity.into()).is_ok();
         connections.logged_in(conn, ok, cx);
     }

@@ -119,5 +119,5 @@ fn renewed(old: &Identity, new: Identity, vhost: &str, meta: &MetaMachine) -> Re
     } else {
         return Ok(new);
     };
-    Err(LoginRefusal { reason: Some(format!("the renewed token {problem}")) })
+    Err(LoginRefusal::because(format!("the renewed token {problem}")))
 }

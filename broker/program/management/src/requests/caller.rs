@@ -85,8 +85,7 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
         }
         let header = parts.headers.get(AUTHORIZATION).ok_or_else(refused)?;
         let Some((name, password)) = header.to_str().ok().and_then(credentials) else {
-            let reason = Some("the Authorization header is malformed".to_owned());
-            AuditedRequest::login_refused(parts, "", &LoginRefusal { reason });
+            AuditedRequest::login_refused(parts, "", &LoginRefusal::because("the Authorization header is malformed"));
             return Err(refused());
         };
         // The console asks this when a person logs in, and with a query when it only checks that login again.
@@ -106,7 +105,9 @@ impl FromRequestParts<Arc<Management>> for LoggedIn {
             AuditedRequest::login_refused(parts, &name, refusal);
             management.refused.log(&name, visitor, refusal);
         };
-        let identity = management.authenticator.authenticate(Door::Http, attempt, log).await.map_err(|_| refused())?;
+        let identity = management.authenticator.authenticate(Door::Http, attempt, log).await.map_err(|refusal| {
+            if refusal.is_temporary { Refusal::unavailable(LoginRefusal::UNAVAILABLE) } else { refused() }
+        })?;
         if let Some(refusal) = wrong_host.filter(|_| identity.source == Source::Stored) {
             log(&refusal);
             return Err(Refusal::not_authorised("User can only log in via localhost"));

@@ -1,6 +1,7 @@
 //! Requests to the member for a user of the HTTP back end. The member denies what the service has not decided yet, so
 //! the service is asked, and the request is made again.
 
+use holdfast_access::LoginRefusal;
 use holdfast_engine::admin::{AdminAction, AdminReply, AdminRequest, ManagementAction};
 use holdfast_queue::time::Instant;
 
@@ -22,8 +23,12 @@ impl Management {
             let Some(inquiry) = delegation.take_inquiry().filter(|_| is_question || reply.is_err()) else {
                 return reply;
             };
+            let rulings = self.authenticator.providers.authorize(inquiry).await;
+            if !rulings.are_complete() {
+                return Err(Refusal::unavailable(LoginRefusal::UNAVAILABLE));
+            }
             // No decision expires within one request.
-            self.authenticator.providers.authorize(inquiry).await.record(Instant::default());
+            rulings.record(Instant::default());
         }
     }
 

@@ -96,7 +96,7 @@ async fn sign_on(State(management): Shared, request: Request) -> Answer {
         SignOn::Redeem { issuer, grant } => providers.redeem(&issuer, &grant).await.map(|it| json!(it)),
     };
     let body = outcome.map_err(|why| {
-        let refusal = LoginRefusal { reason: Some(format!("single sign-on: {why}")) };
+        let refusal = LoginRefusal::because(format!("single sign-on: {why}"));
         AuditedRequest::login_refused(&head, "", &refusal);
         management.refused.log("", head.extensions.get::<Visitor>(), &refusal);
         Refusal::not_authorised("Single sign-on has failed. The broker's log says why.")

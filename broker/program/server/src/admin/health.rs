@@ -17,6 +17,7 @@ pub(super) fn with_process(health: Health, version: &str, disk: Disk) -> Health 
             "audit",
             "authentication",
             holdfast_admin::authentication::EXTENDED_FEATURE,
+            holdfast_admin::authentication::HTTP_TIMEOUT_FEATURE,
             "clientIdMustMatch",
             "archive",
             "storeAddressing",

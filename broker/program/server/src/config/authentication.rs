@@ -1,8 +1,11 @@
 //! The key `authentication`: identity providers and SCRAM. Its variable replaces the file's section.
 
+use std::time::Duration;
+
 use holdfast_admin::authentication::{
-    Authentication, EXTENDED_VARIABLE, HttpBackend, Ldap, Scram, ServiceAccounts, VARIABLE,
+    Authentication, EXTENDED_VARIABLE, HTTP_TIMEOUT_VARIABLE, HttpBackend, Ldap, Scram, ServiceAccounts, VARIABLE,
 };
+use holdfast_engine::MemberConfig;
 
 use crate::config::archive::section_of;
 use crate::config::text::{Complaint, Node};
@@ -19,7 +22,11 @@ pub(super) fn checked(
     keys: &Node,
     environment: Environment,
 ) -> Result<Option<Authentication>, Complaint> {
-    let section = section_of(EXTENDED_VARIABLE, environment)?.or(section_of(VARIABLE, environment)?).or(of_file);
+    let mut section: Option<Authentication> =
+        section_of(EXTENDED_VARIABLE, environment)?.or(section_of(VARIABLE, environment)?).or(of_file);
+    if let Some(http) = section.as_mut().and_then(|it| it.http.as_mut()) {
+        http.timeout_seconds = section_of(HTTP_TIMEOUT_VARIABLE, environment)?.or(http.timeout_seconds);
+    }
     let checked = section.iter().try_for_each(Authentication::check);
     checked.map(|()| section).map_err(|it| keys.complaint(&it.key, &it.problem, &it.remedy))
 }
@@ -42,6 +49,12 @@ impl Config {
 
     pub(crate) fn has_password_provider(&self) -> bool {
         self.authentication.as_ref().is_some_and(|it| it.ldap.is_some() || it.http.is_some())
+    }
+
+    /// A login takes two requests to the HTTP back end.
+    pub(crate) fn login_timeout(&self) -> Duration {
+        let http = self.authentication.as_ref().and_then(|it| it.http.as_ref());
+        MemberConfig::default().login_timeout.max(http.map_or(Duration::ZERO, |it| 2 * it.timeout()))
     }
 
     pub fn accepts_tokens(&self) -> bool {

@@ -53,11 +53,15 @@ impl Authenticator {
             Verdict::Decided(Ok(identity)) => self.admit(identity).await,
             Verdict::Decided(Err(reason)) => Err(reason),
             Verdict::NotTheirs { hint } => {
-                return self.check_hash(door, attempt, LoginRefusal { reason: hint }, refused).await;
+                return self
+                    .check_hash(door, attempt, LoginRefusal { reason: hint, is_temporary: false }, refused)
+                    .await;
             }
         };
         drop(attempt);
-        let outcome = outcome.map_err(|reason| LoginRefusal { reason: Some(reason.to_string()) }).inspect_err(refused);
+        let outcome = outcome
+            .map_err(|reason| LoginRefusal { is_temporary: reason.is_temporary(), ..LoginRefusal::because(reason) })
+            .inspect_err(refused);
         if outcome.is_err() {
             sleep_until(refusal_at).await;
         }

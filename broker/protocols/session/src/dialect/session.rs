@@ -88,6 +88,11 @@ impl Session<'_> {
         Ok(())
     }
 
+    /// See [`crate::Connection::subscription_qos`].
+    pub fn set_subscription_qos(&mut self, qos: Option<u8>) {
+        self.connection.shared.client.subscription_qos = qos;
+    }
+
     /// 0 turns a direction off.
     pub fn set_heartbeats(&mut self, send_after_us: u64, lost_after_us: u64) {
         self.connection.heartbeat.set(send_after_us, lost_after_us);

@@ -16,6 +16,9 @@ fn request(user: &Identity, queues: &[String], at_s: u64, decision: Decision) ->
         delegation.begin_rehearsal(now);
         let allowed = queues.iter().filter(|name| gate.allows(Operation::Consume, Resource::Queue(name))).count();
         let Some(Inquiry { of, questions }) = delegation.take_inquiry() else { return (asked, allowed) };
+        if delegation.has_timed_out() {
+            return (asked, 0);
+        }
         asked += questions.len();
         let all =
             questions.into_iter().map(|question| Ruling { question, decision, valid_for: Duration::from_secs(10) });
@@ -24,11 +27,11 @@ fn request(user: &Identity, queues: &[String], at_s: u64, decision: Decision) ->
 }
 
 #[test]
-fn a_decision_lasts_its_time_and_a_failure_denies() {
+fn a_decision_lasts_its_time_and_a_failure_is_retried_until_the_request_times_out() {
     let (ann, queue) = (ann(), ["q".to_owned()]);
     assert_eq!(request(&ann, &queue, 0, Decision::Allow), (1, 1));
     assert_eq!(request(&ann, &queue, 9, Decision::Deny), (0, 1));
-    assert_eq!(request(&ann, &queue, 10, Decision::Undecided), (1, 0));
+    assert_eq!(request(&ann, &queue, 10, Decision::Undecided), (6, 0));
 }
 
 #[test]

@@ -71,6 +71,7 @@ pub use topology::budget::{Charged, TopologyBudget};
 pub use topology::closed_queues::ClosedQueues;
 pub use topology::freeing::MetaHolding;
 pub(crate) use topology::internal_queues::names as queue_names;
+pub use topology::internal_queues::names::qos_0_queue_name;
 pub use topology::internal_queues::names::{GROUPS_QUEUE, name_in_restored_vhost};
 pub use topology::internal_queues::{
     InternalQueue, QueueOperation, QueueRule, RestoreRule, TOPICS_EXCHANGE, Treatment,

@@ -71,15 +71,15 @@ pub(super) fn name_client(identity: &mut Identity, client_id: &str) {
 }
 
 /// Whether the user may publish or subscribe to any topic under this client id.
-fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
+pub(super) fn has_use_for(id: &ClientId, gate: ClientGate<'_>) -> bool {
     let may_have_queue = || {
         let needed = [Operation::Declare, Operation::BindTo, Operation::Consume];
         needed.into_iter().all(|operation| gate.allows(operation, Resource::Queue(&id.queue_name())))
     };
-    // The HTTP back end has accepted this id at the login.
-    gate.client.endpoint.identity.delegation().is_some()
-        || gate.allows(Operation::Publish, Resource::SomeTopic)
-        || (gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
+    // The HTTP back end is asked about subscribing only if it denies publishing.
+    let is_undecided = || gate.client.endpoint.identity.delegation().is_some_and(|it| it.was_undecided());
+    gate.allows(Operation::Publish, Resource::SomeTopic)
+        || (!is_undecided() && gate.allows(Operation::RouteFrom, Resource::SomeTopic) && may_have_queue())
 }
 
 fn abandoned() -> Refusal {

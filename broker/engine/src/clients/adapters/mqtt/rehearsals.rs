@@ -13,7 +13,9 @@ impl MqttSessions {
         match call {
             MqttCall::Claim(wish) => {
                 let id = ClientId { vhost: gate.vhost().to_owned(), name: wish.client_id.as_str().to_owned() };
-                drop(claims::check(wish, &id, gate));
+                if claims::check(wish, &id, gate).is_ok() {
+                    claims::has_use_for(&id, gate);
+                }
             }
             MqttCall::Resume => {
                 if let Some(queue) = self.claims.get(&gate.client.id).and_then(|it| gate.meta.mqtt_queue(&it.id)) {

@@ -35,7 +35,7 @@ use http_backend::{BackendError, HttpBackend};
 use issuer::Issuer;
 use status::ProviderStatus;
 
-/// How long a login waits for a provider.
+/// How long a login waits for an issuer or a directory.
 const TIME_LIMIT: Duration = Duration::from_secs(5);
 /// How soon a provider that has failed is tried again.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -84,6 +84,16 @@ pub(super) enum LoginError {
     Interrupted(#[from] Interrupted),
 }
 
+impl LoginError {
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Http(error) => error.is_outage(),
+            Self::Several { last, .. } => last.is_temporary(),
+            _ => false,
+        }
+    }
+}
+
 /// A task on the providers' runtime has panicked, or was cancelled.
 #[derive(Debug, thiserror::Error)]
 #[error("the check has failed: {0}")]
@@ -121,7 +131,7 @@ impl Providers {
         Arc::new(Self { runtime, issuers, directory, http, backlog: Arc::new(Semaphore::new(BACKLOG_BYTES)) })
     }
 
-    /// Asks the HTTP back end. What it does not decide is denied.
+    /// Asks the HTTP back end.
     pub async fn authorize(&self, inquiry: Inquiry) -> Rulings {
         let (of, questions) = (inquiry.of.clone(), inquiry.questions.clone());
         let decided = match self.http.clone() {

@@ -21,10 +21,10 @@ use holdfast_access::{
 use holdfast_admin::authentication::HttpBackend as Settings;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::status::ProviderStatus;
-use super::{RETRY_AFTER, TIME_LIMIT, within};
+use super::{RETRY_AFTER, within};
 use cache::{Cache, Cached};
 use protocol::{Endpoint, Query, Response};
 use transport::{Transport, TransportError};
@@ -37,8 +37,8 @@ const AT_A_TIME_FOR_CLIENT: usize = 4;
 /// The memory for requests that wait, and what each counts besides its form.
 const BACKLOG_BYTES: usize = 32 << 20;
 const REQUEST_BYTES: usize = 4 << 10;
-/// For this long a connection does not ask again, so that its next requests do not each wait for a timeout.
-const UNDECIDED_FOR: Duration = Duration::from_secs(1);
+/// The pause before a failed request for a permission is repeated. It doubles each time.
+const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 /// How long the status shows a failed request, unless a later one to its URL succeeds.
 const FAILURE_SHOWN_FOR: Duration = Duration::from_secs(60);
 
@@ -66,6 +66,10 @@ struct LastFailure {
 pub enum BackendError {
     #[error("the service denies the login")]
     Denied,
+    #[error("the service rejects the request with status {0}")]
+    Rejected(http::StatusCode),
+    #[error("the password is missing or empty")]
+    NoPassword,
     #[error("the password is larger than {} KiB", MAX_TOKEN_BYTES >> 10)]
     PasswordTooLarge,
     #[error("too many requests are waiting")]
@@ -76,12 +80,18 @@ pub enum BackendError {
     NoIdentity(#[from] IdentityError),
 }
 
+impl BackendError {
+    pub fn is_outage(&self) -> bool {
+        matches!(self, Self::Busy | Self::Failed { .. })
+    }
+}
+
 fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 pub(super) fn undecided(question: Question) -> Ruling {
-    Ruling { question, decision: Decision::Undecided, valid_for: UNDECIDED_FOR }
+    Ruling { question, decision: Decision::Undecided, valid_for: Duration::ZERO }
 }
 
 impl HttpBackend {
@@ -114,7 +124,9 @@ impl HttpBackend {
     /// It only connects. An invented login could lock somebody out, or raise an alarm.
     async fn probe(&self) -> Result<(), BackendError> {
         let connect = async { self.transport()?.connect(&self.settings.user_url).await };
-        within(TIME_LIMIT, connect).await.map_err(|why| BackendError::Failed { field: Endpoint::User.field(), why })
+        within(self.settings.timeout(), connect)
+            .await
+            .map_err(|why| BackendError::Failed { field: Endpoint::User.field(), why })
     }
 
     fn transport(&self) -> Result<Arc<Transport>, TransportError> {
@@ -127,6 +139,10 @@ impl HttpBackend {
     pub async fn log_in(&self, attempt: LoginAttempt) -> Result<Identity, BackendError> {
         // The service is not asked about a name that it cannot have.
         let with_stored_rights = Identity::external(&attempt.name, Source::Http, None)?;
+        // Services take a request without a password for a login with a certificate.
+        if !attempt.is_certified && attempt.password.as_ref().is_none_or(|password| password.is_empty()) {
+            return Err(BackendError::NoPassword);
+        }
         if attempt.password.as_ref().is_some_and(|password| password.len() > MAX_TOKEN_BYTES) {
             return Err(BackendError::PasswordTooLarge);
         }
@@ -146,21 +162,22 @@ impl HttpBackend {
         rulings.buffer_unordered(AT_A_TIME_FOR_CLIENT).collect().await
     }
 
+    /// Retries with backoff, and gives up only once the timeout has passed. So the caller can ask again at once.
     async fn decide(&self, asker: &Asker, question: Question, has_timed_out: &AtomicBool) -> Ruling {
-        if has_timed_out.load(Ordering::Relaxed) {
-            return undecided(question);
-        }
-        match self.ask(&asker.user, Query::of_question(asker, &question)).await {
-            Ok(Cached { response, until }) => {
-                let decision = if response == Response::Deny { Decision::Deny } else { Decision::Allow };
-                Ruling { question, decision, valid_for: until.saturating_duration_since(Instant::now()) }
+        let (deadline, mut backoff) = (Instant::now() + self.settings.timeout(), FIRST_BACKOFF);
+        while Instant::now() < deadline && !has_timed_out.load(Ordering::Relaxed) {
+            match self.ask(&asker.user, Query::of_question(asker, &question)).await {
+                Ok(Cached { response, until }) => {
+                    let decision = if response == Response::Deny { Decision::Deny } else { Decision::Allow };
+                    return Ruling { question, decision, valid_for: until.saturating_duration_since(Instant::now()) };
+                }
+                Err(error) if error.is_outage() => sleep_until(deadline.min(Instant::now() + backoff)).await,
+                Err(_) => return Ruling { question, decision: Decision::Deny, valid_for: Duration::ZERO },
             }
-            Err(error) => {
-                let is_timeout = matches!(error, BackendError::Failed { why: TransportError::TimedOut(_), .. });
-                has_timed_out.fetch_or(is_timeout, Ordering::Relaxed);
-                undecided(question)
-            }
+            backoff *= 2;
         }
+        has_timed_out.store(true, Ordering::Relaxed);
+        undecided(question)
     }
 
     async fn ask(&self, user: &str, query: Query) -> Result<Cached, BackendError> {
@@ -187,9 +204,13 @@ impl HttpBackend {
             }
             Ok(cached)
         };
-        let result = within(TIME_LIMIT, exchange).await.map_err(|why| BackendError::Failed { field, why });
-        result.inspect_err(|error| {
+        within(self.settings.timeout(), exchange).await.map_err(|why: TransportError| {
+            if let Some(status) = why.rejection() {
+                return BackendError::Rejected(status);
+            }
+            let error = BackendError::Failed { field, why };
             locked(&self.failures).insert(endpoint, LastFailure { at: Instant::now(), text: error.to_string() });
+            error
         })
     }
 }

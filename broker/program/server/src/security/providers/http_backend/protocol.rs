@@ -77,12 +77,17 @@ impl Query {
                 .with("resource", "topic")
                 .with("name", exchange)
                 .with("permission", permission.name())
-                .with("routing_key", key)
+                .with("routing_key", if client_id.is_some() { as_rabbitmq_maps_topics(key) } else { key.clone() })
                 .with_optional("variable_map.client_id", client_id)
                 .with("variable_map.username", user)
                 .with("variable_map.vhost", vhost),
         }
     }
+}
+
+/// A dot in an MQTT topic is a slash in its routing key here, and stays a dot in RabbitMQ.
+fn as_rabbitmq_maps_topics(key: &[u8]) -> Vec<u8> {
+    key.iter().map(|byte| if *byte == b'/' { b'.' } else { *byte }).collect()
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -39,6 +39,19 @@ pub enum TransportError {
     TimedOut(#[from] TimedOut),
 }
 
+impl TransportError {
+    /// The status, if the service works and rejects only this request. Many respond so to a wrong password.
+    pub fn rejection(&self) -> Option<StatusCode> {
+        match *self {
+            Self::Status(
+                StatusCode::METHOD_NOT_ALLOWED | StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS,
+            ) => None,
+            Self::Status(status) if status.is_client_error() => Some(status),
+            _ => None,
+        }
+    }
+}
+
 fn root_cause(error: &(dyn Error + 'static)) -> String {
     error.source().map_or_else(|| error.to_string(), root_cause)
 }

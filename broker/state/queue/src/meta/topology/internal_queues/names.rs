@@ -62,6 +62,11 @@ pub(crate) fn client_id(queue: &str) -> Option<&str> {
     queue.strip_prefix(SESSION_PREFIX)?.strip_suffix(SESSION_SUFFIX)
 }
 
+/// If `queue` holds this client's session: the name of the second queue that it would have in RabbitMQ.
+pub fn qos_0_queue_name(queue: &str, client: &str) -> Option<String> {
+    (client_id(queue) == Some(client)).then(|| format!("{SESSION_PREFIX}{client}qos0"))
+}
+
 pub(crate) fn is_shared_subscription(queue: &str) -> bool {
     queue.starts_with(SHARED_SUBSCRIPTION_PREFIX)
 }
