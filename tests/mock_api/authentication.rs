@@ -163,6 +163,21 @@ async fn newer_fields_let_an_older_broker_start_and_are_reported_there() {
 }
 
 #[tokio::test]
+async fn the_timeout_of_the_http_back_end_lets_an_older_broker_start_and_is_reported_there() {
+    let world = world().await;
+    change_brokers(&world, |health| health.features.push("extendedAuthentication".into()));
+    world.set_spec("authentication", json!({ "http": { "userUrl": "https://a.test", "timeoutSeconds": 20 } }));
+    world.run(12).await;
+    let extended = parsed(&variable(&world, "HOLDFAST_AUTHENTICATION_EXTENDED"));
+    assert_eq!(extended["http"], json!({ "userUrl": "https://a.test" }));
+    assert_eq!(variable(&world, "HOLDFAST_AUTHENTICATION_HTTP_TIMEOUT_SECONDS"), "20");
+    assert!(world.message(ConditionType::Stalled).contains("authentication.http.timeoutSeconds has no effect"));
+    change_brokers(&world, |health| health.features.push("httpBackendTimeout".into()));
+    world.settle().await;
+    assert_eq!(world.stalled(), None);
+}
+
+#[tokio::test]
 async fn the_default_user_is_given_again_once_it_can_get_verifiers() {
     let world = world().await;
     change_brokers(&world, |health| health.stores_verifiers = true);

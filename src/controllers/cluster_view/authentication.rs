@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use holdfast_admin::authentication::{Authentication as Section, EXTENDED_VARIABLE, InvalidSetting, VARIABLE};
+use holdfast_admin::authentication::{
+    Authentication as Section, EXTENDED_VARIABLE, HTTP_TIMEOUT_VARIABLE, InvalidSetting, VARIABLE,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -20,6 +22,7 @@ const PATH: &str = "/etc/holdfast/authentication";
 pub const KEYS: &str = "jwks.json";
 /// No Secret can have this name.
 const API_SERVER_KEYS: &str = "api_server.json";
+const HTTP_TIMEOUT: &str = "timeoutSeconds";
 /// Linux starts no process with a variable of 128 KiB.
 const MAX_VARIABLE_BYTES: usize = 100 << 10;
 
@@ -80,6 +83,10 @@ impl Authentication {
         remove_extensions(&mut self.section.clone())
     }
 
+    pub fn has_http_timeout(&self) -> bool {
+        !self.section["http"][HTTP_TIMEOUT].is_null()
+    }
+
     /// Adds the variable and the files to the spec of a pod whose first container is the broker.
     pub fn add_to(&self, pod: &mut Value) {
         // A member must start, and serve its stored users, whatever is missing here.
@@ -100,7 +107,10 @@ impl Authentication {
         let mut basic = self.section.clone();
         let is_extended = !remove_extensions(&mut basic).is_empty();
         let mut additions = vec![variable(VARIABLE, &basic)];
-        additions.extend(is_extended.then(|| variable(EXTENDED_VARIABLE, &self.section)));
+        let mut extended = self.section.clone();
+        let timeout = extended.get_mut("http").and_then(|http| http.as_object_mut()?.remove(HTTP_TIMEOUT));
+        additions.extend(is_extended.then(|| variable(EXTENDED_VARIABLE, &extended)));
+        additions.extend(timeout.map(|seconds| variable(HTTP_TIMEOUT_VARIABLE, &seconds)));
         if !sources.is_empty() {
             additions.extend([
                 ("/containers/0/volumeMounts", json!({ "name": VOLUME, "mountPath": PATH, "readOnly": true })),

@@ -26,6 +26,11 @@ pub fn ignored(cluster: &ValidatedCluster, observed: &ObservedCluster) -> Vec<Bl
             EXTENDED_FEATURE,
         ),
         (template.authentication.is_some(), "authentication", holdfast_admin::authentication::FEATURE),
+        (
+            template.authentication.as_ref().is_some_and(|it| it.has_http_timeout()),
+            "authentication.http.timeoutSeconds",
+            holdfast_admin::authentication::HTTP_TIMEOUT_FEATURE,
+        ),
         (template.settings.queue_limit.is_some(), "limits.queues", "queueLimit"),
         (cluster.has_team_limits, "limits in topology", "quotas"),
         (template.settings.compression.is_some(), "replication.compression", "peerCompression"),
