@@ -379,8 +379,15 @@ pub(super) fn access_command(meta: Option<&MetaMachine>, action: ManagementActio
         )),
         ManagementAction::PutVhost { name } => Ok(MetaCommand::PutVhost { name }),
         ManagementAction::DeleteVhost { name } => need_vhost(&name).map(|()| MetaCommand::DeleteVhost { name }),
-        ManagementAction::PutUser(user) if user.name.is_empty() => Err(bad("the name of the user is empty")),
+        ManagementAction::PutUser(user) | ManagementAction::PutUserWithoutVerifiers(user) if user.name.is_empty() => {
+            Err(bad("the name of the user is empty"))
+        }
         ManagementAction::PutUser(user) => Ok(MetaCommand::PutUser { user: super::passwords::checked(user, meta)? }),
+        ManagementAction::PutUserWithoutVerifiers(user) => {
+            let mut user = super::passwords::checked(user, meta)?;
+            holdfast_queue::meta::StoredPassword::drop_verifiers(&mut user.hash);
+            Ok(MetaCommand::PutUser { user })
+        }
         ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }) => {
             need_vhost(&vhost)?;
             need_user(&user)?;

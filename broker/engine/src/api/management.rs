@@ -60,6 +60,8 @@ pub enum ManagementAction {
     },
     /// Creates or replaces a user. Its permissions stay as they are.
     PutUser(NewUser),
+    /// The same, and the user has no SCRAM verifiers afterwards, even if its hash stays.
+    PutUserWithoutVerifiers(NewUser),
     /// Replaces the permissions of a user in a virtual host.
     SetPermissions(PermissionRecord),
     /// Removes the permissions of a user in a virtual host.

@@ -63,6 +63,14 @@ class Verifiers(WithScram):
             status, content = self.cluster.ask("PUT", "users", "ann", body={"tags": "", "password_hash": HASH, field: value})
             self.assertEqual((status, field in content["reason"]), (400, True))
 
+    def test_an_empty_list_removes_them(self) -> None:
+        fields: dict[str, Any] = {"name": "ann", "tags": "", "password_hash": HASH, "scram_verifiers": []}
+        for request, body in (("PUT", "users", "ann"), fields), (("POST", "definitions"), {"users": [fields]}):
+            self.put(password_hash=HASH, scram_password="guest")
+            self.assertTrue(self.accepts("guest"))
+            self.cluster.api(*request, body=body)
+            self.assertEqual([self.accepts("guest"), self.accepts("guest", protocol=Kafka)], [False, True])
+
     def test_none_are_made_unless_scram_is_on(self) -> None:
         self.start()
         self.put(password="secret")

@@ -18,6 +18,17 @@ pub(crate) struct UserExtras {
     /// Patterns by virtual host.
     #[serde(default)]
     permissions: Json,
+    /// An empty list removes them.
+    #[serde(default)]
+    scram_verifiers: Json,
+}
+
+/// What changes together with a user.
+#[derive(Default)]
+pub(crate) struct UserChanges {
+    removes_verifiers: bool,
+    limits: Option<Limits>,
+    pub(crate) permissions: Vec<PermissionRecord>,
 }
 
 #[derive(Deserialize)]
@@ -39,13 +50,14 @@ impl UserExtras {
         user: &str,
         limits_before: Option<&Limits>,
         has_vhost: impl Fn(&str) -> bool,
-    ) -> Result<Vec<ManagementAction>, Refusal> {
-        let mut changes = Vec::new();
+    ) -> Result<UserChanges, Refusal> {
+        let removes_verifiers = self.scram_verifiers.as_array().is_some_and(Vec::is_empty);
+        let mut changes = UserChanges { removes_verifiers, ..UserChanges::default() };
         let named = fields("limits", self.limits)?;
         if !named.is_empty() {
             let mut all = fields("limits", limits_before.map(limits_json).unwrap_or_default())?;
             all.extend(named);
-            changes.push(ManagementAction::SetUserLimits { user: user.to_owned(), limits: user_limits_from(&all)? });
+            changes.limits = Some(user_limits_from(&all)?);
         }
         let permissions = BTreeMap::<String, Patterns>::deserialize(fields("permissions", self.permissions)?);
         let permissions = permissions.map_err(|error| Refusal::bad(format!("`permissions`: {error}")))?;
@@ -58,7 +70,7 @@ impl UserExtras {
                 Pattern::bounded(pattern).map_err(|why| Refusal::bad(format!("`permissions`: {why}")))?;
             }
             let user = user.to_owned();
-            changes.push(ManagementAction::SetPermissions(PermissionRecord { vhost, user, configure, write, read }));
+            changes.permissions.push(PermissionRecord { vhost, user, configure, write, read });
         }
         Ok(changes)
     }
@@ -76,10 +88,18 @@ fn fields(name: &str, value: Json) -> Result<Map<String, Json>, Refusal> {
 
 impl Management {
     /// Creates or replaces a user, and then makes the changes of [`UserExtras::changes`].
-    pub(crate) async fn put_user(&self, user: NewUser, extras: Vec<ManagementAction>) -> Result<(), Refusal> {
-        self.change(ManagementAction::PutUser(user)).await?;
-        for change in extras {
-            self.change(change).await?;
+    pub(crate) async fn put_user(&self, user: NewUser, extras: UserChanges) -> Result<(), Refusal> {
+        let limits = extras.limits.map(|limits| ManagementAction::SetUserLimits { user: user.name.clone(), limits });
+        let put = match extras.removes_verifiers {
+            true => ManagementAction::PutUserWithoutVerifiers(user),
+            false => ManagementAction::PutUser(user),
+        };
+        self.change(put).await?;
+        if let Some(limits) = limits {
+            self.change(limits).await?;
+        }
+        for permission in extras.permissions {
+            self.change(ManagementAction::SetPermissions(permission)).await?;
         }
         Ok(())
     }
