@@ -77,6 +77,7 @@ impl Management {
         match ask.into_action() {
             action @ AdminAction::Manage(
                 ManagementAction::Access
+                | ManagementAction::AccessOf { .. }
                 | ManagementAction::Exchanges { .. }
                 | ManagementAction::Queues { .. }
                 | ManagementAction::GlobalParameters

@@ -1,4 +1,5 @@
-//! Carries out an import of definitions, kind by kind. What cannot be taken does not stop the rest.
+//! Carries out an import of definitions, kind by kind. What cannot be taken does not stop the rest, except as
+//! [`restrictions`] says.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -7,16 +8,18 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::IntoResponse;
 use futures::future::join_all;
 use holdfast_admin::TOKEN_HEADER;
-use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts};
+use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts, Which};
 use holdfast_queue::meta::{Component, Limits, Pause, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
 use crate::answers::lists::{Asked, flag};
 use crate::answers::refusal::Refusal;
 use crate::answers::tables;
+use crate::definitions::devices::NameClashes;
 use crate::definitions::guest::{self, GuestAccess};
 use crate::definitions::lists::Definitions;
 use crate::definitions::objects::{declared, has_list, read, text};
+use crate::definitions::restrictions::{self, RejectedRestrictions};
 use crate::requests::caller::Caller;
 use crate::settings::global_parameters::INTERNAL_ID;
 use crate::settings::parameters::of_link;
@@ -81,12 +84,17 @@ pub(crate) struct Imported {
     pub(crate) warnings: Vec<Json>,
     /// Set if the cluster was not available for an object.
     may_succeed_later: bool,
+    rejected: RejectedRestrictions,
+    clashes: NameClashes,
+    /// The positions of the imported users that have permissions of their own, which wait for the topic permissions.
+    users_with_permissions: BTreeSet<usize>,
 }
 
 impl Imported {
     /// Describes an object that was not imported, without fields that may be secret.
     fn refuse(&mut self, kind: &str, place: &str, object: &Json, refusal: &Refusal) {
         self.not_taken += 1;
+        self.rejected.note(kind, place, object);
         self.may_succeed_later |= refusal.is_temporary();
         if self.refused.len() == MOST_LISTED {
             return;
@@ -120,6 +128,8 @@ impl Imported {
 struct Before {
     vhosts: BTreeMap<String, VhostReport>,
     user_limits: BTreeMap<String, Limits>,
+    /// Why the file's `loopback_users` are not in effect.
+    loopback_failure: Option<Refusal>,
 }
 
 impl Import {
@@ -148,22 +158,66 @@ impl Import {
 
     pub(crate) async fn run(&self, definitions: &Definitions) -> Result<Imported, Refusal> {
         let mut imported = Imported::default();
+        if self.vhost.is_none() {
+            let existing = self.management.access_of(Which::All, Which::None).await?.users;
+            imported.clashes = NameClashes::find(definitions, &existing);
+            let warnings = imported.clashes.warnings().collect();
+            self.warn(warnings, &mut imported);
+        }
         for kind in KINDS.into_iter().filter(|kind| self.vhost.is_none() || !OF_THE_CLUSTER.contains(kind)) {
             match has_list(definitions, kind) {
                 Ok(false) => {}
                 Ok(true) => self.take_all(kind, |it| !is_link(kind, it), definitions, &mut imported).await?,
                 Err(refusal) => imported.refuse(kind, kind, &Json::Null, &refusal),
             }
+            match kind {
+                "topic_permissions" => self.take_permissions_of_users(definitions, &mut imported).await,
+                "permissions" => {
+                    let warnings =
+                        imported.rejected.deny_topics(&imported.clashes.administrators, &self.management).await?;
+                    self.warn(warnings, &mut imported);
+                }
+                _ => {}
+            }
         }
         // Links come last, or they would declare their queues themselves, with other arguments.
         self.take_all("parameters", |it| is_link("parameters", it), definitions, &mut imported).await?;
         if let Some(access) = self.guest.get().map(|access| access.after(definitions)) {
-            imported.warnings.push(access.warning());
-            if self.management.dry_run.is_none() {
-                tracing::warn!("imported definitions: {}", access.reason());
-            }
+            self.warn(vec![access.warning()], &mut imported);
         }
         Ok(imported)
+    }
+
+    fn warn(&self, warnings: Vec<Json>, imported: &mut Imported) {
+        for warning in warnings.into_iter().take(MOST_LISTED) {
+            if self.management.dry_run.is_none() {
+                let reason = warning["reason"].as_str().unwrap_or_default().replace(char::is_control, " ");
+                tracing::warn!("imported definitions: {reason}");
+            }
+            imported.warnings.push(warning);
+        }
+    }
+
+    async fn take_permissions_of_users(&self, definitions: &Definitions, imported: &mut Imported) {
+        let due = std::mem::take(&mut imported.users_with_permissions);
+        let count = due.last().map_or(0, |last| last + 1);
+        for (at, user) in definitions.batches("users", 1).flatten().take(count).enumerate() {
+            if due.contains(&at)
+                && let Err(refusal) = self.take_permissions_of(&user, &imported.rejected).await
+            {
+                imported.taken -= 1;
+                imported.refuse("users", &format!("users[{at}]"), &user, &refusal);
+            }
+        }
+    }
+
+    async fn take_permissions_of(&self, user: &Json, rejected: &RejectedRestrictions) -> Result<(), Refusal> {
+        let changes = read::<UserExtras>(user)?.changes(&text(user, "name")?, None, |_| true)?;
+        let mut result = Ok(());
+        for permission in changes.permissions {
+            result = result.and(rejected.set_permissions(permission, &self.management).await);
+        }
+        result
     }
 
     async fn take_all(
@@ -173,13 +227,13 @@ impl Import {
         definitions: &Definitions,
         imported: &mut Imported,
     ) -> Result<(), Refusal> {
-        let before = self.before(kind).await?;
+        let before = self.before(kind, definitions).await?;
         // It is read when the first object is refused.
         let (mut present, mut first) = (None::<BTreeSet<(String, String)>>, 0);
         for together in definitions.batches(kind, if kind == "users" { USERS_AT_ONCE } else { AT_ONCE }) {
             let due: Vec<(usize, &Json)> = (first..).zip(&together).filter(|(_, object)| is_due(object)).collect();
             first += together.len();
-            let taking: Vec<_> = due.iter().map(|(_, object)| self.take(kind, object, &before)).collect();
+            let taking: Vec<_> = due.iter().map(|(_, object)| self.take(kind, object, &before, imported)).collect();
             let results = join_all(taking).await;
             if present.is_none() && !self.reports_differences && results.iter().any(Result::is_err) {
                 present = self.present(kind).await?;
@@ -189,6 +243,9 @@ impl Import {
                 match (result, &mut present) {
                     (Ok(()), present) => {
                         present.iter_mut().for_each(|present| present.extend(named()));
+                        if kind == "users" && object["permissions"].is_object() {
+                            imported.users_with_permissions.insert(at);
+                        }
                         imported.taken += 1;
                     }
                     (Err(_), Some(present))
@@ -207,13 +264,19 @@ impl Import {
         Ok(())
     }
 
-    async fn before(&self, kind: &str) -> Result<Before, Refusal> {
+    async fn before(&self, kind: &str, definitions: &Definitions) -> Result<Before, Refusal> {
         if !["vhosts", "users"].contains(&kind) {
             return Ok(Before::default());
         }
-        let access = self.management.access().await?;
+        let loopback_failure = match kind {
+            "users" => restrictions::add_loopback_users(definitions, &self.management).await.err(),
+            _ => None,
+        };
+        let vhosts = self.management.access_of(Which::None, Which::All).await?.vhosts;
+        let access = self.management.access_of(Which::All, Which::None).await?;
         Ok(Before {
-            vhosts: access.vhosts.into_iter().map(|vhost| (vhost.name.clone(), vhost)).collect(),
+            loopback_failure,
+            vhosts: vhosts.into_iter().map(|vhost| (vhost.name.clone(), vhost)).collect(),
             user_limits: access.user_limits.into_iter().collect(),
         })
     }
@@ -268,10 +331,16 @@ impl Import {
     }
 
     async fn take_user(&self, object: &Json, before: &Before) -> Result<(), Refusal> {
+        if let Some(failure) = &before.loopback_failure {
+            let reason = format!("left out, since the file's loopback_users cannot be set: {}", failure.reason());
+            return Err(if failure.is_temporary() { Refusal::unavailable(reason) } else { Refusal::bad(reason) });
+        }
         let mut user: UserBody = read(object)?;
         let name = std::mem::take(&mut user.name);
         let has_vhost = |vhost: &str| before.vhosts.contains_key(vhost);
-        let extras = read::<UserExtras>(object)?.changes(&name, before.user_limits.get(&name), has_vhost)?;
+        let mut extras = read::<UserExtras>(object)?.changes(&name, before.user_limits.get(&name), has_vhost)?;
+        // They follow the topic permissions.
+        extras.permissions.clear();
         let user = user.into_user(name, read(object)?, &self.management).await?;
         if let Some(access) = guest::restrict(&self.management, &user).await? {
             self.guest.get_or_init(|| access);
@@ -279,7 +348,8 @@ impl Import {
         self.management.put_user(user, extras).await
     }
 
-    async fn take(&self, kind: &str, object: &Json, before: &Before) -> Result<(), Refusal> {
+    async fn take(&self, kind: &str, object: &Json, before: &Before, imported: &Imported) -> Result<(), Refusal> {
+        imported.clashes.check(kind, object)?;
         let action = match kind {
             _ if !object.is_object() => return Err(Refusal::bad("it must be an object")),
             // A broker that is too old for the canary exports its virtual host.
@@ -288,20 +358,26 @@ impl Import {
             }
             "vhosts" => return self.take_vhost(object, before).await,
             "users" => return self.take_user(object, before).await,
-            "topic_permissions" => ManagementAction::SetTopicPermission(TopicPermission {
-                vhost: self.vhost_of(object)?,
-                user: text(object, "user")?,
-                exchange: text(object, "exchange")?,
-                write: text(object, "write")?,
-                read: text(object, "read")?,
-            }),
-            "permissions" => ManagementAction::SetPermissions(PermissionRecord {
-                vhost: self.vhost_of(object)?,
-                user: text(object, "user")?,
-                configure: text(object, "configure")?,
-                write: text(object, "write")?,
-                read: text(object, "read")?,
-            }),
+            "topic_permissions" => {
+                let permission = TopicPermission {
+                    vhost: self.vhost_of(object)?,
+                    user: text(object, "user")?,
+                    exchange: text(object, "exchange")?,
+                    write: text(object, "write")?,
+                    read: text(object, "read")?,
+                };
+                return imported.rejected.set_topic_permission(permission, &self.management).await;
+            }
+            "permissions" => {
+                let permission = PermissionRecord {
+                    vhost: self.vhost_of(object)?,
+                    user: text(object, "user")?,
+                    configure: text(object, "configure")?,
+                    write: text(object, "write")?,
+                    read: text(object, "read")?,
+                };
+                return imported.rejected.set_permissions(permission, &self.management).await;
+            }
             "policies" => return self.take_policy(object).await,
             "parameters" => {
                 let (vhost, component, name) =

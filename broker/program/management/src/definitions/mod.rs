@@ -1,12 +1,14 @@
 //! Definitions: users, virtual hosts, permissions, policies, exchanges, queues and bindings in one JSON document, as
 //! RabbitMQ exports and imports it.
 
+mod devices;
 mod dry_run;
 pub(crate) mod files;
 mod guest;
 mod importing;
 pub(crate) mod lists;
 mod objects;
+mod restrictions;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -194,14 +194,17 @@ impl UserBody {
         password: PasswordFields,
         management: &Management,
     ) -> Result<NewUser, Refusal> {
-        let tags = match &self.tags {
-            Some(Json::String(text)) => text.split(',').map(|tag| tag.trim().to_owned()).collect(),
-            Some(Json::Array(tags)) => tags.iter().filter_map(|tag| tag.as_str().map(str::to_owned)).collect(),
+        let tags = self.tags()?;
+        Ok(NewUser { name, hash: password.into_stored(management).await?, tags })
+    }
+
+    pub(crate) fn tags(&self) -> Result<Vec<String>, Refusal> {
+        let tags: Vec<&str> = match &self.tags {
+            Some(Json::String(text)) => text.split(',').map(str::trim).collect(),
+            Some(Json::Array(tags)) => tags.iter().filter_map(Json::as_str).collect(),
             _ => return Err(Refusal::bad("tags_not_present")),
         };
-        let tags: Vec<String> = tags;
-        let hash = password.into_stored(management).await?;
-        Ok(NewUser { name, hash, tags: tags.into_iter().filter(|tag| !tag.is_empty()).collect() })
+        Ok(tags.into_iter().filter(|tag| !tag.is_empty()).map(str::to_owned).collect())
     }
 }
 

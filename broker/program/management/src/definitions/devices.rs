@@ -1,0 +1,61 @@
+//! Users from Mosquitto's files, whose names can be those of the cluster's own users by chance.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_access::MQTT_ONLY_TAG;
+use holdfast_queue::meta::NewUser;
+use serde_json::{Value as Json, json};
+
+use crate::answers::refusal::Refusal;
+use crate::definitions::lists::Definitions;
+use crate::definitions::objects::read;
+use crate::users::access::UserBody;
+
+const ADMINISTRATOR: &str = "administrator";
+
+/// The existing users whom a file would restrict to MQTT.
+#[derive(Default)]
+pub(super) struct NameClashes {
+    /// The import leaves them and their permissions alone, since nobody might be left to undo it.
+    pub administrators: BTreeSet<String>,
+    others: BTreeSet<String>,
+}
+
+impl NameClashes {
+    pub fn find(definitions: &Definitions, existing: &[NewUser]) -> Self {
+        let has = |tags: &[String], tag: &str| tags.iter().any(|it| it == tag);
+        let existing = BTreeMap::from_iter(
+            existing.iter().filter(|it| !has(&it.tags, MQTT_ONLY_TAG)).map(|it| (it.name.as_str(), it)),
+        );
+        let mut clashes = Self::default();
+        for user in definitions.batches("users", 1).flatten().filter_map(|it| read::<UserBody>(&it).ok()) {
+            if let Some(old) = existing.get(user.name.as_str())
+                && user.tags().is_ok_and(|tags| has(&tags, MQTT_ONLY_TAG) && !has(&tags, ADMINISTRATOR))
+            {
+                let names =
+                    if has(&old.tags, ADMINISTRATOR) { &mut clashes.administrators } else { &mut clashes.others };
+                names.insert(user.name);
+            }
+        }
+        clashes
+    }
+
+    pub fn check(&self, kind: &str, object: &Json) -> Result<(), Refusal> {
+        let name = match kind {
+            "users" => &object["name"],
+            "permissions" | "topic_permissions" => &object["user"],
+            _ => return Ok(()),
+        };
+        let Some(name) = name.as_str().filter(|name| self.administrators.contains(*name)) else { return Ok(()) };
+        Err(Refusal::bad(format!(
+            "'{name}' is an administrator, and the file would replace it by a user with the tag {MQTT_ONLY_TAG}: rename one of them"
+        )))
+    }
+
+    pub fn warnings(&self) -> impl Iterator<Item = Json> {
+        self.others.iter().map(|name| {
+            let reason = format!("the file replaces user '{name}' by one who can connect only over MQTT");
+            json!({ "kind": "users", "name": name, "reason": reason })
+        })
+    }
+}

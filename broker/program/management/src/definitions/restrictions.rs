@@ -1,0 +1,158 @@
+//! An import fails closed. Restrictions come before the permissions that they limit, and a user for whom one is rejected
+//! gains no access.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use holdfast_access::LoopbackUsers;
+use holdfast_engine::admin::{ManagementAction, PermissionRecord, Which};
+use holdfast_queue::meta::TopicPermission;
+use serde_json::{Value as Json, json};
+
+use crate::Management;
+use crate::answers::refusal::Refusal;
+use crate::definitions::lists::Definitions;
+use crate::definitions::objects::has_list;
+
+const NOTHING: &str = "^$";
+
+/// Whom a rejected object was meant for. Where it does not say, it may be anybody.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Scope {
+    user: Option<String>,
+    vhost: Option<String>,
+}
+
+struct Rejection {
+    /// Where the first such object is in the file.
+    place: String,
+    /// Those that its topic permissions name.
+    exchanges: BTreeSet<String>,
+    /// Whether the file has permissions that are left out because of it.
+    withholds_permissions: bool,
+}
+
+/// The users and topic permissions that an import has rejected so far.
+#[derive(Default)]
+pub(super) struct RejectedRestrictions(BTreeMap<Scope, Rejection>);
+
+/// Whether the `new` pattern evidently allows no more than the `old` one.
+fn is_within(new: &str, old: &str) -> bool {
+    new == old || old == ".*" || ["", NOTHING].contains(&new)
+}
+
+fn withheld(place: &str) -> Refusal {
+    Refusal::bad(format!(
+        "left out, since it could grant too much without {place}, which was rejected: correct that first"
+    ))
+}
+
+impl RejectedRestrictions {
+    /// Called for each rejected object, and with `null` for a whole list.
+    pub fn note(&mut self, kind: &str, place: &str, object: &Json) {
+        let field = |key: &str| object[key].as_str().map(str::to_owned);
+        let scope = match kind {
+            // An existing user of that name keeps its password, and lacks the file's tags and limits.
+            "users" if object["name"].is_string() => Scope { user: field("name"), vhost: None },
+            "topic_permissions" | "permissions" => Scope { user: field("user"), vhost: field("vhost") },
+            _ => return,
+        };
+        let entry = self.0.entry(scope);
+        if kind == "permissions" {
+            entry.and_modify(|it| it.withholds_permissions = true);
+        } else {
+            let new =
+                || Rejection { place: place.to_owned(), exchanges: BTreeSet::new(), withholds_permissions: false };
+            entry.or_insert_with(new).exchanges.extend(field("exchange"));
+        }
+    }
+
+    fn place_of(&self, user: Option<&str>, vhost: Option<&str>) -> Option<&str> {
+        let scope = Scope { user: user.map(str::to_owned), vhost: vhost.map(str::to_owned) };
+        self.0.get(&scope).map(|it| it.place.as_str())
+    }
+
+    /// After a rejection, a user's permissions can only shrink.
+    pub async fn set_permissions(&self, new: PermissionRecord, management: &Management) -> Result<(), Refusal> {
+        let (user, vhost) = (Some(new.user.as_str()), Some(new.vhost.as_str()));
+        let scopes = [(user, None), (user, vhost), (None, vhost), (None, None)];
+        if let Some(place) = scopes.into_iter().find_map(|(user, vhost)| self.place_of(user, vhost)) {
+            let old = management.access_of(Which::named(&new.user), Which::named(&new.vhost)).await?.permissions.pop();
+            let shrinks = old.is_some_and(|old| {
+                is_within(&new.configure, &old.configure)
+                    && is_within(&new.write, &old.write)
+                    && is_within(&new.read, &old.read)
+            });
+            if !shrinks {
+                return Err(withheld(place));
+            }
+        }
+        management.change(ManagementAction::SetPermissions(new)).await
+    }
+
+    /// So can the topic permissions of a rejected user.
+    pub async fn set_topic_permission(&self, new: TopicPermission, management: &Management) -> Result<(), Refusal> {
+        if let Some(place) = self.place_of(Some(&new.user), None) {
+            let access = management.access_of(Which::named(&new.user), Which::named(&new.vhost)).await?;
+            let old = access.topic_permissions.iter().find(|it| it.exchange == new.exchange);
+            if old.is_some_and(|old| !(is_within(&new.write, &old.write) && is_within(&new.read, &old.read))) {
+                return Err(withheld(place));
+            }
+        }
+        management.change(ManagementAction::SetTopicPermission(new)).await
+    }
+
+    /// No topic permission means all topics. So if a user has permissions already, or may get them from another file, a
+    /// rejected first topic permission is replaced by one that allows nothing. Returns a warning for each.
+    pub async fn deny_topics(&self, spared: &BTreeSet<String>, management: &Management) -> Result<Vec<Json>, Refusal> {
+        let mut warnings = Vec::new();
+        for (scope, Rejection { place, exchanges, withholds_permissions }) in &self.0 {
+            let Scope { user: Some(user), vhost: Some(vhost) } = scope else { continue };
+            let access = management.access_of(Which::named(user), Which::named(vhost)).await?;
+            if spared.contains(user) || (*withholds_permissions && access.permissions.is_empty()) {
+                continue;
+            }
+            for exchange in exchanges {
+                if access.topic_permissions.iter().any(|it| it.exchange == *exchange) {
+                    continue;
+                }
+                let reason = format!(
+                    "user '{user}' may use no topic of exchange '{exchange}' in vhost '{vhost}', since {place} was rejected: \
+                     set a valid topic permission"
+                );
+                let warning = json!({ "kind": "users", "name": user, "reason": reason });
+                let [vhost, user, exchange, write, read] = [vhost, user, exchange, NOTHING, NOTHING].map(str::to_owned);
+                let denial = TopicPermission { vhost, user, exchange, write, read };
+                match management.change(ManagementAction::SetTopicPermission(denial)).await {
+                    Ok(()) => warnings.push(warning),
+                    Err(refusal) if refusal.is_temporary() => return Err(refusal),
+                    // The user or the virtual host does not exist.
+                    Err(_) => {}
+                }
+            }
+        }
+        Ok(warnings)
+    }
+}
+
+/// Adds the file's `loopback_users` to the cluster's. It is called before the users are imported.
+pub(super) async fn add_loopback_users(definitions: &Definitions, management: &Management) -> Result<(), Refusal> {
+    const LIST: &str = "global_parameters";
+    if let Err(refusal) = has_list(definitions, LIST)
+        && definitions
+            .keys()
+            .filter_map(|key| definitions.value(key))
+            .any(|text| text.contains(LoopbackUsers::PARAMETER))
+    {
+        return Err(refusal);
+    }
+    let parameter = definitions.batches(LIST, 1).flatten().filter(|it| it["name"] == LoopbackUsers::PARAMETER).last();
+    let Some(parameter) = parameter else { return Ok(()) };
+    let wanted = LoopbackUsers::parse(&parameter["value"].to_string());
+    let wanted = wanted.ok_or_else(|| Refusal::bad("it must be a list of user names"))?;
+    let present = management.access_of(Which::None, Which::None).await?.loopback_users.unwrap_or_default();
+    if wanted.names().iter().all(|name| present.contains(name)) {
+        return Ok(());
+    }
+    let both = json!(BTreeSet::from_iter(present.names().iter().chain(wanted.names())));
+    management.set_global_parameter(LoopbackUsers::PARAMETER.to_owned(), &both).await.map(drop)
+}
