@@ -71,7 +71,7 @@ fn incomplete<'a>(cluster: &'a Cluster, target: &RestoreTarget) -> Result<Option
 
 /// A topic permission that was set during the restore is kept, as other permissions are.
 fn is_missing(TopicPermission { vhost, user, exchange, .. }: &TopicPermission, meta: &MetaMachine) -> bool {
-    meta.user(user).is_some() && meta.topic_permissions_of(user, vhost).iter().all(|it| it.exchange != *exchange)
+    meta.topic_permissions_of(user, vhost).iter().all(|it| it.exchange != *exchange)
 }
 
 /// What the steps of a restore need. All their state is in the metadata and in the queues' groups.
@@ -162,10 +162,14 @@ impl InPlace<'_> {
             }
             RestoreStep::TopicPermission { target, permission } => {
                 let permission = TopicPermission { vhost: target.vhost.clone(), ..permission };
-                if !incomplete(self.cluster, &target)?.is_some_and(|meta| is_missing(&permission, meta)) {
-                    return Ok(Some(AdminReply::Done));
+                match incomplete(self.cluster, &target)? {
+                    // The loader then leaves out the user's permissions too, in case it is created meanwhile.
+                    Some(meta) if meta.user(&permission.user).is_none() => {
+                        return Ok(Some(AdminReply::InPlace { messages: 0, complete: false }));
+                    }
+                    Some(meta) if is_missing(&permission, meta) => MetaCommand::SetTopicPermission { permission },
+                    _ => return Ok(Some(AdminReply::Done)),
                 }
-                MetaCommand::SetTopicPermission { permission }
             }
             RestoreStep::Limits { target, limits } => match incomplete(self.cluster, &target)? {
                 Some(meta) => {

@@ -111,12 +111,16 @@ impl Loader {
     pub async fn complete_vhost(
         &mut self,
         target: RestoreTarget,
-        content: Vhost,
+        mut content: Vhost,
         meta: &MetaMachine,
         vhost: &str,
     ) -> Result<(), Failure> {
         for permission in meta.topic_permissions().filter(|it| it.vhost == vhost) {
-            self.step(RestoreStep::TopicPermission { target: target.clone(), permission }).await?;
+            let user = permission.user.clone();
+            let step = RestoreStep::TopicPermission { target: target.clone(), permission };
+            if self.members.ask(|| call(&step)).await?.complete == Some(false) {
+                content.remove_permissions_of(&user);
+            }
         }
         let limits = meta.vhost_limits(vhost);
         if limits != Limits::default() {

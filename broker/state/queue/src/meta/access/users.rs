@@ -5,7 +5,7 @@ use crate::meta::command::NewUser;
 use crate::meta::effect::{Change, MetaReply, Refusal};
 use crate::meta::machine::{MetaMachine, Outcome};
 use crate::meta::pattern::{Pattern, PatternError};
-use crate::meta::state::UserInfo;
+use crate::meta::state::{UserInfo, Vhost};
 use crate::version::MachineVersion;
 
 /// The permission that an operation on a queue or exchange needs.
@@ -76,6 +76,12 @@ impl Codec for Grant {
     }
 }
 
+impl Vhost {
+    pub fn remove_permissions_of(&mut self, user: &str) {
+        self.grants.remove(user);
+    }
+}
+
 impl MetaMachine {
     pub fn user(&self, name: &str) -> Option<&UserInfo> {
         self.users.get(name)
@@ -134,7 +140,7 @@ impl MetaMachine {
         self.tenants.user_deleted(name);
         self.free_mqtt_sessions_of_user(name);
         for vhost in self.vhosts.values_mut() {
-            vhost.grants.remove(name);
+            vhost.remove_permissions_of(name);
         }
         changes.push(Change::Access);
         Ok(MetaReply::Done)
