@@ -71,7 +71,7 @@ RUN_CLIENTS = $(CACHE)/python/bin/python tests/clients/run --broker $(or $(BROKE
 MAIN_CLIENTS := $(addprefix kafka.,librdkafka tools restores logins transactions.Transactions failover.Failover.test_confluent_kafka) stomp \
   $(addprefix mqtt.,mqtt_cases mqtt_users exactly_once moves lost_retained backups) $(addprefix mixed.,crossing single failover) \
   $(addprefix amqp1.,proton_cases failover.DeadMember.test_proton) links.shovels.Backlog queues \
-  $(addprefix logins.,names scram.Verifiers certificates http_backend mosquitto.Conversion)
+  $(addprefix logins.,names scram.Verifiers certificates renewals imports http_backend mosquitto.Conversion)
 
 # The columns of the tables that `make test` runs. The others each need a second cluster, or kill members.
 MAIN_PROMISES := guards indirect survival.RestoreVhost survival.Move survival.Shovel survival.Policy

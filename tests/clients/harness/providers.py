@@ -118,8 +118,8 @@ class Cognito:
     def encoded(content: bytes) -> str:
         return base64.urlsafe_b64encode(content).decode().rstrip("=")
 
-    def token(self, user: str) -> str:
-        claims = {"iss": self.URL, "client_id": "app", "token_use": "access", "sub": user, "exp": int(time.time()) + 3600}
+    def token(self, user: str, lifetime_s: int = 3600) -> str:
+        claims = {"iss": self.URL, "client_id": "app", "token_use": "access", "sub": user, "exp": int(time.time()) + lifetime_s}
         text = ".".join(self.encoded(json.dumps(part).encode()) for part in ({"alg": "EdDSA"}, claims))
         (self.folder / "text").write_text(text)
         return f"{text}.{self.encoded(openssl(self.folder, 'pkeyutl', '-sign', '-rawin', '-inkey', 'signing', '-in', 'text'))}"

@@ -1,3 +1,3 @@
 """Ways to log in that other brokers have. Their permissions are in the table of guards."""
 
-MODULES = ["names", "scram", "certificates", "http_backend", "rabbitmq", "mosquitto"]
+MODULES = ["names", "scram", "certificates", "renewals", "imports", "http_backend", "rabbitmq", "mosquitto"]

@@ -1,8 +1,10 @@
 """The HTTP back end: its cache, its failures, and what the table of guards does not reach."""
 
+import itertools
 import socket
 import ssl
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
@@ -10,7 +12,8 @@ import pika
 
 import servers
 from cases.logins.case import Case
-from cases.promises.protocols import Amqp, Kafka, Mqtt
+from cases.logins.renewals import logs_in
+from cases.promises.protocols import Amqp, Kafka, Mqtt, Stomp
 from cases.promises.tenant import Login
 from harness import HOST, TIMEOUT, brokers
 from harness.providers import AuthService, Request
@@ -64,18 +67,104 @@ class Service(Case):
         self.assertEqual([self.publishes(), self.publishes("bob")], [True, False])
         self.explained("with the tag auth:http")
 
-    def test_a_failure_denies_and_is_not_remembered(self) -> None:
-        self.serve()
+    def test_a_lasting_failure_grants_nothing_and_is_not_remembered(self) -> None:
+        self.serve(timeoutSeconds=1)
         faults: dict[str, str | int] = {"status 500": 500, "status 302": 302, "is neither": f"allowed {PASSWORD}", "4096 bytes": "allow" + " " * 5000}
         self.service.decide = lambda request: list(faults.values())[int(request.form["username"])]
         for number, reason in enumerate(faults):
             self.assertFalse(self.publishes(str(number)))
             self.explained(reason)
         self.service.decide = lambda request: 500 if request.endpoint == "topic" else "allow"
-        self.assertFalse(self.publishes("0"))
-        self.assertIn("no decision of the HTTP back end", self.tenant.audited(action="publish", outcome="denied")[0]["detail"])
+        with self.assertRaisesRegex(pika.exceptions.ConnectionClosedByBroker, "320"), Amqp(self.login("0")) as client:
+            client.publish()
+        self.assertIn("is unavailable", self.tenant.audited(action="authorize", outcome="failed")[0]["detail"])
         self.service.decide = lambda _: "allow"
         self.assertTrue(self.publishes("0"))
+
+    def test_a_short_outage_only_delays_an_operation(self) -> None:
+        self.serve(cacheSeconds=0)
+        self.tenant.declare("log", {"x-queue-type": "stream"})
+        for protocol in Amqp, Mqtt, Kafka:
+            with self.subTest(protocol.__name__):
+                self.service.decide = lambda _: "allow"
+                with protocol(self.login()) as client:
+                    client.publish()
+                    self.fail_next_permissions(503, 429, 500)
+                    client.publish()
+
+    def fail_next_permissions(self, *statuses: int) -> None:
+        responses = itertools.chain[str | int](statuses, itertools.repeat("allow"))
+        self.service.decide = lambda request: "allow" if request.endpoint == "user" else next(responses)
+
+    def test_a_kafka_producer_outlasts_a_long_outage(self) -> None:
+        self.serve(cacheSeconds=0, timeoutSeconds=1)
+        self.tenant.declare("log", {"x-queue-type": "stream"})
+        with Kafka(self.login()) as client, ThreadPoolExecutor() as pool:
+            client.publish()
+            self.service.decide = lambda _: 503
+            sent = pool.submit(client.publish)
+            self.tenant.audited(action="authorize")
+            self.explained("status 503")
+            self.assertFalse(sent.done())
+            self.service.decide = lambda _: "allow"
+            sent.result()
+
+    def test_a_login_during_an_outage_gets_a_retriable_error(self) -> None:
+        self.serve(timeoutSeconds=1)
+        self.service.decide = lambda request: 503 if request.endpoint == request.form["username"] else "allow management"
+        for failing in "user", "vhost":
+            self.assertEqual([self.mqtt(failing, PASSWORD).code, self.cluster.ask("GET", "vhosts", login=f"{failing}:a")[0]], [136, 503])
+
+    def test_a_login_may_take_as_long_as_the_timeout(self) -> None:
+        def decide(request: Request) -> str:
+            time.sleep(11 if request.endpoint == "user" else 0)
+            return "allow"
+
+        self.service = self.enterContext(AuthService(decide))
+        self.start({"HOLDFAST_AUTHENTICATION_HTTP_TIMEOUT_SECONDS": "60"}, http=self.service.settings())
+        self.assertEqual(self.mqtt("ann", PASSWORD).code, 0)
+
+    def test_a_client_error_fails_only_its_login(self) -> None:
+        self.serve(timeoutSeconds=1)
+        self.service.decide = lambda request: 503 if request.endpoint == "vhost" else int(request.form["username"]) or "allow"
+        self.assertEqual([self.mqtt(it, PASSWORD).code for it in ("0", "401", "404", "422")], [136, 134, 134, 134])
+        # The status names the first URL that has failed, which would be userUrl.
+        brokers.until("the provider's status", lambda: "http is unavailable" in self.log())
+        self.assertIn("http is unavailable: vhostUrl", self.log())
+
+    def test_an_empty_password_never_reaches_the_service(self) -> None:
+        self.serve()
+        self.assertEqual([self.mqtt("ann", password).code for password in (None, "")], [134, 134])
+        self.assertEqual([self.publishes(password=""), self.cluster.ask("GET", "whoami", login="ann:")[0]], [False, 401])
+        self.assertRaises(Stomp.refusals, Stomp(self.login(password="")).__enter__)
+        with socket.create_connection((HOST, self.cluster.listeners()["kafka"]), TIMEOUT) as client:
+            self.assertFalse(logs_in(client, "PLAIN", "\0ann\0"))
+        self.assertEqual(self.service.requests, [])
+        self.explained("the password is missing or empty")
+
+    def test_a_user_without_permissions_cannot_take_a_client_id(self) -> None:
+        self.serve()
+        self.service.decide = lambda request: "deny" if (request.endpoint, request.form["username"]) == ("resource", "eve") else "allow"
+        device = self.mqtt("ann", PASSWORD, "device")
+        self.assertEqual([self.mqtt("eve", PASSWORD, it).code for it in ("device", "unused")], [135, 0])
+        device.publish("still/connected", "m")
+        self.assertEqual(self.mqtt("bob", PASSWORD, "device").code, 0)
+
+    def test_mqtt_has_the_names_of_rabbitmq(self) -> None:
+        self.serve()
+        device = self.mqtt("48:e1:02", PASSWORD, "d")
+        device.subscribe("users/ann@example.com/a", 0)
+        asked = {it.form[key] for it in self.service.requests for key in ("username", "name", "routing_key") if key in it.form}
+        self.assertEqual(asked, {"48:e1:02", "amq.topic", "mqtt-subscription-dqos0", "users.ann@example.com.a"})
+
+    def test_a_subscriber_with_qos_0_needs_one_of_both_queues(self) -> None:
+        self.serve()
+        self.service.decide = lambda request: "deny" if request.form.get("name", "").endswith(request.form["username"]) else "allow"
+        for denied, results in ("qos1", [0, 135]), ("qos0", [0, 1]):
+            # The second connection takes the session over.
+            for _ in range(2):
+                device = self.mqtt(denied, PASSWORD, denied)
+                self.assertEqual([device.subscribe("a", 0), device.subscribe("b", 1)], results)
 
     def test_a_dead_service_leaves_stored_users_alone(self) -> None:
         self.start(http={"userUrl": f"http://{HOST}:{servers.free_port()}/user"})

@@ -10,13 +10,14 @@ import os
 import re
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import servers
 from cases.logins.case import Case
 from cases.mqtt.bridge import MOSQUITTO, listens
 from cases.promises.logins import OfMosquitto
 from cases.promises.protocols import Amqp, Amqp1, Kafka, Stomp
-from cases.promises.tenant import Login
+from cases.promises.tenant import Login, Tenant
 from harness import HOST, TIMEOUT, brokers, dialects
 
 FILES = [Path(__file__).with_name("corners.acl"), MOSQUITTO / "usr/share/doc/mosquitto/examples/aclfile.example"]
@@ -49,6 +50,32 @@ class WithFiles(Case):
         command = [brokers.RUN.program, "convert-mosquitto", "--password-file=passwords", "--acl-file=acl", *options]
         return subprocess.run(command, cwd=self.folder, capture_output=True, text=True, check=False, timeout=brokers.PATIENCE)
 
+    def import_users(self, names: list[str], acl: str) -> tuple[int, Any]:
+        done = self.convert("".join(f"{it}:{OfMosquitto.fields['password_hash']}\n" for it in names), acl)
+        return self.cluster.ask("POST", "definitions", body=json.loads(done.stdout))
+
+    def bytes_per_user(self, count: int) -> int:
+        """The growth of the member's resident memory, without mapped files."""
+
+        def resident() -> int:
+            status = Path(f"/proc/{self.cluster.members()[0]['pid']}/status").read_text()
+            return int(status.partition("RssAnon:")[2].split()[0]) << 10
+
+        self.start()
+        before, acl = resident(), "pattern devices/%u/#\npattern read commands/%c/+\npattern deny devices/%u/firmware\n"
+        for first in range(0, count, 1000):
+            self.assertEqual(self.import_users([f"device-{it}" for it in range(first, first + 1000)], acl)[0], 204)
+        device = self.mqtt("device-7", "guest")
+        self.assertEqual([device.subscribe(f"devices/{it}") for it in ("device-7/a", "device-7/firmware", "device-8/a")], [1, 135, 135])
+        return (resident() - before) // count
+
+
+class Fleet(WithFiles):
+    def test_each_of_50000_users_takes_at_most_2_kib(self) -> None:
+        each = self.bytes_per_user(50_000)
+        print(f"{each} bytes for each user")
+        self.assertLessEqual(each, 2048)
+
 
 class Conversion(WithFiles):
     ANN = f"ann:{OfMosquitto.fields['password_hash']}\r\n"
@@ -64,6 +91,32 @@ class Conversion(WithFiles):
             done = self.convert(self.ANN, f"user ann\n{rule}\n")
             self.assertEqual((done.returncode, done.stdout, "acl:2:" in done.stderr), (65, "", True))
         self.assertIn("CR alone", self.convert(self.ANN, "# rules\ruser ann\r").stderr)
+
+    def test_a_rule_by_which_mosquitto_filters_is_named(self) -> None:
+        done = self.convert(self.ANN, "pattern write state/%c\npattern owntracks/%u/#\n")
+        self.assertEqual((done.returncode, re.findall(r"^acl:\d+", done.stderr, re.MULTILINE)), (1, ["acl:2"]))
+        self.assertIn("owntracks/+/# is rejected", done.stderr)
+
+    def test_no_administrator_is_replaced_and_other_users_are_named(self) -> None:
+        self.start()
+        Tenant(self.cluster, "/").user("app")
+        status, content = self.import_users(["guest", "app", "ann"], "pattern own/%u\n")
+        self.assertEqual(status, 400)
+        self.assertIn("'guest' is an administrator", content["reason"])
+        self.assertEqual([it["name"] for it in content["warnings"]], ["app"])
+        self.assertEqual(self.cluster.api("GET", "permissions", "/", "guest")["configure"], ".*")
+        self.assertEqual([self.mqtt("guest", "guest").subscribe("#"), self.mqtt("ann", "guest").subscribe("own/ann")], [1, 1])
+
+    def test_a_client_id_or_name_is_one_level(self) -> None:
+        self.start()
+        self.import_users(["ann", "ann/b"], "pattern ids/%c/#\npattern users/%u/#\npattern all/#\npattern deny all/%c\n")
+        self.assertEqual(self.mqtt("ann", "guest", "a.b").subscribe("ids/a.b/c"), 1)
+        client = self.mqtt("ann/b", "guest", "a/b")
+        self.assertEqual([client.subscribe(it) for it in ("ids/a/b/c", "users/ann/b/c", "all/a/b", "all/c")], [135, 135, 135, 1])
+
+    def test_users_have_no_compiled_patterns(self) -> None:
+        """With so few, the buffers of the import count most. `Fleet` has the real figure."""
+        self.assertLess(self.bytes_per_user(1000), 20 << 10)
 
     def test_a_converted_user_has_only_mqtt(self) -> None:
         self.start()

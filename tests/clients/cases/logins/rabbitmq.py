@@ -32,6 +32,15 @@ def mqtt(login: Login) -> None:
         client.publish()
 
 
+def mqtt_with_dots_and_qos_0(login: Login) -> None:
+    client = Mqtt(login)
+    with client.ending:
+        client.connect("device.2")
+        client.paho.subscribe("users/ann@example.com/+", 0)
+        client.response()
+        client.send("users/ann@example.com/a", "m")
+
+
 def stomp(login: Login) -> None:
     with Stomp(login) as client:
         client.publish()
@@ -59,7 +68,7 @@ class SameRequests(Case):
         ports |= {"amqp": rabbit.port, "management": int(rabbit.management.rpartition(":")[2])}
         self.start(http=service.settings(method=method, cacheSeconds=0))
         vhost = self.vhost(rabbit, self.cluster)
-        for client in amqp, amqp1, mqtt, stomp, management:
+        for client in amqp, amqp1, mqtt, mqtt_with_dots_and_qos_0, stomp, management:
             with self.subTest(client.__name__):
                 asked = []
                 for listeners in ports, self.cluster.listeners():

@@ -113,8 +113,7 @@ class OfService(WithProviders):
         account.vhost, account.patterns = self.vhost, patterns
 
     def limit_topics(self, user: str, pattern: str) -> None:
-        """A dot in an MQTT topic is a slash in its routing key."""
-        running().accounts[user].topics = pattern.replace("{username}", user.replace(".", "[./]"))
+        running().accounts[user].topics = pattern.replace("{username}", re.escape(user))
 
 
 class OneWay(Client):
