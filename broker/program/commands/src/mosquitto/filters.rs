@@ -3,6 +3,7 @@
 
 use holdfast_queue::meta::Permission;
 
+const USERNAME: &str = "{username}";
 const CLIENT_ID: &str = "{client_id}";
 const ANY_LEVEL: &str = "[^.#]*";
 /// A wildcard at the beginning does not match the topics that begin with `$`.
@@ -23,14 +24,21 @@ fn escaped(text: &str) -> String {
     text.chars().flat_map(|sign| r"\^$*?()[]{}|".contains(sign).then_some('\\').into_iter().chain([sign])).collect()
 }
 
+/// A pattern at the size at which a member checks it.
+pub(super) fn with_name(pattern: &str, user: &str) -> String {
+    pattern.replace(USERNAME, &format!("(?:{})", escaped(user).replace('.', r"\.")))
+}
+
 impl Filter {
     pub fn of_topic(text: &str) -> Self {
         Self::new(&escaped(text))
     }
 
-    /// `user` has no wildcard.
+    /// `user` has no wildcard. With the variable, all users have the same text, which members keep once. But the
+    /// variable hides the levels of a name and its `$`, and matches nothing if the name has a `*`.
     pub fn of_pattern(text: &str, user: &str) -> Self {
-        Self::new(&escaped(text).replace("%c", CLIENT_ID).replace("%u", &escaped(user)))
+        let user = if user.contains(['/', '*', '$']) { escaped(user) } else { USERNAME.to_owned() };
+        Self::new(&escaped(text).replace("%c", CLIENT_ID).replace("%u", &user))
     }
 
     fn new(escaped: &str) -> Self {

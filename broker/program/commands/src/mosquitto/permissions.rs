@@ -6,7 +6,7 @@
 use holdfast_queue::meta::{Pattern, Permission};
 
 use super::acl_file::{Access, Acl, Rule};
-use super::filters::Filter;
+use super::filters::{Filter, with_name};
 use super::{Remark, Remarks};
 
 const NOTHING: &str = "^$";
@@ -40,7 +40,7 @@ pub(super) fn pattern(acl: &Acl, user: Option<&str>, permission: Permission, rem
     }
     loop {
         let text = own.keys(shared.keys(None)).map_or(NOTHING.to_owned(), |keys| format!("^{keys}$"));
-        if Pattern::bounded(&text).is_ok() {
+        if Pattern::bounded(&text).is_ok() && Pattern::bounded(&with_name(&text, name)).is_ok() {
             return text;
         }
         // No denial is ever dropped.

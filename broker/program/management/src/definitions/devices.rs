@@ -1,17 +1,19 @@
 //! Users from Mosquitto's files, whose names can be those of the cluster's own users by chance.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use futures::future::try_join_all;
 use holdfast_access::MQTT_ONLY_TAG;
-use holdfast_queue::meta::NewUser;
 use serde_json::{Value as Json, json};
 
+use crate::Management;
 use crate::answers::refusal::Refusal;
 use crate::definitions::lists::Definitions;
 use crate::definitions::objects::read;
 use crate::users::access::UserBody;
 
 const ADMINISTRATOR: &str = "administrator";
+const LOOKUPS_AT_ONCE: usize = 100;
 
 /// The existing users whom a file would restrict to MQTT.
 #[derive(Default)]
@@ -22,22 +24,22 @@ pub(super) struct NameClashes {
 }
 
 impl NameClashes {
-    pub fn find(definitions: &Definitions, existing: &[NewUser]) -> Self {
+    pub async fn find(definitions: &Definitions, management: &Management) -> Result<Self, Refusal> {
         let has = |tags: &[String], tag: &str| tags.iter().any(|it| it == tag);
-        let existing = BTreeMap::from_iter(
-            existing.iter().filter(|it| !has(&it.tags, MQTT_ONLY_TAG)).map(|it| (it.name.as_str(), it)),
-        );
         let mut clashes = Self::default();
-        for user in definitions.batches("users", 1).flatten().filter_map(|it| read::<UserBody>(&it).ok()) {
-            if let Some(old) = existing.get(user.name.as_str())
-                && user.tags().is_ok_and(|tags| has(&tags, MQTT_ONLY_TAG) && !has(&tags, ADMINISTRATOR))
-            {
+        for batch in definitions.batches("users", LOOKUPS_AT_ONCE) {
+            let mut devices = Vec::from_iter(batch.iter().filter_map(|it| read::<UserBody>(it).ok()));
+            devices.retain(|it| it.tags().is_ok_and(|tags| has(&tags, MQTT_ONLY_TAG) && !has(&tags, ADMINISTRATOR)));
+            let lookups = Vec::from_iter(devices.iter().map(|it| management.user(&it.name)));
+            let existing = try_join_all(lookups).await?;
+            for old in existing.into_iter().flatten().filter(|it| !has(&it.tags, MQTT_ONLY_TAG)) {
                 let names =
                     if has(&old.tags, ADMINISTRATOR) { &mut clashes.administrators } else { &mut clashes.others };
-                names.insert(user.name);
+                names.insert(old.name);
             }
+            tokio::task::yield_now().await;
         }
-        clashes
+        Ok(clashes)
     }
 
     pub fn check(&self, kind: &str, object: &Json) -> Result<(), Refusal> {

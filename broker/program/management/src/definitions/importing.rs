@@ -9,7 +9,7 @@ use axum::response::IntoResponse;
 use futures::future::join_all;
 use holdfast_admin::TOKEN_HEADER;
 use holdfast_engine::admin::{AdminAction, ManagementAction, PermissionRecord, VhostReport, Vhosts, Which};
-use holdfast_queue::meta::{Component, Limits, Pause, PolicyKind, TopicPermission, VhostDetails};
+use holdfast_queue::meta::{Component, Pause, PolicyKind, TopicPermission, VhostDetails};
 use serde_json::{Map, Value as Json, json};
 
 use crate::answers::lists::{Asked, flag};
@@ -127,7 +127,6 @@ impl Imported {
 #[derive(Default)]
 struct Before {
     vhosts: BTreeMap<String, VhostReport>,
-    user_limits: BTreeMap<String, Limits>,
     /// Why the file's `loopback_users` are not in effect.
     loopback_failure: Option<Refusal>,
 }
@@ -159,8 +158,7 @@ impl Import {
     pub(crate) async fn run(&self, definitions: &Definitions) -> Result<Imported, Refusal> {
         let mut imported = Imported::default();
         if self.vhost.is_none() {
-            let existing = self.management.access_of(Which::All, Which::None).await?.users;
-            imported.clashes = NameClashes::find(definitions, &existing);
+            imported.clashes = NameClashes::find(definitions, &self.management).await?;
             let warnings = imported.clashes.warnings().collect();
             self.warn(warnings, &mut imported);
         }
@@ -273,12 +271,7 @@ impl Import {
             _ => None,
         };
         let vhosts = self.management.access_of(Which::None, Which::All).await?.vhosts;
-        let access = self.management.access_of(Which::All, Which::None).await?;
-        Ok(Before {
-            loopback_failure,
-            vhosts: vhosts.into_iter().map(|vhost| (vhost.name.clone(), vhost)).collect(),
-            user_limits: access.user_limits.into_iter().collect(),
-        })
+        Ok(Before { loopback_failure, vhosts: vhosts.into_iter().map(|vhost| (vhost.name.clone(), vhost)).collect() })
     }
 
     /// The virtual hosts and names of the queues or exchanges that exist; none for other kinds.
@@ -338,7 +331,12 @@ impl Import {
         let mut user: UserBody = read(object)?;
         let name = std::mem::take(&mut user.name);
         let has_vhost = |vhost: &str| before.vhosts.contains_key(vhost);
-        let mut extras = read::<UserExtras>(object)?.changes(&name, before.user_limits.get(&name), has_vhost)?;
+        let limits = match object["limits"].is_null() {
+            true => None,
+            false => self.management.access_of(Which::named(&name), Which::None).await?.user_limits.pop(),
+        };
+        let mut extras =
+            read::<UserExtras>(object)?.changes(&name, limits.as_ref().map(|(_, limits)| limits), has_vhost)?;
         // They follow the topic permissions.
         extras.permissions.clear();
         let user = user.into_user(name, read(object)?, &self.management).await?;

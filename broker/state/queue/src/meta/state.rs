@@ -1,5 +1,6 @@
 //! The types of which the metadata consist.
 
+use super::access::by_user::ByUser;
 use super::access::users::Grant;
 use super::command::{Binding, Destination, ExpectedMember};
 use super::settings::policies::Policy;
@@ -69,7 +70,7 @@ pub struct Vhost {
     /// Bindings by the queue or exchange to which they route.
     pub bindings: BTreeMap<Destination, BTreeSet<Binding>>,
     /// Permissions by user name.
-    pub(super) grants: BTreeMap<String, Grant>,
+    pub(super) grants: ByUser<Grant>,
     /// The policies that users set, by name.
     pub(super) policies: BTreeMap<String, Policy>,
     /// What RabbitMQ calls operator policies, by name. Administrators set them, not the Kubernetes operator.

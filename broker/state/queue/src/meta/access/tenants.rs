@@ -2,6 +2,7 @@
 //! [`crate::MachineVersion::MANAGEMENT`] on.
 
 use crate::codec::{Codec, DecodeError, Reader, Writer, codec_struct};
+use crate::meta::access::by_user::ByUser;
 use crate::meta::access::quotas::Quotas;
 use crate::meta::access::users::Permission;
 use crate::meta::effect::{Change, MetaReply, Refusal};
@@ -15,6 +16,7 @@ use crate::meta::topology::internal_queues::Treatment;
 use crate::meta::topology::queue_types::QueueType;
 use crate::version::MachineVersion;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Limits of a virtual host or a user. `None` = no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -74,7 +76,7 @@ struct TopicGrant {
 }
 
 /// Topic permissions by virtual host and user, ordered by exchange. Most users have one, for which a map is too large.
-type Topics = BTreeMap<String, BTreeMap<String, Vec<TopicGrant>>>;
+type Topics = BTreeMap<String, ByUser<Vec<TopicGrant>>>;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::meta) struct Tenants {
@@ -134,7 +136,9 @@ impl Codec for VhostDetails {
 
 impl Codec for Tenants {
     fn encode(&self, out: &mut Writer) {
-        self.topic_permissions().collect::<Vec<_>>().encode(out);
+        // As a list, without a copy of all permissions in memory.
+        out.varint(self.topics.values().flat_map(|users| users.values()).map(|grants| grants.len() as u64).sum());
+        self.topic_permissions().for_each(|permission| permission.encode(out));
         self.vhost_limits.encode(out);
         self.user_limits.encode(out);
         self.vhosts.encode(out);
@@ -142,8 +146,8 @@ impl Codec for Tenants {
 
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let mut tenants = Tenants::default();
-        for permission in Vec::<TopicPermission>::decode(input)? {
-            tenants.set_topic(permission);
+        for _ in 0..input.length()? {
+            tenants.set_topic(Codec::decode(input)?);
         }
         tenants.vhost_limits = Codec::decode(input)?;
         tenants.user_limits = Codec::decode(input)?;
@@ -156,12 +160,14 @@ impl Tenants {
     fn set_topic(&mut self, permission: TopicPermission) {
         let [write, read] = [&permission.write, &permission.read].map(|text| KeyPattern::new(&permission, text));
         let TopicPermission { vhost, user, exchange, .. } = permission;
-        let grants = self.topics.entry(vhost).or_default().entry(user).or_insert_with(|| Vec::with_capacity(1));
+        let users = self.topics.entry(vhost).or_default();
+        let mut grants = users.remove(&user).map_or_else(|| Vec::with_capacity(1), Arc::unwrap_or_clone);
         let grant = TopicGrant { exchange, write, read };
         match grants.binary_search_by(|it| it.exchange.cmp(&grant.exchange)) {
             Ok(at) => grants[at] = grant,
             Err(at) => grants.insert(at, grant),
         }
+        users.insert(user, grants);
     }
 
     fn topic_permissions(&self) -> impl Iterator<Item = TopicPermission> {
@@ -170,7 +176,7 @@ impl Tenants {
     }
 
     fn topic_permissions_of(&self, user: &str, vhost: &str) -> Vec<TopicPermission> {
-        let exchanges = self.topics.get(vhost).and_then(|users| users.get(user)).into_iter().flatten();
+        let exchanges = self.topics.get(vhost).and_then(|users| users.get(user)).into_iter().flat_map(|it| it.iter());
         let permission = |TopicGrant { exchange, write, read }: &TopicGrant| {
             let (write, read) = (write.text.to_string(), read.text.to_string());
             TopicPermission { vhost: vhost.to_owned(), user: user.to_owned(), exchange: exchange.clone(), write, read }
@@ -291,11 +297,11 @@ impl MetaMachine {
         changes: &mut Vec<Change>,
     ) -> Outcome {
         if let Some(users) = self.tenants.topics.get_mut(vhost)
-            && let Some(exchanges) = users.get_mut(user)
+            && let Some(mut exchanges) = users.remove(user).map(Arc::unwrap_or_clone)
         {
             exchanges.retain(|it| !exchange.is_empty() && it.exchange != exchange);
-            if exchanges.is_empty() {
-                users.remove(user);
+            if !exchanges.is_empty() {
+                users.insert(user.to_owned(), exchanges);
             }
             self.tenants.topics.retain(|_, users| !users.is_empty());
         }

@@ -203,8 +203,11 @@ impl MetaMachine {
         });
         new.bindings = bindings;
         // Permissions that were set in the meantime are kept.
-        for (user, grant) in content.grants.into_iter().filter(|(user, _)| users.contains(user)) {
-            new.grants.entry(user).or_insert(grant);
+        for user in users {
+            if !new.grants.contains_key(&user) {
+                let grant = content.grants[&user].as_ref().clone();
+                new.grants.insert(user, grant);
+            }
         }
         self.mark_complete(vhost, WHOLE);
         self.accounts = self.recounted_accounts();
