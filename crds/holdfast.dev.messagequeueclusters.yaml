@@ -260,6 +260,12 @@ spec:
                         maxLength: 2048
                         nullable: true
                         type: string
+                      timeoutSeconds:
+                        format: int32
+                        maximum: 60.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
                       topicUrl:
                         maxLength: 2048
                         nullable: true
@@ -3092,6 +3098,13 @@ spec:
                         x-kubernetes-validations:
                         - message: must be an HTTP or HTTPS URL without a password
                           rule: self.matches('^((?i)https?://[^/?#@ ]+([/?][^# ]*)?)$')
+                      timeoutSeconds:
+                        description: "How long a request may take. Default: 5."
+                        format: int32
+                        maximum: 60.0
+                        minimum: 1.0
+                        nullable: true
+                        type: integer
                       topicUrl:
                         description: Decides access to topics.
                         maxLength: 2048
