@@ -54,11 +54,7 @@ impl<T: Codec + PartialEq> Codec for ByUser<T> {
     fn decode(input: &mut Reader) -> Result<Self, DecodeError> {
         let mut all = Self::default();
         for _ in 0..input.length()? {
-            let user = String::decode(input)?;
-            if all.last_key_value().is_some_and(|(last, _)| *last >= user) {
-                return Err(DecodeError::Invalid("the users of permissions are not in order"));
-            }
-            all.insert(user, T::decode(input)?);
+            all.insert(String::decode(input)?, T::decode(input)?);
         }
         Ok(all)
     }
