@@ -15,15 +15,8 @@ use crate::member::Member;
 use crate::protocol::kafka::Kept;
 use crate::seam::AdminRequestId;
 
-/// What a message takes in the index of its queue while it is ready, and while it is unacknowledged.
-const READY_BYTES: u64 = 12;
-const UNACKED_BYTES: u64 = 48;
-/// What a transient message takes besides its content.
+/// What a transient message takes besides its content and its place in the index.
 const TRANSIENT_BYTES: u64 = 32;
-
-fn index_bytes(stats: &QueueStats) -> u64 {
-    stats.ready * READY_BYTES + stats.unacked * UNACKED_BYTES
-}
 
 fn transient_bytes(stats: &QueueStats) -> u64 {
     stats.ready_bytes + stats.unacked_bytes + (stats.ready + stats.unacked) * TRANSIENT_BYTES
@@ -48,7 +41,7 @@ impl Member {
             Holding::QueuedMessages => {
                 let hosts = self.cluster.replicas.hosts().into_iter();
                 let machines = hosts.flat_map(|host| host.groups().filter_map(|group| host.machine(group)?.queue()));
-                self.messages_in(machines, index_bytes)
+                self.messages_in(machines, |_| 0)
             }
             Holding::StreamOffsets => stored_offsets(&self.cluster),
             Holding::Topology => in_metadata(MetaHolding::Topology),
@@ -111,7 +104,7 @@ impl Member {
         self.cluster.ask_for_admin(request, Some(request), command, &self.cx).map(|()| None)
     }
 
-    /// Streams keep no record for each message.
+    /// `bytes_of` tells the memory of a queue's contents.
     fn messages_in<'a>(
         &self,
         machines: impl IntoIterator<Item = &'a QueueMachine>,
@@ -119,11 +112,8 @@ impl Member {
     ) -> Ledger {
         let (mut ledger, meta) = (Ledger::default(), self.cluster.metadata());
         for (machine, (queue, stats)) in machines.into_iter().flat_map(|it| it.queues().map(move |queue| (it, queue))) {
-            if let Some(info) = meta.and_then(|meta| meta.queue(queue)).filter(|info| !info.is_stream()) {
-                ledger.charge(
-                    Owner { vhost: &info.vhost, user: "" },
-                    bytes_of(&stats) + machine.message_group_bytes(queue),
-                );
+            if let Some(info) = meta.and_then(|meta| meta.queue(queue)) {
+                ledger.charge(Owner { vhost: &info.vhost, user: "" }, bytes_of(&stats) + machine.memory_bytes(queue));
             }
         }
         ledger

@@ -10,7 +10,7 @@ pub enum Holding {
     Output,
     Unconfirmed,
     TransientMessages,
-    /// The index of the messages in durable queues.
+    /// The index of the messages in durable queues and streams, with their deduplication ids.
     QueuedMessages,
     StreamOffsets,
     KafkaProducers,

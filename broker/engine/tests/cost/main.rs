@@ -3,7 +3,10 @@
 //!
 //! This is a program of its own, because it needs an allocator that counts.
 
+mod holdings;
 mod load;
+#[path = "../it/test_cluster/mod.rs"]
+mod test_cluster;
 mod trio;
 
 use holdfast_engine::ConnId;

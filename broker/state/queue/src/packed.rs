@@ -235,6 +235,16 @@ impl<R: Record> PackedMap<R> {
         self.len == 0
     }
 
+    /// The memory of the records. This visits each block.
+    pub fn memory_bytes(&self) -> usize {
+        let of_content = |block: &Block<R>| match &block.content {
+            Content::Open(records) => records.capacity() * size_of::<R>(),
+            Content::Packed { bytes, .. } => bytes.len(),
+        };
+        let all = self.blocks.capacity() * size_of::<Block<R>>() + self.blocks.iter().map(of_content).sum::<usize>();
+        if self.is_empty() { 0 } else { all }
+    }
+
     /// All records in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = R> + '_ {
         self.blocks.iter().flat_map(Block::records)

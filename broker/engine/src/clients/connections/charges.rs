@@ -252,9 +252,12 @@ pub(crate) fn ledger_of(connections: &Connections, part: fn(Charge) -> u64) -> L
     ledger
 }
 
+/// A message counts twice: its gateway keeps it for a resend, and it is in a log entry or a frame.
 pub(crate) fn unconfirmed_by_owner(connections: &Connections) -> Ledger {
     let mut ledger = Ledger::default();
-    connections.all().for_each(|(_, client)| ledger.charge(client.endpoint.owner(), client.unconfirmed_bytes as u64));
+    connections
+        .all()
+        .for_each(|(_, client)| ledger.charge(client.endpoint.owner(), 2 * client.unconfirmed_bytes as u64));
     ledger
 }
 

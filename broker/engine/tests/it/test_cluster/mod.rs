@@ -11,6 +11,7 @@ mod faults;
 pub mod kafka;
 mod lines;
 mod links;
+pub mod listeners;
 mod methods;
 pub mod recovery;
 mod regions;

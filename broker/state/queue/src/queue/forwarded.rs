@@ -106,7 +106,7 @@ pub(super) struct Forwarded {
     /// Group time at which old ids are forgotten next; 0 if there are no ids.
     sweep_ms: u64,
     /// Derived: the sum of the sources' weights.
-    weight: usize,
+    pub(super) weight: usize,
 }
 
 impl Forwarded {

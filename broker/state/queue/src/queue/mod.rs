@@ -25,6 +25,7 @@ mod live;
 mod loss;
 mod lost_messages;
 mod machine;
+mod memory;
 mod message_groups;
 pub mod mqtt;
 mod properties;

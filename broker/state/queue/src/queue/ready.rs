@@ -396,6 +396,12 @@ impl ReadyLine {
         );
     }
 
+    /// The memory of the index, without that of message groups.
+    pub(super) fn memory_bytes(&self) -> usize {
+        let lines = self.higher.values().chain([&self.line]).map(PackedMap::memory_bytes);
+        lines.sum::<usize>() + self.due.memory_bytes() + self.resting.memory_bytes()
+    }
+
     /// Number of messages, delayed ones included.
     pub(super) fn len(&self) -> usize {
         self.in_line() + self.resting.len()

@@ -66,6 +66,12 @@ pub(super) struct Arrival {
 }
 
 impl Stream {
+    /// The memory of the index. A stream keeps no record for each message.
+    pub(in crate::queue) fn index_bytes(&self) -> usize {
+        let chunk_bytes = size_of::<Chunk>() + usize::from(self.rules.filter_bytes);
+        self.chunks.len() * chunk_bytes + self.payloads.memory_bytes()
+    }
+
     pub(super) fn new(rules: StreamRules) -> Stream {
         Stream {
             rules,
