@@ -54,9 +54,9 @@ const PAUSED: Duration = Duration::from_millis(300);
 const LATE: Duration = Duration::from_millis(20);
 /// After a burst, the member keeps room for this many outputs and messages to itself.
 const KEPT_ITEMS: usize = 512;
-/// How long a stopping member tries to hand its leaderships over.
+/// How long a stopping member tries to hand its leaderships over, and to store what waits for quotas.
 const DRAIN_FOR: Duration = Duration::from_secs(5);
-/// How long clients have to answer the close of their connections.
+/// How long clients have to answer the close of their connections, and queues to store their last commands.
 const CLOSE_FOR: Duration = Duration::from_secs(1);
 
 /// The arguments of [`Member::new`] besides the configuration.
@@ -78,9 +78,10 @@ pub struct Start<R> {
 /// The phases of an orderly stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stopping {
-    /// Leaderships are being handed over, and links stop.
+    /// Leaderships are being handed over, links stop, and what waits for a quota is stored.
     Draining {
         until: Instant,
+        flush_until: Instant,
     },
     /// Clients were told to close.
     Closing {
@@ -575,24 +576,30 @@ impl Member {
         match self.cluster.replicas.hosts_mut() {
             Some(host) if !alone => {
                 host.drain(until, now);
-                self.stopping = Some(Stopping::Draining { until });
+                self.stopping = Some(Stopping::Draining { until, flush_until: until });
             }
-            _ => self.stopping = Some(Stopping::Draining { until: now }),
+            _ => self.stopping = Some(Stopping::Draining { until: now, flush_until: until }),
         }
+        self.clients.publishers.quotas.begin_shutdown();
         self.tend_links();
         self.tick_shutdown();
     }
 
     fn tick_shutdown(&mut self) {
         match self.stopping {
-            Some(Stopping::Draining { until }) => {
+            Some(Stopping::Draining { until, flush_until }) => {
+                let is_flushed = self.cx.now >= flush_until
+                    || self.clients.publishers.quotas.is_flushed(&self.clients.connections, self.cx.now);
                 let leaderships = self.cluster.replicas.hosts().map_or(0, Hosts::leaderships);
-                if (leaderships == 0 || self.cx.now >= until) && self.shovels.is_idle() {
+                if (leaderships == 0 || self.cx.now >= until) && self.shovels.is_idle() && is_flushed {
                     self.clients.connections.close_clients("broker shutting down", &self.cx);
                     self.stopping = Some(Stopping::Closing { until: self.cx.now + CLOSE_FOR });
                 }
             }
-            Some(Stopping::Closing { until }) if self.clients.connections.has_no_clients() || self.cx.now >= until => {
+            Some(Stopping::Closing { until })
+                if (self.clients.connections.has_no_clients() && self.clients.commands.retained_bytes() == 0)
+                    || self.cx.now >= until =>
+            {
                 self.stopping = Some(Stopping::Done);
                 if let Some(hosts) = self.cluster.replicas.hosts_mut() {
                     hosts.checkpoint_for_shutdown();

@@ -9,6 +9,7 @@ use holdfast_shovel::status::{Side, Trouble};
 use holdfast_shovel::uri::Uri;
 
 use crate::clients::Clients;
+use crate::clients::connections::inner::pair_ends;
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::seam::remote::{RemoteId, RemoteNews, RemoteOrder};
@@ -128,6 +129,11 @@ impl Shovels {
             let backlog_queue = run.terms.backlog_queue.clone().filter(|_| side == Side::Source);
             clients.connections.connect_inner(conn, principal, backlog_queue, cluster, cx);
             *run.ends.at(side) = Some(End::Local { conn, to_session: Pipe::default(), to_runner: Pipe::default() });
+            if let (Some(End::Local { conn: from, .. }), Some(End::Local { conn: to, .. })) =
+                (&run.ends.source, &run.ends.destination)
+            {
+                pair_ends(*from, *to, &mut clients.connections);
+            }
             run.tell(Event::Connected { side, password: None }, cx);
         } else {
             let id = RemoteId(self.last_end);

@@ -7,6 +7,7 @@ use holdfast_amqp1::codec::{AMQP_HEADER, Frame, Kind, Out, SASL_HEADER, Value, w
 use holdfast_engine::{Input, Memory};
 use holdfast_queue::MachineVersion;
 
+use crate::quotas::{limit, stored};
 use crate::shovels::{declare_with, publish};
 use crate::test_cluster::recovery::QUEUE;
 use crate::test_cluster::{Client, Cluster};
@@ -286,4 +287,20 @@ fn damaged_conversations_get_well_formed_responses_and_leave_no_consumer() {
 fn clients_are_refused_until_all_members_can_drain() {
     let cluster = &mut Cluster::ready_of(vec![MachineVersion(9), MachineVersion::NEWEST, MachineVersion::NEWEST]);
     assert_eq!(Peer(cluster.connect(1)).say(cluster, &[greeting()])[2..], ["Open", "Close amqp:connection:forced"]);
+}
+
+#[test]
+fn a_job_returns_if_a_quota_rejects_its_result_without_an_outcome() {
+    for is_settled in [true, false] {
+        let cluster = &mut Cluster::ready(1);
+        let mut peer = Peer::attached(cluster, 0, &[(Kind::Target, "results"), (Kind::Source, "q")]);
+        publish(cluster, ("", "q"), 1);
+        assert_eq!(peer.say(cluster, &[flow(1, 9, 1, false)]), ["Transfer"]);
+        limit(cluster, stored(0));
+        let fields = [Out::Uint(0), Out::Uint(0), Out::Binary(&[]), Out::Null, Out::Bool(is_settled)];
+        let heard = peer.say(cluster, &[frame(Kind::Transfer, &fields, DATA), settle(0, 0, ACCEPTED)]);
+        assert_eq!(heard, [if is_settled { "Close amqp:resource-limit-exceeded" } else { "Rejected 0" }]);
+        peer.0.drop_connection(cluster);
+        assert_eq!(cluster.queue_counts("q"), Some((is_settled.into(), 0)));
+    }
 }

@@ -57,6 +57,7 @@ mod peer_traffic;
 mod points;
 mod policies;
 mod queue_limits;
+mod quota_workers;
 mod quotas;
 mod rebalance;
 mod relays;

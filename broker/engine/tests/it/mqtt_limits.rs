@@ -224,7 +224,8 @@ fn a_blocked_client_acknowledges_and_deletes_retained_messages() {
     let id = &got.windows(7).find(|it| it[0] == 0x32).unwrap()[5..];
     device.send(cluster, all(""));
     assert_eq!((retained(cluster), in_session(cluster)), (0, 1));
-    assert_eq!(device.send(cluster, [publish(1, 2, "u", "waits"), packet(0x40, &[id])].concat()), b"");
+    assert_eq!(device.send(cluster, publish(1, 3, "u", "goes with the acknowledgement")), b"");
+    assert_eq!(device.send(cluster, [packet(0x40, &[id]), publish(1, 2, "u", "waits")].concat()), [0x40, 2, 0, 3]);
     assert_eq!(in_session(cluster), 0);
 
     let mut flood = Device::new(cluster, "flood", CLEAN);
@@ -234,4 +235,23 @@ fn a_blocked_client_acknowledges_and_deletes_retained_messages() {
     raise_alarm(cluster, false);
     assert_eq!(cluster.take_bytes(&device.0), [0x40, 2, 0, 2]);
     assert_eq!(cluster.take_bytes(&flood.0).len(), 4 * 100);
+}
+
+#[test]
+fn during_an_alarm_acknowledgements_take_only_so_many_results_along_and_overtake_none() {
+    let cluster = &mut Cluster::ready(1);
+    let mut device = Device::new(cluster, "c", PERSISTENT).subscribed(cluster, "t", 1);
+    let mut owner = cluster.client(0);
+    owner.declare(cluster, "results");
+    owner.call(cluster, 1, bind("results", "amq.topic", "r"));
+    let jobs = [1, 2].map(|id| device.send(cluster, publish(1, id, "t", "job")));
+    raise_alarm(cluster, true);
+    device.send(cluster, publish(0, 0, "u", "blocks"));
+    for got in jobs {
+        let id = &got.windows(7).find(|it| it[0] == 0x32).unwrap()[5..];
+        device.send(cluster, [publish(0, 0, "r", &"x".repeat(100)).repeat(400), packet(0x40, &[id])].concat());
+    }
+    device.0.drop_connection(cluster);
+    cluster.run_s(12);
+    assert_eq!(["results", OWN_QUEUE].map(|it| cluster.queue_counts(it)), [Some((400, 0)), Some((1, 0))]);
 }

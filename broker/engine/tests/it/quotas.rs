@@ -19,12 +19,12 @@ use crate::shovels::{HERE, refusing, shovel};
 use crate::test_cluster::kafka::KafkaClient;
 use crate::test_cluster::{Client, Cluster, bind, declare, publish_frames, short};
 
-const SECOND: Duration = Duration::from_secs(1);
+pub const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(20);
 /// With a keep-alive of 4 s.
-const MQTT_LOGIN: &[u8] = b"\x10\x0d\0\x04MQTT\x04\x02\0\x04\0\x01c";
+pub const MQTT_LOGIN: &[u8] = b"\x10\x0d\0\x04MQTT\x04\x02\0\x04\0\x01c";
 
-fn messages(per_second: u64) -> Quotas {
+pub fn messages(per_second: u64) -> Quotas {
     Quotas { messages_per_second: Some(per_second), ..Quotas::default() }
 }
 
@@ -32,7 +32,7 @@ fn bytes(per_second: u64) -> Quotas {
     Quotas { bytes_per_second: Some(per_second), ..Quotas::default() }
 }
 
-fn stored(bytes: u64) -> Quotas {
+pub fn stored(bytes: u64) -> Quotas {
     Quotas { stored_bytes: Some(bytes), ..Quotas::default() }
 }
 
@@ -50,13 +50,13 @@ fn for_user(quotas: Quotas) -> AdminAction {
     })
 }
 
-fn limit(cluster: &mut Cluster, quotas: Quotas) {
+pub fn limit(cluster: &mut Cluster, quotas: Quotas) {
     assert_eq!(cluster.admin(0, for_vhost(quotas)), Ok(AdminReply::Done));
     cluster.run(SECOND / 2);
 }
 
 /// Of the first quota, as this member knows it.
-fn used(cluster: &mut Cluster, at: usize) -> u64 {
+pub fn used(cluster: &mut Cluster, at: usize) -> u64 {
     let reply = cluster.admin(at, AdminAction::Manage(ManagementAction::Quotas));
     let Ok(AdminReply::Management(reply)) = reply else { panic!("{reply:?}") };
     let ManagementReply::Quotas(uses) = *reply else { panic!("{reply:?}") };
@@ -83,13 +83,13 @@ fn assert_near(found: u64, wanted: u64) {
 }
 
 /// Sends to `q` without waiting for confirms, unless the socket is not read.
-fn push(cluster: &mut Cluster, client: &mut Client, count: usize, size: usize) {
+pub fn push(cluster: &mut Cluster, client: &mut Client, count: usize, size: usize) {
     if cluster.is_alive(client.at) && !cluster.paused.contains(&(client.at, client.conn)) {
         client.send_bytes(cluster, publish_frames("", "q", false, &"x".repeat(size)).repeat(count).into());
     }
 }
 
-fn with_queue(members: usize) -> (Cluster, Client) {
+pub fn with_queue(members: usize) -> (Cluster, Client) {
     let mut cluster = Cluster::ready(members);
     let mut client = cluster.client(0);
     client.declare(&mut cluster, "q");
@@ -164,7 +164,7 @@ fn the_lower_of_two_quotas_holds_and_a_removed_one_frees_all_in_order() {
     assert_eq!(cluster.take_all("q"), bodies);
 }
 
-fn close() -> Method {
+pub fn close() -> Method {
     Method::ConnectionClose { reply_code: 200, reply_text: short(""), class_id: 0, method_id: 0 }
 }
 
@@ -250,7 +250,7 @@ fn a_link_is_throttled_and_then_blocked_without_loss() {
     limit(cluster, messages(20));
     cluster.put_link(Component::Shovel, "s", shovel((HERE, "q"), (HERE, "to")));
     assert_near(in_ten_seconds(cluster, |_, _| {}), 200);
-    limit(cluster, stored(1));
+    limit(cluster, stored(0));
     assert_eq!(in_ten_seconds(cluster, |_, _| {}), 0);
     limit(cluster, Quotas::default());
     cluster.run(5 * SECOND);
@@ -306,7 +306,7 @@ fn full() -> (Cluster, Client) {
 fn a_rejected_publisher_makes_room_by_acknowledging() {
     let (ref mut cluster, mut client) = full();
     client.confirm_select(cluster);
-    client.publish(cluster, "q", "rejected");
+    push(cluster, &mut client, 1, 3_000);
     assert!(matches!(client.method(cluster).1, Method::BasicNack { .. }));
     client.ack(cluster, 1, false);
     cluster.run(SECOND);
@@ -318,9 +318,13 @@ fn a_rejected_publisher_makes_room_by_acknowledging() {
 #[test]
 fn a_blocked_publisher_makes_room_by_acknowledging() {
     let (ref mut cluster, mut client) = full();
+    client.nack(cluster, 1, true);
+    client.open_channel(cluster, 2);
     client.publish(cluster, "q", "waits");
     assert!(matches!(client.method(cluster).1, Method::ConnectionBlocked { .. }));
-    client.ack(cluster, 1, false);
+    client.call(cluster, 2, Method::BasicGet { queue: short("q"), no_ack: false });
+    client.content(cluster);
+    client.send(cluster, 2, Method::BasicAck { delivery_tag: 1, multiple: false });
     assert_eq!(client.method(cluster).1, Method::ConnectionUnblocked {});
     assert_eq!(cluster.take_all("q"), ["waits"]);
 }
@@ -331,7 +335,7 @@ fn blocked_publishes_that_are_in_the_way_are_rejected() {
     let ack = Method::BasicAck { delivery_tag: 1, multiple: false };
     for (count, channel, then, code) in [(2, 1, purge, 406), (2_000, 1, ack, 406), (2, 0, close(), 506)] {
         let (ref mut cluster, mut client) = full();
-        push(cluster, &mut client, count, 1_000);
+        push(cluster, &mut client, count, 3_000);
         client.send(cluster, channel, then);
         cluster.run(SECOND);
         let said = format!("{:?}", client.methods(cluster));
@@ -383,29 +387,6 @@ fn retained_messages_count_and_can_be_deleted_while_kafka_is_told_to_retry() {
     for code in [Code::NONE, Code::NOT_ENOUGH_REPLICAS] {
         assert_eq!(produce(cluster, &kafka, 1).topics[0].partitions[0].code, code);
     }
-}
-
-#[test]
-fn blocked_stomp_and_mqtt_clients_make_room_by_acknowledging() {
-    let (ref mut cluster, mut client) = with_queue(1);
-    client.publish(cluster, "q", "fills");
-    limit(cluster, stored(5));
-    let mut stomp = connect(cluster, 0, Protocol::Stomp);
-    let subscribe = b"CONNECT\naccept-version:1.2\n\n\0SUBSCRIBE\ndestination:/amq/queue/q\nid:s\nack:client\n\n\0";
-    let got = String::from_utf8(exchange(cluster, &mut stomp, subscribe)).expect("text");
-    let id = got.lines().find_map(|line| line.strip_prefix("ack:")).expect("a message");
-    assert_eq!(exchange(cluster, &mut stomp, b"SEND\ndestination:/topic/t\nreceipt:r\n\nx\0"), b"");
-    let got = exchange(cluster, &mut stomp, format!("ACK\nid:{id}\n\n\0").as_bytes());
-    assert!(String::from_utf8_lossy(&got).contains("RECEIPT"), "{}", got.escape_ascii());
-
-    let cluster = &mut Cluster::ready(1);
-    limit(cluster, stored(1));
-    let mut mqtt = connect(cluster, 0, Protocol::Mqtt);
-    exchange(cluster, &mut mqtt, &[MQTT_LOGIN, b"\x82\x06\0\x01\0\x01t\x01"].concat());
-    let got = exchange(cluster, &mut mqtt, b"\x32\x06\0\x01t\0\x08x");
-    let Some(&[.., high, low, _]) = got.windows(8).find(|it| it[0] == 0x32) else { panic!("{got:?}") };
-    assert_eq!(exchange(cluster, &mut mqtt, b"\x32\x06\0\x01t\0\x09x\xc0\0"), b"\xd0\0");
-    assert!(exchange(cluster, &mut mqtt, &[0x40, 2, high, low]).windows(4).any(|it| it == [0x40, 2, 0, 9]));
 }
 
 #[test]

@@ -219,6 +219,10 @@ impl Dialect for Amqp1 {
         }
     }
 
+    fn nacks(&self, channel: u16, publish: Option<u64>) -> bool {
+        publish.is_none_or(|number| self.inbound.get(&channel).is_some_and(|link| link.is_unsettled(number)))
+    }
+
     fn restrains_publishers(&self) -> bool {
         self.blocked_bytes.is_some_and(|bytes| bytes < MOST_BLOCKED_BYTES)
     }

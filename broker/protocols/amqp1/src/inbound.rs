@@ -138,6 +138,10 @@ impl Inbound {
         self.pieces.len()
     }
 
+    pub fn is_unsettled(&self, publish: u64) -> bool {
+        self.ids.contains_key(&publish)
+    }
+
     /// False for links with requests. They keep their credit during an alarm, so that a client can still purge a queue.
     fn publishes(&self) -> bool {
         matches!(self.target, Target::Node { .. } | Target::Anonymous)

@@ -359,7 +359,7 @@ impl Outbound {
         });
         if !has_more {
             transport.parked_bytes -= payload.len();
-            tag.iter().filter(|_| is_settled).for_each(|tag| session.settle(channel, *tag, Outcome::Ack));
+            tag.iter().filter(|_| is_settled).for_each(|tag| session.settle(channel, *tag, Outcome::Sent));
             self.leaving = None;
         }
         Some(())

@@ -1,5 +1,6 @@
 //! The input of a client whose publishes are blocked. A device publishes and subscribes on one connection, so what frees
-//! memory and disk must still be read. Its publishes stay in the input, and acknowledgements overtake them.
+//! memory and disk must still be read. Its publishes stay in the input. An acknowledgement must not overtake them, since
+//! they may be the results of what it acknowledges. So it takes them along, up to a limit, and otherwise waits too.
 
 use bytes::BytesMut;
 
@@ -7,6 +8,8 @@ use crate::codec::{PUBLISH, Varint, after_topic_and_id, varint};
 
 /// With this much input, the socket is no longer read.
 const MOST_WAITING_BYTES: usize = 64 << 10;
+/// What acknowledgements may take along until the client is unblocked.
+const MAX_RELEASED_BYTES: usize = 64 << 10;
 /// A larger deletion has properties that would fill the subscribers' queues.
 const MOST_DELETION_BYTES: usize = 512;
 const RETAIN_BIT: u8 = 1;
@@ -22,6 +25,10 @@ const DISCONNECT: u8 = 14;
 pub(crate) struct Blocked {
     /// The bytes at the front of the input that are known to wait.
     waiting: usize,
+    /// The bytes at the front of the input that an acknowledgement takes along.
+    releasing: usize,
+    /// The sum of all such bytes.
+    released: usize,
     /// An `UNSUBSCRIBE` must not overtake a `SUBSCRIBE`.
     has_subscribe: bool,
     /// The end of the socket would drop the publishes that wait, so it stays unread.
@@ -60,7 +67,16 @@ impl Blocked {
         while let Some(packet) = input.get(self.waiting..).and_then(Raw::at_start_of).filter(|_| !self.has_disconnect) {
             let (kind, length) = (packet.first >> 4, packet.length);
             let passes = match kind {
-                PUBACK | PUBREC | PUBCOMP | PINGREQ => true,
+                _ if self.releasing > 0 => {
+                    self.releasing = self.releasing.saturating_sub(length);
+                    true
+                }
+                PUBACK | PUBREC if self.waiting > 0 && self.released + self.waiting <= MAX_RELEASED_BYTES => {
+                    self.released += self.waiting;
+                    (self.releasing, self.waiting, self.has_subscribe) = (self.waiting, 0, false);
+                    continue;
+                }
+                PUBCOMP | PINGREQ => true,
                 UNSUBSCRIBE => !self.has_subscribe,
                 PUBLISH => self.waiting == 0 && packet.deletes_retained(is_v5),
                 // After a `PUBREL` that has overtaken it, a repeat would be taken for a new message.

@@ -81,6 +81,8 @@ pub(crate) enum Task {
     Respond(Packet),
     /// The first one with QoS 2 waits for the session's queue.
     Publish(Box<Publish>),
+    /// A `PUBACK` or `PUBREC` that waits until the messages before it are routed.
+    Settle(Packet),
     /// Waits for the results of all earlier publishes.
     Drain,
     /// Sends `PUBREC` again. It follows `Drain`, so the result of the first publish is known.
@@ -151,6 +153,11 @@ impl Mqtt {
             Packet::Connect(connect) => self.connect(*connect, session)?,
             Packet::Publish(publish) => self.publish(*publish, session)?,
             Packet::PublishRelease(release) => self.release(release.packet_id, session),
+            Packet::PublishAck(_) | Packet::PublishReceived(_)
+                if session.is_limited() && !self.publishes.line.is_empty() =>
+            {
+                self.tasks.push_back(Task::Settle(packet))
+            }
             Packet::PublishAck(ack) => self.delivery_acknowledged(ack.packet_id, session),
             Packet::PublishReceived(ack) => self.delivery_received(&ack, session),
             Packet::PublishComplete(ack) => self.delivery_completed(ack.packet_id),
@@ -180,6 +187,7 @@ impl Mqtt {
             Task::SubAck(id) => self.end_subscribing(id, session),
             Task::Respond(packet) => self.respond(packet, session),
             Task::Publish(publish) => self.publish(*publish, session)?,
+            Task::Settle(packet) => self.packet(packet, session)?,
             Task::Drain => {}
             Task::AcknowledgeRepeat(id) => self.acknowledge(Receipt::Repeat(id), true, session)?,
             Task::Fail(fault) => return Err(fault),
@@ -319,6 +327,14 @@ impl Dialect for Mqtt {
     fn assembling_bytes(&self) -> usize {
         let waiting = if let Some(Task::Publish(publish)) = self.tasks.back() { publish.payload.len() } else { 0 };
         self.tasks.len() * size_of::<Task>() + waiting + self.publishes.line.bytes + self.publishes.exchanges.bytes()
+    }
+
+    fn nacks(&self, _channel: u16, publish: Option<u64>) -> bool {
+        let has_qos_0 = match publish {
+            Some(number) => matches!(self.publishes.publisher.note_of(number), None | Some(Receipt::None)),
+            None => self.publishes.line.retains_with_qos_0(),
+        };
+        self.codec.is_v5() && !has_qos_0
     }
 
     fn restrains_publishers(&self) -> bool {

@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, VecDeque};
 use std::num::NonZeroU16;
 
 use holdfast_amqp_codec::{Method, ShortStr};
-use holdfast_session::QueuePosition;
 use holdfast_session::dialect::{Message, Session};
 use holdfast_session::mqtt::{MqttCall, PacketId, Storage};
+use holdfast_session::{Outcome, QueuePosition};
 use rmqtt_codec::v5::{Packet, PublishAck, PublishAck2, PublishAck2Reason, QoS};
 
 use crate::barrier::Traffic;
@@ -193,8 +193,8 @@ impl Mqtt {
             let sent = from_message(message, self.codec.is_v5(), self.wall_ms(session))
                 .and_then(|stored| self.send(stored, source, id, session));
             // The client will not acknowledge these.
-            if sent.is_none_or(|qos| qos == QoS::AtMostOnce) {
-                settle(source, session);
+            if let Some(Source { channel, tag, .. }) = source.filter(|_| sent.is_none_or(|it| it == QoS::AtMostOnce)) {
+                session.settle(channel, tag, Outcome::Sent);
             }
         }
         if self.deliveries.live.is_empty() {

@@ -61,6 +61,10 @@ impl Line {
         self.bytes >= MOST_BYTES
     }
 
+    pub(crate) fn retains_with_qos_0(&self) -> bool {
+        self.waiting.iter().any(|it| it.next == Next::Retaining && matches!(it.receipt, Receipt::None))
+    }
+
     /// With QoS 0, a message that was not retained still goes to the present subscribers.
     pub(crate) fn retained(&mut self, results: Vec<bool>) {
         for (waiting, is_retained) in self.waiting.iter_mut().filter(|it| it.next == Next::Retaining).zip(results) {

@@ -228,7 +228,7 @@ impl Channel {
                 // These methods affect only ready messages. So unsettled deliveries must not return to their queue
                 // before them.
                 Input::Method(Method::QueuePurge { .. } | Method::QueueDelete { .. }) => has_settled = false,
-                Input::Link(LinkInput::Release { .. }) => has_settled = false,
+                Input::Link(LinkInput::Settle { .. }) => has_settled = false,
                 Input::Method(_) | Input::Mqtt(_) | Input::Link(_) => {}
             }
             self.backlog.push_back(input);

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use holdfast_amqp_codec::{FieldTable, FrameDecoder, Method, MethodId, Properties, ReplyCode, ShortStr};
 
-use crate::assembly::PUBLISH;
+use crate::assembly::{Input, PUBLISH};
 use crate::channel::{Channel, Stage};
 use crate::dialect::driver::Driver;
 use crate::dialect::links::LinkEvent;
@@ -39,7 +39,7 @@ pub struct Connection {
     /// Largest frame from the client, in bytes, frame overhead included; 0 = no limit.
     pub(crate) frame_max: u32,
     paused: bool,
-    decodes_lazily: bool,
+    pub(crate) decodes_lazily: bool,
     /// After a framing error, the input can no longer be split into frames.
     pub(crate) framing_lost: bool,
     blocked: bool,
@@ -134,7 +134,8 @@ impl Connection {
     }
 
     /// From now on, input is decoded only a few requests ahead of `poll_request`. A caller that keeps requests can then
-    /// pause in time: small ones take many times the memory of their bytes.
+    /// pause in time: small ones take many times the memory of their bytes. Nor is input decoded past a publish that
+    /// waits in its channel, so no acknowledgement of another channel overtakes it.
     pub fn decode_lazily(&mut self) {
         self.decodes_lazily = true;
     }
@@ -222,9 +223,15 @@ impl Connection {
             Phase::Authenticating { .. } | Phase::OpeningVhost { .. } => false,
             Phase::Open if self.driver.as_deref().is_some_and(Driver::is_congested) => false,
             Phase::Open if self.decodes_lazily && self.shared.out.request_count() >= MOST_LAZY_REQUESTS => false,
+            Phase::Open if self.decodes_lazily && self.has_postponed_publish() => false,
             Phase::Open => !self.paused && self.shared.held_bytes < self.shared.config.assembly_max_bytes,
             _ => true,
         }
+    }
+
+    fn has_postponed_publish(&self) -> bool {
+        let publishes = |input: &Input| matches!(input, Input::Publish(_) | Input::Method(Method::TxCommit {}));
+        self.shared.waiting_bytes > 0 && self.channels.values().any(|it| it.backlog.back().is_some_and(publishes))
     }
 
     /// Pauses or resumes reading from the client, for example because too many of its messages are unconfirmed. While

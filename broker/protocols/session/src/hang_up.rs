@@ -2,17 +2,18 @@
 
 use holdfast_amqp_codec::Method;
 
-use crate::Connection;
 use crate::assembly::Input;
 use crate::channel::{Answer, Channel, Waiting};
 use crate::dialect::Dialect;
+use crate::dialect::links::LinkInput;
+use crate::{Connection, Outcome};
 
 impl Channel {
     fn has_pending_writes(&self) -> bool {
         use Method::{BasicAck, BasicNack, BasicReject, TxCommit};
         let is_write = |input: &Input| match input {
             Input::Publish(_) | Input::Mqtt(_) => true,
-            Input::Link(_) => false,
+            Input::Link(input) => matches!(input, LinkInput::Settle { outcome: Outcome::Sent, .. }),
             Input::Method(method) => {
                 matches!(method, BasicAck { .. } | BasicNack { .. } | BasicReject { .. } | TxCommit {})
             }

@@ -88,6 +88,8 @@ pub enum Mutant {
     PartlyCommitted,
     /// The acknowledgements of a transaction take effect before its messages are stored.
     AckedBeforeStored,
+    /// An acknowledgement overtakes a publish of its connection that waits for a quota.
+    AckOvertakesQuota,
     /// A consumer with a higher priority becomes the active one while the present one still has unacknowledged
     /// messages.
     TakenOverTooEarly,

@@ -33,8 +33,10 @@ impl Client {
         !self.ended && !self.endpoint.vhost.is_empty()
     }
 
-    fn has_unsettled(&self) -> bool {
-        !self.held.is_empty() || self.channels.keys().any(|channel| self.session.unsettled(*channel).next().is_some())
+    fn has_unsettled(&self, now: Instant) -> bool {
+        !self.held.is_empty()
+            || self.has_quota_backlog(now)
+            || self.channels.keys().any(|channel| self.session.unsettled(*channel).next().is_some())
     }
 
     fn reads_queues(&self) -> bool {
@@ -64,9 +66,10 @@ impl Commands {
         let new = || Dismissal { until: cx.now + SETTLE_WITHIN, why: why.clone(), untold: Vec::new() };
         let is_late = cx.now >= connections.dismissal.get_or_insert_with(new).until;
         let is_superseded = archive_record(cluster.metadata()).is_some_and(|record| record.superseded.is_some());
-        let is_over = is_superseded || !connections.connected.values().any(Client::has_unsettled);
+        let is_over = is_superseded || !connections.connected.values().any(|it| it.has_unsettled(cx.now));
         // A client that has sent its own close gets the answer, if the groups take its last commands in time.
-        let is_done = |it: &Client| it.session.is_open() && (is_over || (it.reads_queues() && !it.has_unsettled()));
+        let is_done =
+            |it: &Client| it.session.is_open() && (is_over || (it.reads_queues() && !it.has_unsettled(cx.now)));
         // A link closes its own sessions, once it has acknowledged at its source what its destination has confirmed.
         let is_done = |it: &Client| is_done(it) && (is_superseded || !it.endpoint.caller.is_link());
         close_those(|client| is_late || is_done(client), &why, cx, connections);

@@ -1,5 +1,6 @@
 //! Where a connection comes from, and what follows from that. What its protocol needs is [`holdfast_session::Needs`].
 
+use crate::seam::ConnId;
 use crate::seam::inside::{Move, Purpose};
 
 #[derive(Debug, Default)]
@@ -12,6 +13,8 @@ pub(crate) enum Caller {
     Link {
         /// For the source of a shovel: the internal queue that is its own.
         backlog_queue: Option<String>,
+        /// For a destination: the link's source, if that is local too.
+        source: Option<ConnId>,
     },
 }
 
@@ -35,7 +38,7 @@ impl Caller {
     }
 
     pub(crate) fn own_queue(&self) -> Option<&str> {
-        if let Self::Link { backlog_queue } = self { backlog_queue.as_deref() } else { None }
+        if let Self::Link { backlog_queue, .. } = self { backlog_queue.as_deref() } else { None }
     }
 
     pub(crate) fn moving(&self) -> Option<&Move> {

@@ -75,7 +75,13 @@ impl Connections {
         cx: &mut Cx,
     ) {
         let peer = format!("link:{}", conn.0 - FIRST);
-        self.client_connected(conn, Endpoint::new(Caller::Link { backlog_queue }, peer, true, cx), None, cluster, cx);
+        self.client_connected(
+            conn,
+            Endpoint::new(Caller::Link { backlog_queue, source: None }, peer, true, cx),
+            None,
+            cluster,
+            cx,
+        );
         if let Some(client) = self.connected.get_mut(&conn) {
             client.principal = principal;
         }
@@ -106,6 +112,13 @@ impl Connections {
     /// The `ClientSend`, `ClientPause` and `ClientClose` of inner sessions, in order.
     pub(crate) fn take_inner_outputs(&mut self) -> Vec<Output> {
         std::mem::take(&mut self.inner_outputs)
+    }
+}
+
+/// Records that two sessions are the ends of one link.
+pub(crate) fn pair_ends(from: ConnId, to: ConnId, connections: &mut Connections) {
+    if let Some(Endpoint { caller: Caller::Link { source, .. }, .. }) = connections.endpoint_mut(to) {
+        *source = Some(from);
     }
 }
 

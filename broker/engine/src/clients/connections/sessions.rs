@@ -17,6 +17,7 @@ use crate::clients::connections::in_flight::InFlight;
 use crate::clients::connections::inner::Principal;
 use crate::clients::connections::traffic::ChannelTraffic;
 use crate::clients::consumers::shared_prefetch::Sharing;
+use crate::clients::consumers::unsettled::Unsettled;
 use crate::clients::consumers::{BACKLOG_BYTES, Consumer};
 use crate::clients::publishers::direct_replies::ReplyConsumer;
 use crate::clients::publishers::transactions::Commit;
@@ -38,6 +39,7 @@ pub(crate) struct Channel {
     /// The consumer of answers to `amq.rabbitmq.reply-to`.
     pub(crate) replies: Option<ReplyConsumer>,
     pub(crate) sharing: Sharing,
+    pub(in crate::clients) unsettled: Unsettled,
     /// The queues from which this channel has got messages, and their groups, which may still keep messages for it.
     pub(crate) queues: BTreeMap<QueueId, GroupId>,
     /// The number of entries in `queues` when deleted queues were last removed.

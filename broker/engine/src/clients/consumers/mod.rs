@@ -4,6 +4,7 @@
 //! | file | holds |
 //! |---|---|
 //! | `subscribing`, `settling`, `cancelling` | the life of a consumer |
+//! | `unsettled` | how much each channel holds |
 //! | `browsing` | pages of messages that stay in their queue |
 //! | `grants` | credit from the client, and drains |
 //! | `local_replicas` | deliveries whose messages come from this member's own replica |
@@ -17,6 +18,7 @@ pub(crate) mod local_replicas;
 mod settling;
 pub(super) mod shared_prefetch;
 mod subscribing;
+pub(super) mod unsettled;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -289,6 +291,7 @@ impl Consumers {
         commands.trace_delivery((conn, channel), &delivery, &content, connections, cluster, cx);
         let Some(client) = connections.connected.get_mut(&conn) else { return };
         client.time_delivery(&delivery, cx.now);
+        client.count_delivered(channel, &delivery);
         let content = if wants_marks { client.with_mark(content, &delivery, cluster, cx) } else { content };
         let content = client.to_keep(channel, delivery.size, content);
         client.session.set_time(cx.now.0);

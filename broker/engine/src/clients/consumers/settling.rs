@@ -49,6 +49,9 @@ impl Consuming<'_> {
     /// Called when a client acknowledges or returns deliveries.
     pub(crate) fn settle(&mut self, conn: ConnId, settle: Settle, cluster: &mut Cluster, cx: &mut Cx) {
         let channel = settle.channel;
+        if let Some(client) = self.connections.connected.get_mut(&conn) {
+            client.count_settled(&settle);
+        }
         self.settle_in_group(conn, settle, cluster, cx);
         self.connections.note_settled(conn, &settle);
         self.consumers.raise_credits_of_limited(conn, channel, self.connections, self.commands, cluster, cx);

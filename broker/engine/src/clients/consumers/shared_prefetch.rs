@@ -138,6 +138,7 @@ impl Connections {
     pub(crate) fn take_held(&mut self, conn: ConnId, channel: ChannelId) -> Vec<(GroupId, QueueCommand)> {
         let Some(client) = self.connected.get_mut(&conn) else { return Vec::new() };
         let (held, reference) = (client.session.take_held(channel), client.channel_ref(channel));
+        held.iter().for_each(|settle| client.count_settled(settle));
         let Some(open) = client.channels.get(&channel) else { return Vec::new() };
         let give_back = |held: Settle| {
             let (queue, consumer) = (QueueId(held.queue), ConsumerId { channel: reference, number: held.consumer });

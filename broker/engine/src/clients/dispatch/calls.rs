@@ -228,8 +228,8 @@ impl Clients {
                     self.connections.count_got(conn, channel, Some(&delivery), cx);
                     self.commands.trace_delivery((conn, channel), &delivery, &content, &self.connections, cluster, cx);
                     self.consumers.time_got(&delivery, cluster, cx);
-                    let Some(client) = self.connections.connected.get(&conn) else { return };
-
+                    let Some(client) = self.connections.connected.get_mut(&conn) else { return };
+                    client.count_delivered(channel, &delivery);
                     Reply::Got {
                         delivery: session_delivery(&delivery, content, client, cluster),
                         remaining: count(remaining),

@@ -69,6 +69,7 @@ impl Clients {
         }
         self.mqtt.connection_ended(client, cluster);
         let is_closing = client.closing;
+        client.drop_line(cx);
         client.answer_close_by = (client.closing && exclusive).then_some(cx.now + CLOSE_WITHIN);
         client.held.clear();
         client.delayed.clear();

@@ -40,6 +40,9 @@ impl Clients {
             Request::Settle(settle) => matches!(settle.outcome, Outcome::Return | Outcome::Sent),
             _ => false,
         };
+        if client.line.is_abandoned && !overtakes {
+            return;
+        }
         let in_order = !client.held.is_empty() && !overtakes;
         if in_order || (needs_metadata(&request) && !fresh) {
             client.held.push_back(request);

@@ -14,6 +14,7 @@ const MOST_TURNS: usize = 32_768;
 
 /// `transient` has the transient queues of this member.
 pub(crate) fn tick_quotas(clients: &mut Clients, transient: &QueueMachine, cluster: &mut Cluster, cx: &mut Cx) {
+    clients.publishers.quotas.follow_dismissal(&clients.connections, cx.now);
     if !clients.publishers.quotas.is_in_use() {
         return;
     }

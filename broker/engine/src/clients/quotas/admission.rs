@@ -1,25 +1,33 @@
 //! Decides whether a session's request goes on, waits in its line, or is rejected.
 //!
-//! In a full virtual host, a publish is rejected if its client can be told so and go on. Other publishes are blocked,
-//! unless they are in the way of what could make room.
+//! In a full virtual host, a publish without [headroom](super::headroom) is rejected if its client can be told so and go
+//! on. Other publishes are blocked, unless they are in the way of what could make room.
 
-use holdfast_amqp_codec::ReplyCode;
 use holdfast_queue::holdings::Owner;
-use holdfast_session::mqtt::{MqttCall, MqttReply, Retain};
-use holdfast_session::{Call, Publish, Refusal, Reply, Request};
+use holdfast_session::mqtt::{MqttCall, Retain};
+use holdfast_session::{Call, Request};
 
+use super::flushing::MAX_FLUSHED_BYTES;
+use super::headroom::{Demand, Work};
 use super::line::{bytes_of, message_bytes};
 use super::{Turn, Verdict};
 use crate::clients::connections::sessions::Client;
-use crate::clients::publishers::refuse;
 use crate::clients::{Connections, Publishers};
 use crate::cluster::Cluster;
 use crate::cx::Cx;
 use crate::protocol::quotas::Amount;
 use crate::seam::ConnId;
 
+/// What lets a request pass.
+#[derive(Clone, Copy)]
+enum Budget {
+    Quota,
+    Headroom { bytes: u64 },
+    Flush { bytes: usize },
+}
+
 enum Decision {
-    Pass,
+    Pass(Budget),
     Wait,
     Block,
     Reject,
@@ -46,7 +54,7 @@ impl Admission<'_> {
         }
         let client = self.connections.connected.get(&self.conn)?;
         match if client.line.holds_back(&request) { Decision::Wait } else { self.decide(&request, client) } {
-            Decision::Pass => return self.pass(request),
+            Decision::Pass(budget) => return self.pass(request, budget),
             Decision::Reject => self.reject(request),
             Decision::Wait | Decision::Block => self.line_up(request),
         }
@@ -64,10 +72,16 @@ impl Admission<'_> {
             self.publishers.quotas.storage.warn(&endpoint.vhost, self.cx);
             self.connections.touched.insert(self.conn);
         }
+        if self.publishers.quotas.flushing.is_on() {
+            line.flushed_at = Some(self.cx.now);
+        }
         match decision {
             Decision::Wait => Err(Turn::Missed),
-            Decision::Block => line.take_settlement().ok_or(Turn::Missed),
-            Decision::Pass => line.pop().and_then(|request| self.pass(request)).ok_or(Turn::Last),
+            Decision::Block => {
+                line.blocked_since.get_or_insert(self.cx.now);
+                Err(Turn::Missed)
+            }
+            Decision::Pass(budget) => line.pop().and_then(|request| self.pass(request, budget)).ok_or(Turn::Last),
             Decision::Reject => {
                 line.pop().into_iter().for_each(|request| self.reject(request));
                 Err(Turn::Taken)
@@ -77,54 +91,78 @@ impl Admission<'_> {
 
     fn decide(&self, request: &Request, client: &Client) -> Decision {
         if message_bytes(request) == 0 {
-            return Decision::Pass;
+            return Decision::Pass(Budget::Quota);
         }
-        let (quotas, owner) = (&self.publishers.quotas, client.endpoint.owner());
-        let verdict = match quotas.verdict(owner) {
-            Verdict::Full if !self.needs_room(request, client) => quotas.verdict_with(u64::MAX, owner),
-            verdict => verdict,
-        };
+        let (verdict, budget) = self.verdict(request, client);
+        let may_flush = self.publishers.quotas.flushing.is_on() && client.line.flushed_bytes < MAX_FLUSHED_BYTES;
         match (verdict, request) {
-            (Verdict::Allowed(_), _) => Decision::Pass,
+            (Verdict::Allowed(_), _) => Decision::Pass(budget),
+            (_, Request::Publish(publish)) if may_flush && !client.gets_nack(request) => {
+                Decision::Pass(Budget::Flush { bytes: bytes_of(publish) })
+            }
             (Verdict::Wait, _) => Decision::Wait,
             // A link may have acknowledged the message at its source already.
             (Verdict::Full, _) if client.endpoint.caller.is_link() => Decision::Block,
             (Verdict::Full, Request::Publish(publish)) => {
                 let session = &client.session;
                 let takes_nack = publish.confirm && (session.has_own_channels() || session.needs().individual_results);
-                if takes_nack || client.is_hindered_by_line() { Decision::Reject } else { Decision::Block }
+                if takes_nack || client.is_hindered_by_line(self.cx.now) { Decision::Reject } else { Decision::Block }
             }
             (Verdict::Full, _) => Decision::Reject,
         }
     }
 
-    fn needs_room(&self, request: &Request, client: &Client) -> bool {
-        match request {
-            Request::Publish(publish) => {
-                let mut targets = Vec::new();
-                if let Ok(gate) = self.connections.gate(self.conn, self.cluster, self.cx) {
-                    // A publish that fails here does so again when it is carried out.
-                    let _ = self.publishers.route(
-                        gate.unrecorded(),
-                        publish,
-                        None,
-                        &mut targets,
-                        self.connections,
-                        self.cluster,
-                    );
-                }
-                !targets.is_empty()
-            }
-            Request::Call { call: Call::Mqtt(call), .. } => {
-                matches!(&**call, MqttCall::Retain(batch) if !batch.first().is_some_and(is_deletion))
-            }
-            _ => client.line.spared_bytes == 0,
+    fn verdict(&self, request: &Request, client: &Client) -> (Verdict, Budget) {
+        let (quotas, owner) = (&self.publishers.quotas, client.endpoint.owner());
+        let verdict = quotas.verdict(owner);
+        if verdict != Verdict::Full {
+            return (verdict, Budget::Quota);
         }
+        let Some(demand) = self.demand(request, client) else {
+            return (quotas.verdict_with(u64::MAX, owner), Budget::Quota);
+        };
+        let work = self.cluster.metadata().and_then(|meta| Work::of(demand, client, self.connections, meta));
+        let headroom = work.and_then(|work| quotas.storage.headroom(owner.vhost, work));
+        let verdict = headroom.map_or(Verdict::Full, |bytes| quotas.verdict_with(bytes, owner));
+        (verdict, Budget::Headroom { bytes: demand.bytes() })
     }
 
-    fn pass(&mut self, mut request: Request) -> Option<Request> {
-        let Request::Call { call, .. } = &mut request else { return Some(request) };
+    /// `None` if the request needs no free space.
+    fn demand(&self, request: &Request, client: &Client) -> Option<Demand> {
+        let (body_bytes, queues) = match request {
+            Request::Publish(publish) => {
+                let mut targets = Vec::new();
+                let gate = self.connections.gate(self.conn, self.cluster, self.cx).ok()?.unrecorded();
+                // A publish that fails here does so again when it is carried out.
+                let _ = self.publishers.route(gate, publish, None, &mut targets, self.connections, self.cluster);
+                (publish.body.len(), targets.len())
+            }
+            Request::Call { call: Call::Mqtt(call), .. } => {
+                let MqttCall::Retain(batch) = &**call else { return None };
+                (batch.first().filter(|it| !is_deletion(it))?.message.body.len(), 1)
+            }
+            // Routing a large commit takes several rounds, so its copies show only at the next count.
+            Request::Call { call: Call::CommitTx { publishes, .. }, .. } if client.line.spared_bytes == 0 => {
+                (publishes.iter().map(|it| it.body.len().max(1)).sum(), 1)
+            }
+            _ => return None,
+        };
+        (queues > 0).then_some(Demand { body_bytes: body_bytes as u64, queues: queues as u64 })
+    }
+
+    fn pass(&mut self, mut request: Request, budget: Budget) -> Option<Request> {
+        if message_bytes(&request) == 0 {
+            return Some(request);
+        }
         let Client { line, endpoint, .. } = self.connections.connected.get_mut(&self.conn)?;
+        line.blocked_since = None;
+        line.flushed_at = line.flushed_at.filter(|_| self.publishers.quotas.flushing.is_on()).and(Some(self.cx.now));
+        match budget {
+            Budget::Quota => {}
+            Budget::Headroom { bytes } => line.advanced_bytes += bytes,
+            Budget::Flush { bytes } => line.flushed_bytes += bytes,
+        }
+        let Request::Call { call, .. } = &mut request else { return Some(request) };
         if let Call::CommitTx { publishes, .. } = call {
             line.spared_bytes = line.spared_bytes.saturating_sub(publishes.iter().map(bytes_of).sum());
         } else if let Call::Mqtt(call) = call
@@ -133,7 +171,7 @@ impl Admission<'_> {
             // The session asks again for the rest. Rates are charged when it routes these messages, which it does next.
             batch.truncate(match self.publishers.quotas.verdict(endpoint.owner()) {
                 Verdict::Allowed(allowed) => fitting(batch, allowed),
-                Verdict::Wait | Verdict::Full => batch.iter().take_while(|it| is_deletion(it)).count(),
+                Verdict::Wait | Verdict::Full => batch.iter().take_while(|it| is_deletion(it)).count().max(1),
             });
             let bytes = batch.iter().map(|it| it.message.size_bytes() as u64).sum();
             self.publishers.quotas.storage.charge(&endpoint.vhost, bytes);
@@ -152,45 +190,9 @@ impl Admission<'_> {
             client.session.set_reading_paused(true, self.cx.now.0);
         }
     }
-
-    fn reject(&mut self, request: Request) {
-        let Self { conn, publishers, connections, cx, .. } = self;
-        let Some(endpoint) = connections.endpoint(*conn) else { return };
-        let why = publishers.quotas.rejection(&endpoint.vhost, cx).unwrap_or_default();
-        match request {
-            Request::Publish(publish) => self.reject_publish(&publish, why),
-            Request::Call { channel, call: Call::Mqtt(call) } => {
-                let MqttCall::Retain(batch) = *call else { return };
-                let results = vec![false; batch.iter().take_while(|it| !is_deletion(it)).count()];
-                cx.metrics.refused += results.len() as u64;
-                connections.reply(*conn, channel, Reply::Mqtt(MqttReply::Kept(results)), cx);
-            }
-            Request::Call { channel, .. } => {
-                cx.metrics.refused += 1;
-                connections.reply(*conn, channel, Reply::Failed(Refusal::new(ReplyCode::PreconditionFailed, why)), cx);
-            }
-            _ => {}
-        }
-    }
-
-    /// A client that is closing cannot be told of one publish. It gets an error instead of the close-ok, which would say
-    /// that everything is stored.
-    fn reject_publish(&mut self, publish: &Publish, why: String) {
-        let Self { conn, connections, cx, .. } = self;
-        let is_heard = connections.connected.get(conn).is_some_and(|client| client.session.is_open());
-        if is_heard && refuse(*conn, publish, why.clone(), connections, cx) {
-            return;
-        }
-        let refusal = Refusal::new(ReplyCode::ResourceError, why);
-        cx.metrics.refused += 1;
-        connections.fail_publish(*conn, publish, refusal.clone(), cx);
-        if let Some(client) = connections.connected.get_mut(conn) {
-            client.session.close(refusal, cx.now.0);
-        }
-    }
 }
 
-fn is_deletion(retain: &Retain) -> bool {
+pub(super) fn is_deletion(retain: &Retain) -> bool {
     retain.message.body.is_empty()
 }
 

@@ -1,16 +1,26 @@
 //! The requests of a session that wait for a quota: publishes, and what must not overtake them. The socket is read until
-//! the line is full, so that heartbeats, acknowledgements and the other channels go on.
+//! the line is full, so that heartbeats and the other channels go on.
+//!
+//! An acknowledgement waits for all earlier publishes of its connection, on any channel, and is dropped with them. They
+//! may be the results of the job that it removes.
 
 use std::collections::VecDeque;
 
+#[cfg(feature = "mutants")]
+use holdfast_queue::mutants::{Mutant, is_planted};
+use holdfast_queue::time::{Duration, Instant};
 use holdfast_session::mqtt::MqttCall;
-use holdfast_session::{Call, ChannelId, Outcome, Publish, Request};
+use holdfast_session::{Call, ChannelId, Outcome, Publish, Request, Settle};
 
 use crate::clients::connections::sessions::Client;
+use crate::cx::Cx;
+use crate::seam::Severity;
 
 const MOST_BYTES: usize = 64 << 10;
 /// A client's acknowledgements may be behind its publishes, so more of these are read.
 const MOST_BYTES_OF_CONSUMER: usize = 1 << 20;
+/// For this long, blocked publishes may hold up acknowledgements. Only these may be able to free any space.
+const ACK_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Line {
@@ -23,6 +33,15 @@ pub(crate) struct Line {
     pub(super) is_blocked: bool,
     /// What is left of the transactions that were open when the virtual host became full.
     pub(super) spared_bytes: usize,
+    /// Since when the client is blocked without any of its messages passing.
+    pub(super) blocked_since: Option<Instant>,
+    /// What it has published into the headroom, less the deliveries that it has settled since.
+    pub(in crate::clients) advanced_bytes: u64,
+    /// When a part of its backlog was last flushed, and how much of that exceeded the storage quota.
+    pub(super) flushed_at: Option<Instant>,
+    pub(super) flushed_bytes: usize,
+    /// A publish was dropped without a nack. No later request may be carried out.
+    pub(in crate::clients) is_abandoned: bool,
 }
 
 /// The size that quotas count.
@@ -43,6 +62,10 @@ pub(super) fn message_bytes(request: &Request) -> usize {
         },
         _ => 0,
     }
+}
+
+fn removes_messages(settle: &Settle) -> bool {
+    matches!(settle.outcome, Outcome::Ack | Outcome::Reject)
 }
 
 fn weight(request: &Request) -> usize {
@@ -82,11 +105,6 @@ impl Line {
         self.requests.pop_front().inspect(|request| self.bytes -= weight(request))
     }
 
-    pub(super) fn take_settlement(&mut self) -> Option<Request> {
-        let at = self.requests.iter().position(|request| matches!(request, Request::Settle(_)))?;
-        self.requests.remove(at).inspect(|request| self.bytes -= weight(request))
-    }
-
     pub(in crate::clients) fn take_all(&mut self) -> VecDeque<Request> {
         (self.bytes, self.is_blocked) = (0, false);
         std::mem::take(&mut self.requests)
@@ -103,12 +121,10 @@ impl Line {
             _ if self.is_empty() => false,
             _ if message_bytes(request) > 0 => true,
             Request::CloseConnection => true,
-            // Without confirms, only this order keeps a client from losing a message that it has published again.
-            Request::Settle(settle) => {
-                !matches!(settle.outcome, Outcome::Return | Outcome::Sent)
-                    && waiting
-                        .any(|it| matches!(it, Request::Publish(it) if it.channel == settle.channel && !it.confirm))
-            }
+            #[cfg(feature = "mutants")]
+            Request::Settle(_) if is_planted(Mutant::AckOvertakesQuota) => false,
+            Request::Settle(settle) => removes_messages(settle),
+            Request::Call { call: Call::CommitTx { settles, .. }, .. } if settles.iter().any(removes_messages) => true,
             Request::Call { channel, .. }
             | Request::CloseChannel { channel }
             | Request::StopConsuming { channel, .. }
@@ -128,11 +144,28 @@ impl Client {
     }
 
     /// Whether blocked publishes may keep the client from making room, or from closing.
-    pub(super) fn is_hindered_by_line(&self) -> bool {
-        let has_unread_input =
-            self.has_full_line() || self.session.dialect().is_some_and(|_| self.session.undecoded_bytes() > 0);
-        (has_unread_input && self.takes_messages())
-            || self.line.requests.iter().rev().any(|it| !matches!(it, Request::Publish(_) | Request::Settle(_)))
+    pub(super) fn is_hindered_by_line(&self, now: Instant) -> bool {
+        let is_overdue = self.line.blocked_since.is_some_and(|since| now.since(since) >= ACK_TIMEOUT);
+        let has_undecoded = self.session.dialect().is_some_and(|_| self.session.undecoded_bytes() > 0);
+        let has_unread_input = self.has_full_line() || (has_undecoded && (is_overdue || !self.holds_deliveries()));
+        let is_hindered = |request: &Request| match request {
+            Request::Publish(_) => false,
+            Request::Settle(_) => is_overdue,
+            _ => true,
+        };
+        (has_unread_input && self.takes_messages()) || self.line.requests.iter().rev().any(is_hindered)
+    }
+
+    /// Called when the session ends.
+    pub(in crate::clients) fn drop_line(&mut self, cx: &mut Cx) {
+        if self.line.take_all().iter().any(|request| message_bytes(request) > 0) || self.line.is_abandoned {
+            let text = format!(
+                "the connection of {} has ended, and its publishes that a quota held back are dropped; the messages that \
+                 it acknowledged after them are requeued; use publisher confirms, or raise the quota",
+                self.endpoint.peer
+            );
+            cx.event(Severity::Warning, text);
+        }
     }
 
     /// At least the size of the open transactions, wherever their protocol keeps them.

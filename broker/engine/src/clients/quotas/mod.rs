@@ -4,14 +4,19 @@
 //! | file | holds |
 //! |---|---|
 //! | `rates`, `bucket` | the two rates; how members share one |
-//! | `storage` | stored bytes |
+//! | `storage`, `headroom` | stored bytes; how far workers may exceed them |
 //! | `admission`, `line` | what happens to a session's request; the requests that wait |
-//! | `tickets` | the same for connections without a session |
+//! | `rejecting` | how a client is told of a full virtual host |
+//! | `flushing` | what waits when all clients must leave |
+//! | `tickets` | waiting for connections without a session |
 
 pub(super) mod admission;
 mod bucket;
+mod flushing;
+mod headroom;
 pub(super) mod line;
 mod rates;
+mod rejecting;
 mod storage;
 mod tickets;
 
@@ -29,11 +34,13 @@ use crate::cx::Cx;
 use crate::figures::QuotaUse;
 use crate::protocol::quotas::{Amount, QuotaMessage};
 use crate::seam::{ConnId, Severity};
+use flushing::Flushing;
 use rates::Rates;
 use storage::Storage;
 use tickets::Ticket;
 
 const WARN_EVERY: Duration = Duration::from_secs(60);
+const UNLIMITED: Amount = Amount { messages: u64::MAX, bytes: u64::MAX };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Verdict {
@@ -59,6 +66,7 @@ pub(super) enum Turn {
 pub(crate) struct Quotas {
     rates: Rates,
     storage: Storage,
+    flushing: Flushing,
     /// The connections that wait, in the order of their turns.
     pub(super) waiting: VecDeque<ConnId>,
     tickets: BTreeMap<ConnId, Ticket>,
@@ -88,7 +96,7 @@ impl Quotas {
     }
 
     fn applies_to(&self, owner: Owner<'_>) -> bool {
-        self.verdict(owner) != Verdict::Allowed(Amount { messages: u64::MAX, bytes: u64::MAX })
+        self.verdict(owner) != Verdict::Allowed(UNLIMITED)
     }
 
     /// Called before a session gets bytes. Under a quota, most of a burst will wait, and is smaller while undecoded.
@@ -107,14 +115,16 @@ impl Quotas {
     }
 
     fn verdict_with(&self, room: u64, owner: Owner<'_>) -> Verdict {
-        let Amount { messages, bytes } = self.rates.allowance(owner);
+        let Amount { messages, bytes } = if self.flushing.is_on() { UNLIMITED } else { self.rates.allowance(owner) };
         let bytes = bytes.min(room);
         if messages == 0 || bytes == 0 { Verdict::Wait } else { Verdict::Allowed(Amount { messages, bytes }) }
     }
 
     /// Rates count a message once, and storage once for each of its queues.
     pub(super) fn charge(&mut self, owner: Owner<'_>, amount: Amount, queues: usize) {
-        self.rates.charge(owner, amount);
+        if !self.flushing.is_on() {
+            self.rates.charge(owner, amount);
+        }
         self.storage.charge(owner.vhost, amount.bytes * queues as u64);
     }
 

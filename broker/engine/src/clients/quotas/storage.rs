@@ -12,6 +12,7 @@ use holdfast_queue::meta::{MetaMachine, Quotas};
 use holdfast_queue::queue::QueueMachine;
 use holdfast_queue::time::{Duration, Instant};
 
+use super::headroom::Work;
 use super::{Warning, tell_others};
 use crate::clients::Commands;
 use crate::cluster::Cluster;
@@ -44,6 +45,10 @@ struct Store {
     /// The present one is the last. What was confirmed before the first one is in `stored`.
     periods: [Period; 3],
     is_full: bool,
+    /// What was stored when it last became full.
+    filled: u64,
+    /// The parts of `filled` that no leader had told yet. Each is corrected once.
+    guesses: BTreeMap<QueueId, u64>,
     warning: Warning,
 }
 
@@ -63,6 +68,8 @@ pub(super) struct Storage {
     stores: BTreeMap<String, Store>,
     /// The size that each queue's leader has told last.
     pub(super) sizes: BTreeMap<QueueId, u64>,
+    /// How many members there were at the last count.
+    members: u64,
     counts: u64,
     next_count: Instant,
 }
@@ -92,6 +99,13 @@ impl Storage {
     pub(super) fn allowance(&self, vhost: &str) -> Option<u64> {
         let Some(store) = self.stores.get(vhost) else { return Some(u64::MAX) };
         (!store.is_full).then(|| store.room.saturating_sub(store.on_its_way()))
+    }
+
+    /// The same for work in a full virtual host. `None` if its headroom is used up.
+    pub(super) fn headroom(&self, vhost: &str, work: Work) -> Option<u64> {
+        let store = self.stores.get(vhost)?;
+        let free = work.ceiling(store.limit, store.filled).saturating_sub(store.stored);
+        (free > 0).then(|| free.div_ceil(self.members.max(1)).saturating_sub(store.on_its_way()))
     }
 
     pub(super) fn why_full(&self, vhost: &str) -> Option<String> {
@@ -125,8 +139,12 @@ impl Storage {
         self.counts += 1;
         let (before, mut news) = (std::mem::take(&mut self.sizes), BTreeMap::new());
         let (unconfirmed, members) = (unconfirmed_bytes(commands, meta), meta.members().count().max(1) as u64);
+        self.members = members;
         for (vhost, store) in &mut self.stores {
             store.stored = 0;
+            if !store.is_full {
+                store.guesses.clear();
+            }
             for queue in meta.vhost(vhost).into_iter().flat_map(|vhost| vhost.queues.values().copied()) {
                 let Some(group) = group_of(meta, queue) else { continue };
                 let of_replica =
@@ -137,14 +155,23 @@ impl Storage {
                     news.extend(as_leader.map(|bytes| (queue, bytes)));
                 }
                 self.sizes.extend(as_leader.or(told).map(|bytes| (queue, bytes)));
-                store.stored += as_leader.or(told).or_else(of_replica).unwrap_or(0);
+                let bytes = as_leader.or(told).or_else(of_replica).unwrap_or(0);
+                store.stored += bytes;
+                if as_leader.or(told).is_some() {
+                    store.filled += store.guesses.remove(&queue).map_or(0, |guess| bytes.saturating_sub(guess));
+                } else if !store.is_full {
+                    store.guesses.insert(queue, bytes);
+                }
             }
             let [_, older, newer] = store.periods;
             let unconfirmed_at_start = unconfirmed.get(vhost.as_str()).copied().unwrap_or(0);
             store.periods = [older, newer, Period { unconfirmed_at_start, published: 0 }];
             store.room = store.limit.saturating_sub(store.stored).max(store.limit / LEAST_ROOM_PART).div_ceil(members);
             let was_full = std::mem::replace(&mut store.is_full, store.stored >= store.limit);
-            filled.extend((store.is_full && !was_full).then(|| vhost.clone()));
+            if store.is_full && !was_full {
+                store.filled = store.stored;
+                filled.push(vhost.clone());
+            }
         }
         self.next_count = cx.now + COUNT_EVERY.max(PAUSE_FOR_EACH_QUEUE * self.sizes.len() as u32);
         if !news.is_empty() {

@@ -118,7 +118,11 @@ pub enum LinkEvent {
 pub(crate) enum LinkInput {
     Call(LinkCall),
     Credit(Credit),
-    Release { tag: u64 },
+    /// With an outcome that AMQP 0-9-1 has no method for.
+    Settle {
+        tag: u64,
+        outcome: Outcome,
+    },
 }
 
 impl Shared {
@@ -136,7 +140,7 @@ impl Channel {
             LinkInput::Credit(credit) => {
                 shared.out.request(Request::Credit { channel: self.id, consumer: self.last_consumer, credit })
             }
-            LinkInput::Release { tag } => self.settle(tag, false, Outcome::Return, MethodId::NONE, shared)?,
+            LinkInput::Settle { tag, outcome } => self.settle(tag, false, outcome, MethodId::NONE, shared)?,
         }
         Ok(())
     }
@@ -226,8 +230,10 @@ impl Session<'_> {
 
     pub fn settle(&mut self, channel: u16, delivery_tag: u64, outcome: Outcome) {
         match outcome {
-            Outcome::Ack | Outcome::Sent => self.send(channel, Method::BasicAck { delivery_tag, multiple: false }),
-            Outcome::Return => self.accept(channel, Input::Link(LinkInput::Release { tag: delivery_tag })),
+            Outcome::Ack => self.send(channel, Method::BasicAck { delivery_tag, multiple: false }),
+            Outcome::Return | Outcome::Sent => {
+                self.accept(channel, Input::Link(LinkInput::Settle { tag: delivery_tag, outcome }))
+            }
             _ => self.send(channel, Method::BasicReject { delivery_tag, requeue: outcome == Outcome::Requeue }),
         }
     }

@@ -78,6 +78,12 @@ pub trait Dialect: std::fmt::Debug + Send {
         false
     }
 
+    /// Whether the client would get a negative acknowledgement, and could go on, if this publish of the channel were
+    /// rejected. Without a number, that is asked of the messages in the channel's pending call.
+    fn nacks(&self, _channel: u16, _publish: Option<u64>) -> bool {
+        false
+    }
+
     /// The response to a ping, if clients give up without one.
     fn pong(&self) -> Option<&'static [u8]> {
         None

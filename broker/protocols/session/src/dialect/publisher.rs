@@ -54,6 +54,11 @@ impl<T> Publisher<T> {
         self.pending.front().map(|(note, _)| note)
     }
 
+    /// Publishes are numbered from 1.
+    pub fn note_of(&self, number: u64) -> Option<&T> {
+        self.pending.get(number.checked_sub(self.taken + 1)? as usize).map(|(note, _)| note)
+    }
+
     pub fn is_idle(&self) -> bool {
         self.pending.is_empty()
     }

@@ -48,6 +48,11 @@ impl Session<'_> {
         self.connection.is_blocked()
     }
 
+    /// Whether a quota or an alarm may hold publishes back. An acknowledgement must then stay behind them.
+    pub fn is_limited(&self) -> bool {
+        self.connection.decodes_lazily || self.is_blocked()
+    }
+
     pub fn takes_deliveries(&self) -> bool {
         self.connection.is_open() && !self.connection.has_hung_up()
     }
