@@ -10,7 +10,7 @@ use crate::mutants::Mutation;
 use crate::plan::Cut;
 use crate::rng::Rng;
 use crate::run::{Failure, Summary, Watch};
-use crate::{backups, copies, diverged, replicas};
+use crate::{backups, copies, diverged, quotas, replicas};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Drawn {
@@ -22,6 +22,8 @@ pub enum Drawn {
     Diverged,
     /// Copies of the disks run beside their originals.
     Copies,
+    /// Workers without confirms meet quotas.
+    Quotas,
     /// Replication and journal alone.
     Replicas,
 }
@@ -35,6 +37,7 @@ impl Drawn {
             Self::Backups => "backups",
             Self::Diverged => "diverged",
             Self::Copies => "copies",
+            Self::Quotas => "quotas",
             Self::Replicas => "replicas",
         }
     }
@@ -56,6 +59,7 @@ impl Drawn {
             Self::Backups => backups::run_seed(seed, mutation, &mut draws, live),
             Self::Diverged => diverged::run_seed(seed, mutation, live),
             Self::Copies => copies::run_seed(seed, mutation, live),
+            Self::Quotas => quotas::run_seed(seed, mutation, live),
             Self::Replicas => replicas::run_drawn(seed, mutation, &mut draws, live.is_some()),
         };
         outcome.map_err(|failure| Box::new(Failure { drawn: draws.places(), ..*failure }))

@@ -26,6 +26,7 @@
 //! | `kafka` | Kafka clients: idempotent and transactional producers, consumer groups and compaction, also after restores |
 //! | `overload` | members whose work takes time, and a fleet of devices: the cluster recovers once the load falls |
 //! | `slow` | the same members with a slow disk, CPU or network: leaders leave a slow one, and do not wander |
+//! | `quotas` | workers without confirms under changing quotas: no job is gone without its results |
 //! | `jms` | a consumer that releases its prefetch after each message, under a delivery limit |
 //! | `mqtt_recovery` | a QoS 2 publisher that goes on in a cluster with an older state of its session |
 //! | `restored` | a new cluster that is built from such copies, and whose messages are consumed |
@@ -65,6 +66,7 @@ mod overload;
 mod panics;
 pub mod plan;
 pub mod process;
+mod quotas;
 pub mod replicas;
 pub mod restored;
 pub mod rng;

@@ -61,6 +61,8 @@ enum Named {
     Diverged,
     /// Copies of the disks run beside their originals, which must ignore them.
     Copies,
+    /// Workers without confirms meet quotas. No job may be gone without its results.
+    Quotas,
 }
 
 #[derive(Parser)]
@@ -184,6 +186,7 @@ impl Arguments {
             Named::Backups => Some(Drawn::Backups),
             Named::Diverged => Some(Drawn::Diverged),
             Named::Copies => Some(Drawn::Copies),
+            Named::Quotas => Some(Drawn::Quotas),
             Named::Replicas => Some(Drawn::Replicas),
             Named::Small
             | Named::Mixed

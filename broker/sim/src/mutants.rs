@@ -186,6 +186,9 @@ pub enum Mutation {
     /// A commit acknowledges messages before its own messages are stored.
     #[cfg(feature = "mutants")]
     AckedBeforeStored,
+    /// An acknowledgement overtakes a publish of its connection that waits for a quota.
+    #[cfg(feature = "mutants")]
+    AckOvertakesQuota,
     /// A consumer with a higher priority becomes the active one while the present one still holds messages.
     #[cfg(feature = "mutants")]
     TakenOverTooEarly,
@@ -501,6 +504,8 @@ impl Mutation {
         #[cfg(feature = "mutants")]
         Self::AckedBeforeStored,
         #[cfg(feature = "mutants")]
+        Self::AckOvertakesQuota,
+        #[cfg(feature = "mutants")]
         Self::TakenOverTooEarly,
         #[cfg(feature = "mutants")]
         Self::LeaseNotRenewed,
@@ -656,6 +661,8 @@ impl Mutation {
             Self::FenceIgnored => Some(Drawn::Members(Kind::Halves)),
             #[cfg(feature = "mutants")]
             Self::SecondProcessBelieved | Self::OldDiskBelieved => Some(Drawn::Copies),
+            #[cfg(feature = "mutants")]
+            Self::AckOvertakesQuota => Some(Drawn::Quotas),
             #[cfg(feature = "mutants")]
             Self::HistoriesNotCompared => Some(Drawn::Diverged),
             _ => None,
@@ -845,6 +852,7 @@ pub fn plant(mutation: Option<Mutation>) {
             Some(Mutation::DelayIgnored) => Some(Mutant::DelayIgnored),
             Some(Mutation::PartlyCommitted) => Some(Mutant::PartlyCommitted),
             Some(Mutation::AckedBeforeStored) => Some(Mutant::AckedBeforeStored),
+            Some(Mutation::AckOvertakesQuota) => Some(Mutant::AckOvertakesQuota),
             Some(Mutation::TakenOverTooEarly) => Some(Mutant::TakenOverTooEarly),
             Some(Mutation::LeaseNotRenewed) => Some(Mutant::LeaseNotRenewed),
             Some(Mutation::TimedOutAnyway) => Some(Mutant::TimedOutAnyway),

@@ -65,3 +65,12 @@ fn copies_of_the_disks_do_not_harm_their_originals() {
         }
     }
 }
+
+#[test]
+fn quotas_destroy_no_work() {
+    for seed in 1..=3 {
+        if let Err(failure) = Drawn::Quotas.play(seed, None, &Cut::default(), None) {
+            panic!("seed {seed}: {}\n{}", failure.what, failure.trace.join("\n"));
+        }
+    }
+}

@@ -19,6 +19,7 @@
 //! | `timed` | a client program: two consumers that must acknowledge in time, of which one never acknowledges |
 //! | `leased` | a client program: the only user of a queue that is deleted when nobody uses it |
 //! | `committing` | a client program: the only user of several queues, in transactions |
+//! | `working` | a client program: a worker without confirms, under quotas |
 //! | `combining`, `outlook` | a client program: the only user of queues with several features at once; what it knows of them |
 //! | `binder`, `router` | one creates and removes routes, others publish along these routes through any member |
 //! | `sharers` | several consumers that share queues and prefetches |
@@ -53,6 +54,7 @@ mod stream_writer;
 mod timed;
 mod waiting;
 mod wire;
+mod working;
 
 use std::cell::RefCell;
 use std::pin::Pin;
@@ -70,6 +72,7 @@ use stream_writer::Streamer;
 use wire::Wire;
 
 pub use mourner::{AWAY, SOURCE};
+pub use working::JOBS;
 
 /// What an [`Exact`] client does. It is judged by its own program, not by a ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -96,6 +99,8 @@ pub enum Program {
     Leased,
     /// Publishes and acknowledges in transactions.
     Committing,
+    /// Publishes results without confirms, and acknowledges their jobs.
+    Working,
     /// Uses queues with several features at once, and publishes in every way.
     Combining,
     /// Refuses messages whose queue has a dead-letter exchange with several queues.
@@ -147,6 +152,7 @@ impl Exact {
             Program::Timed => Box::pin(timed::live(amqp, board)),
             Program::Leased => Box::pin(leased::live(amqp, board)),
             Program::Committing => Box::pin(committing::live(amqp)),
+            Program::Working => Box::pin(working::live(amqp)),
             Program::Combining => Box::pin(combining::live(amqp)),
             Program::Mourner => Box::pin(mourner::live(amqp)),
             Program::Asker => Box::pin(asker::live(amqp, board)),

@@ -100,6 +100,8 @@ pub(super) struct Wire {
     pub(super) connection: u64,
     pub(super) is_open: bool,
     pub(super) gave_up: bool,
+    /// Whether a quota may close the connection.
+    pub(super) expects_quotas: bool,
     decoder: FrameDecoder,
     /// What a Kafka client has received. Such a client uses nothing of AMQP here.
     pub(super) kafka: Option<Frames>,
@@ -128,6 +130,7 @@ impl Wire {
             connection: 0,
             is_open: false,
             gave_up: false,
+            expects_quotas: false,
             decoder: FrameDecoder::new(),
             kafka: None,
             outgoing: BytesMut::new(),
@@ -242,9 +245,11 @@ impl Wire {
                 self.send(0, &Method::ConnectionOpen { virtual_host: ShortStr::from_static("/") });
             }
             Method::ConnectionOpenOk {} => self.is_open = true,
+            Method::ConnectionCloseOk {} if self.expects_quotas => self.gave_up = true,
             Method::ConnectionClose { reply_code, reply_text, .. } => {
                 // A member closes its connections with this code when it stops, or when it was out of touch for long.
-                if reply_code != ReplyCode::ConnectionForced.number() {
+                let is_quota = self.expects_quotas && reply_code == ReplyCode::ResourceError.number();
+                if reply_code != ReplyCode::ConnectionForced.number() && !is_quota {
                     self.complain(format!("the connection is closed with {reply_code}: {reply_text:?}"));
                 }
                 self.gave_up = true;

@@ -1,3 +1,3 @@
 """The tables of guards and of survival: the same promises in every protocol."""
 
-MODULES = ["guards", "indirect", "survival"]
+MODULES = ["backlogs", "guards", "indirect", "survival"]

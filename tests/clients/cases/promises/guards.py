@@ -4,6 +4,7 @@ A cell tries every way that its protocol has to the guard. It also tries each wi
 any other reason cannot pass.
 """
 
+import contextlib
 import dataclasses
 import re
 import unittest
@@ -12,9 +13,12 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
+import pika
+
 from cases.promises.logins import BY_SERVICE, LOGINS
 from cases.promises.protocols import ALL, Client, Kafka, Mqtt
 from cases.promises.tenant import Login
+from harness import TIMEOUT
 from harness.brokers import until
 from harness.relay import Relay
 from harness.table import column
@@ -55,6 +59,11 @@ class Guard(unittest.TestCase):
         """The same, with an audit record. The user must be a new one."""
         self.refused(client, way)
         self.tenant.audited(user=client.login.user, outcome="denied")
+
+    def await_count(self) -> None:
+        """Waits until the clients' member has counted the stored bytes."""
+        gateway = dataclasses.replace(self.cluster, member=-1)
+        until("the count", lambda: any(it["used"] for it in gateway.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost))
 
     def from_another_host(self, login: Login) -> Login:
         return dataclasses.replace(login, ports={name: self.enterContext(Relay(port, source=REMOTE)).port for name, port in login.ports.items()})
@@ -264,8 +273,7 @@ class StorageQuota(Quota):
 
     def await_effect(self) -> None:
         """A transaction that begins before the first count is under way, and goes on."""
-        gateway = dataclasses.replace(self.cluster, member=-1)
-        until("the count", lambda: any(it["used"] for it in gateway.api("GET", "holdfast", "quotas") if it.get("vhost") == self.tenant.vhost))
+        self.await_count()
 
 
 @column(ALL)
@@ -276,6 +284,67 @@ class VhostRate(Quota):
 @column(ALL)
 class UserRate(Quota):
     name, is_of_user = "max-publish-bytes-per-second", True
+
+
+class Worker(Guard):
+    """A worker handles one job in a full virtual host, and leaves."""
+
+    quota: int
+    is_done: bool
+
+    def fill(self) -> None:
+        self.tenant.put("vhost-limits", "max-stored-bytes", {"value": self.quota})
+        self.await_count()
+
+    def cell(self, protocol: type[Client]) -> None:
+        for way in protocol.ways("Work"):
+            with self.subTest(way.__name__):
+                self.prepare()
+                self.check(protocol, way)
+
+    def check(self, protocol: type[Client], way: Way) -> None:
+        self.tenant.declare("jobs")
+        self.tenant.bind("jobs", "amq.topic", "job")
+        with protocol(self.tenant.user()) as client, self.cluster.channel(self.tenant.vhost) as channel:
+            jobs = client.job_queue()
+            channel.confirm_delivery()
+            channel.basic_publish("amq.topic", "job", b"x" * 1000, pika.BasicProperties(delivery_mode=2))
+            channel.queue_purge("q")
+            self.fill()
+            with contextlib.suppress(*protocol.refusals):
+                way(client)
+
+        def counts() -> list[int]:
+            return [self.tenant.get("queues", name)[count] for name in (jobs, "q") for count in ("messages_ready", "messages_unacknowledged")]
+
+        until("the result, or else the job", lambda: counts() == ([0, 0, 1, 0] if self.is_done else [1, 0, 0, 0]), TIMEOUT)
+
+
+@column(ALL)
+class JobKept(Worker):
+    """The result is not stored, so the acknowledgement after it has no effect."""
+
+    quota, is_done = 0, False
+
+    def cell(self, protocol: type[Client]) -> None:
+        if protocol is not Kafka:
+            super().cell(protocol)
+            return
+        self.prepare()
+        self.fill()
+        with Kafka(self.tenant.user()) as client:
+            self.assertRaises(client.refusals, client.work, timeout=1)
+            self.assertTrue(client.has_job())
+            self.tenant.put("vhost-limits", "max-stored-bytes", {"value": 1_000_000})
+            client.work(TIMEOUT)
+            self.assertFalse(client.has_job())
+
+
+@column(ALL)
+class Headroom(Worker):
+    """The result is no larger than the job."""
+
+    quota, is_done = 1000, True
 
 
 @column(ALL + LOGINS)

@@ -91,3 +91,23 @@ class Amqp(Client):
     @way("Configure", "InternalQueues", "Audit")
     def delete(self) -> None:
         self.channel.queue_delete(self.queue)
+
+    @way("Work")
+    def work(self, channels: int = 1) -> None:
+        opened = [self.connection.channel() for _ in range(channels)]
+        job, _, _ = next(opened[0].consume("jobs", inactivity_timeout=TIMEOUT))
+        opened[-1].basic_publish("amq.topic", self.key, b"m")
+        opened[0].basic_ack(job.delivery_tag)
+
+    @way("Work")
+    def work_on_two_channels(self) -> None:
+        self.work(channels=2)
+
+    @way("Work")
+    def work_in_a_transaction(self) -> None:
+        channel = self.connection.channel()
+        channel.tx_select()
+        job, _, _ = channel.basic_get("jobs")
+        channel.basic_publish("amq.topic", self.key, b"m")
+        channel.basic_ack(job.delivery_tag)
+        channel.tx_commit()

@@ -74,3 +74,11 @@ class Amqp1(Client):
     @way("Configure", "InternalQueues", "Audit")
     def delete(self) -> None:
         self.manage("DELETE", f"/queues/{self.queue}")
+
+    @way("Work")
+    def work(self) -> None:
+        sender = self.connection.create_sender(f"/exchanges/amq.topic/{self.key}", options=AtMostOnce())
+        receiver = self.connection.create_receiver("/queues/jobs")
+        receiver.receive()
+        sender.send(Message("m"))
+        receiver.accept()

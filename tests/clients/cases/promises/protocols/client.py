@@ -57,6 +57,13 @@ class Client(abc.ABC):
         assert found, f"{cls.__name__} has no cell for {column}: mark a way, or give the reason in `lacks`"
         return found
 
+    def job_queue(self) -> str:
+        """Where the messages with the key `job` wait for the ways that are marked `Work`.
+
+        Such a way takes a job, publishes a result, and acknowledges the job. If it can, it does not wait for a confirm.
+        """
+        return "jobs"
+
     @abc.abstractmethod
     def connect(self) -> None: ...
 

@@ -98,3 +98,11 @@ class Http(Client):
     @way("Configure", "InternalQueues", "Audit")
     def delete(self) -> None:
         self.ask("DELETE", f"queues/V/{self.queue}")
+
+    @way("Work")
+    def work(self) -> None:
+        self.ask("POST", "holdfast/queues/V/jobs/move", to_queue="q")
+
+    @way("Work")
+    def work_with_the_same_key(self) -> None:
+        self.ask("POST", "holdfast/queues/V/jobs/move", to_queue="q", keep_routing_key=True)

@@ -27,6 +27,7 @@ class Kafka(Client):
     lacks: ClassVar = {
         "TopicWrite": "Kafka's topics are streams, and pass no topic exchange",
         "TopicRead": "Kafka's topics are streams, and pass no topic exchange",
+        "Headroom": "reading a topic frees nothing",
         "FullQueue": "a stream drops its oldest records instead",
     }
 
@@ -106,6 +107,18 @@ class Kafka(Client):
         producer = self.transaction()
         producer.produce("log", "m")
         producer.commit_transaction(TIMEOUT)
+
+    def work(self, timeout: float) -> None:
+        """The job is the first record of `log`. Only a transaction ties its offset to a result."""
+        producer = self.transaction()
+        producer.produce("log", "m")
+        producer.send_offsets_to_transaction([TopicPartition("log", 0, 1)], self.consumer().consumer_group_metadata(), TIMEOUT)
+        producer.commit_transaction(timeout)
+
+    def has_job(self) -> bool:
+        # This aborts an open transaction.
+        self.transaction()
+        return bool(self.consumer().committed([TopicPartition("log", 0)], TIMEOUT)[0].offset < 1)
 
     @way("Read")
     def commit_in_transaction(self) -> None:

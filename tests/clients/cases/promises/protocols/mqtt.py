@@ -77,3 +77,19 @@ class Mqtt(Client):
     def keep_a_session(self) -> None:
         self.connect(self.login.user, expiry=600)
         self.subscribe()
+
+    def job_queue(self) -> str:
+        self.connect("worker", expiry=600)
+        self.paho.manual_ack_set(True)
+        self.subscribe("job")
+        return "mqtt-subscription-workerqos1"
+
+    @way("Work")
+    def work(self, retain: bool = False) -> None:
+        job = self.messages.get(timeout=TIMEOUT)
+        self.paho.publish(self.topic, "m", retain=retain)
+        self.paho.ack(job.mid, job.qos)
+
+    @way("Work")
+    def work_with_a_retained_result(self) -> None:
+        self.work(retain=True)

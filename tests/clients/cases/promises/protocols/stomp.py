@@ -63,3 +63,10 @@ class Stomp(Client):
     @way("Configure", "MaxQueues")
     def temporary_queue(self) -> None:
         self.do("send", "/amq/queue/q", "m", reply_to="/temp-queue/replies")
+
+    @way("Work")
+    def work(self) -> None:
+        self.do("subscribe", "/amq/queue/jobs", "s", "client")
+        job = self.messages.get(timeout=TIMEOUT)
+        self.connection.send(f"/topic/{self.key}", "m")
+        self.do("ack", job.headers["ack"])
