@@ -62,6 +62,7 @@ mod quotas;
 mod rebalance;
 mod relays;
 mod replies;
+mod restored_permissions;
 mod restored_timers;
 mod sessions;
 mod short_lived;
