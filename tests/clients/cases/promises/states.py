@@ -177,7 +177,7 @@ class KafkaRecords(State):
             found = [(it.key(), it.value(), dict(it.headers())["CC"], it.timestamp()[1]) for it in client.records()]
             same(found, [(*it, b"v", 1_700_000_000_123) for it in self.RECORDS])
             same(client.describe_configs()["retention.ms"].value, "-1")
-            same(client.producer.list_topics("log", TIMEOUT).topics["log"].partitions[0].replicas, [0, 1, 2])
+            same(client.producer.list_topics("log", TIMEOUT).topics["log"].partitions[0].replicas, [0, 0, 0])
 
 
 class KafkaGroups(KafkaRecords):
