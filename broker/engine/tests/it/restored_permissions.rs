@@ -13,5 +13,8 @@ fn the_loader_learns_that_a_topic_permission_has_no_user() {
     let target = RestoreTarget { vhost: "copy".into(), name: String::new(), id: "job".into() };
     step(RestoreStep::BeginVhost { target: target.clone(), content: Vhost::default() });
     let permission = TopicPermission { user: "created-later".into(), ..TopicPermission::default() };
-    assert_eq!(step(RestoreStep::TopicPermission { target, permission }), AdminReply::InPlace { messages: 0, complete: false });
+    assert_eq!(
+        step(RestoreStep::TopicPermission { target, permission }),
+        AdminReply::InPlace { messages: 0, complete: false }
+    );
 }
