@@ -11,7 +11,7 @@ use super::{
     deleting::{self, Leaving},
     kinds::{Comparison, Inputs, Listed, Listing, Restriction, limits},
     record::Hold,
-    team_limits,
+    team_limits, tombstones,
 };
 use crate::{api::v1alpha1::Reason, controllers::Error};
 
@@ -115,8 +115,26 @@ pub(super) async fn lift(pass: &Pass<'_>, cluster: &Cluster, leaving: Leaving<'_
             && it.would_delete_in(&cluster.uid)
             && it.status().username.as_ref() == Some(&leaving.user)
     });
-    let Some(access) = pending else { return deleting::end(pass, cluster, leaving, None).await };
+    let Some(access) = pending else {
+        return match why_it_stays(pass, cluster, &leaving).await {
+            Ok(None) => deleting::end(pass, cluster, leaving, None).await,
+            outcome => deleting::finish(pass, cluster, leaving.object, outcome).await,
+        };
+    };
     pass.next_within(SOON);
     let hold = Hold::waits(Reason::Deleting, format!("waiting for the deletion of {access}, which it restricts"));
     deleting::finish(pass, cluster, leaving.object, Err(hold)).await
+}
+
+/// Naming another user does not open all topics to the former one.
+async fn why_it_stays(pass: &Pass<'_>, cluster: &Cluster, leaving: &Leaving<'_>) -> Result<Option<String>, Hold> {
+    let Leaving { object, user } = leaving;
+    if !tombstones::is_of_former_user(object) {
+        return Ok(None);
+    }
+    let (title, vhost) = (object.thing.title(user), object.thing.key(user).vhost.unwrap_or_default());
+    let all = cluster.get_json(pass.ctx, Listing::Permissions.path()).await;
+    let all = all.map_err(|error| cluster.refused(&format!("the deletion of {title}"), error))?;
+    let has_access = all.as_array().is_none_or(|all| all.iter().any(|it| it["user"] == **user && it["vhost"] == vhost));
+    Ok(has_access.then(|| format!("{title} stays, since that former user still has permissions in the virtual host")))
 }

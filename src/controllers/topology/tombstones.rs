@@ -53,6 +53,11 @@ struct Tombstone {
     object: DynamicObject,
 }
 
+/// Whether this is a tombstone of [`Tombstones::note_former_user`]. The UIDs of Kubernetes have no dots.
+pub(super) fn is_of_former_user(object: &Declared) -> bool {
+    object.gone.is_some() && object.uid.contains('.')
+}
+
 pub(super) struct Tombstones {
     cluster: ClusterName,
     state: Mutex<State>,

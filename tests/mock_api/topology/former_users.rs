@@ -56,3 +56,16 @@ async fn the_former_user_loses_what_a_deletion_would_take() {
         site.assert_rests().await;
     }
 }
+
+#[tokio::test]
+async fn a_former_user_with_a_permission_keeps_its_topic_permission() {
+    let site = Site::with_application().await;
+    site.apply("User shop/new", json!({}));
+    site.edit("TopicPermission shop/app", "userReference", json!({ "name": "new" }));
+    site.after(1).await;
+    site.after(60).await;
+    for thing in ["permissions/v/shop.app", "topic-permissions/v/shop.app/x", "topic-permissions/v/shop.new/x"] {
+        assert!(site.has(thing), "{thing}");
+    }
+    assert!(site.api.get(TOMBSTONES).is_none());
+}
