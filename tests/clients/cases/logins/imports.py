@@ -31,12 +31,15 @@ class Restrictions(Case):
         self.assertEqual((status, content["refused"], content["warnings"]), (400, checked["refused"], checked["warnings"]))
 
     def test_a_new_user_gets_no_access_until_the_file_is_corrected(self) -> None:
-        files = {name: definitions(name) for name in ("user", "vhost", "exchange", "read", "spelling", "loopback")}
+        files = {name: definitions(name) for name in ("user", "vhost", "exchange", "read", "spelling", "loopback", "typo", "encoded", "limits")}
         files |= {name: definitions(name, UNSUPPORTED) for name in ("pattern", "inline")}
         for field in "user", "vhost", "exchange", "read":
             del files[field]["topic_permissions"][0][field]
         files["spelling"]["topicPermissions"] = files["spelling"].pop("topic_permissions")
         files["loopback"]["global_parameters"] = [{"name": "loopback_users", "value": "loopback"}]
+        files["typo"]["topic_permissions"][0]["user"] = "tpyo"
+        files["encoded"]["topic_permissions"][0]["vhost"] = "%2F"
+        files["limits"]["parameters"] = [{"vhost": "/", "component": "vhost-limits", "name": "limits", "value": {"max-stored-bytes": "10Gi"}}]
         files["inline"]["users"][0]["permissions"] = {"/": files["inline"].pop("permissions")[0]}
         for user, file in files.items():
             with self.subTest(user):

@@ -19,7 +19,7 @@ use crate::definitions::devices::NameClashes;
 use crate::definitions::guest::{self, GuestAccess};
 use crate::definitions::lists::Definitions;
 use crate::definitions::objects::{declared, has_list, read, text};
-use crate::definitions::restrictions::{self, RejectedRestrictions};
+use crate::definitions::restrictions::{self, RejectedRestrictions, is_vhost_limits};
 use crate::requests::caller::Caller;
 use crate::settings::global_parameters::INTERNAL_ID;
 use crate::settings::parameters::of_link;
@@ -162,14 +162,23 @@ impl Import {
             let warnings = imported.clashes.warnings().collect();
             self.warn(warnings, &mut imported);
         }
+        // Limits are restrictions, so they come before the permissions.
+        let is_early = |kind: &str, it: &Json| kind == "parameters" && self.vhost.is_none() && is_vhost_limits(it);
         for kind in KINDS.into_iter().filter(|kind| self.vhost.is_none() || !OF_THE_CLUSTER.contains(kind)) {
             match has_list(definitions, kind) {
                 Ok(false) => {}
-                Ok(true) => self.take_all(kind, |it| !is_link(kind, it), definitions, &mut imported).await?,
+                Ok(true) => {
+                    self.take_all(kind, |it| !is_link(kind, it) && !is_early(kind, it), definitions, &mut imported)
+                        .await?
+                }
                 Err(refusal) => imported.refuse(kind, kind, &Json::Null, &refusal),
             }
             match kind {
-                "topic_permissions" => self.take_permissions_of_users(definitions, &mut imported).await,
+                "topic_permissions" => {
+                    imported.rejected.widen_unknown_names(&self.management).await?;
+                    self.take_all("parameters", |it| is_early("parameters", it), definitions, &mut imported).await?;
+                    self.take_permissions_of_users(definitions, &mut imported).await;
+                }
                 "permissions" => {
                     let warnings =
                         imported.rejected.deny_topics(&imported.clashes.administrators, &self.management).await?;

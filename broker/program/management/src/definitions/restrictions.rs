@@ -12,8 +12,10 @@ use crate::Management;
 use crate::answers::refusal::Refusal;
 use crate::definitions::lists::Definitions;
 use crate::definitions::objects::has_list;
+use crate::settings::parameters::VHOST_LIMITS;
 
-const NOTHING: &str = "^$";
+/// `^$` would still match an empty routing key.
+const NOTHING: &str = r"[^\s\S]";
 
 /// Whom a rejected object was meant for. Where it does not say, it may be anybody.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -31,13 +33,23 @@ struct Rejection {
     withholds_permissions: bool,
 }
 
-/// The users and topic permissions that an import has rejected so far.
+impl Rejection {
+    fn at(place: &str) -> Self {
+        Self { place: place.to_owned(), exchanges: BTreeSet::new(), withholds_permissions: false }
+    }
+}
+
+/// The users, limits and topic permissions that an import has rejected so far.
 #[derive(Default)]
 pub(super) struct RejectedRestrictions(BTreeMap<Scope, Rejection>);
 
 /// Whether the `new` pattern evidently allows no more than the `old` one.
 fn is_within(new: &str, old: &str) -> bool {
-    new == old || old == ".*" || ["", NOTHING].contains(&new)
+    new == old || old == ".*" || ["", "^$", NOTHING].contains(&new)
+}
+
+pub(super) fn is_vhost_limits(parameter: &Json) -> bool {
+    parameter["component"] == VHOST_LIMITS
 }
 
 fn withheld(place: &str) -> Refusal {
@@ -54,16 +66,31 @@ impl RejectedRestrictions {
             // An existing user of that name keeps its password, and lacks the file's tags and limits.
             "users" if object["name"].is_string() => Scope { user: field("name"), vhost: None },
             "topic_permissions" | "permissions" => Scope { user: field("user"), vhost: field("vhost") },
+            "parameters" if is_vhost_limits(object) => Scope { user: None, vhost: field("vhost") },
             _ => return,
         };
         let entry = self.0.entry(scope);
         if kind == "permissions" {
             entry.and_modify(|it| it.withholds_permissions = true);
         } else {
-            let new =
-                || Rejection { place: place.to_owned(), exchanges: BTreeSet::new(), withholds_permissions: false };
-            entry.or_insert_with(new).exchanges.extend(field("exchange"));
+            entry.or_insert_with(|| Rejection::at(place)).exchanges.extend(field("exchange"));
         }
+    }
+
+    /// A user or virtual host that does not exist may be mistyped, so its topic permission may be meant for any other.
+    pub async fn widen_unknown_names(&mut self, management: &Management) -> Result<(), Refusal> {
+        let mut wider = Vec::new();
+        for (scope, Rejection { place, .. }) in &self.0 {
+            let Scope { user: Some(user), vhost: Some(vhost) } = scope else { continue };
+            let access = management.access_of(Which::named(user), Which::named(vhost)).await?;
+            let is_known = !access.users.is_empty() || self.place_of(Some(user), None).is_some();
+            let vhost = (!access.vhosts.is_empty()).then(|| vhost.clone());
+            wider.push((Scope { user: is_known.then(|| user.clone()), vhost }, Rejection::at(place)));
+        }
+        for (scope, rejection) in wider {
+            self.0.entry(scope).or_insert(rejection);
+        }
+        Ok(())
     }
 
     fn place_of(&self, user: Option<&str>, vhost: Option<&str>) -> Option<&str> {

@@ -23,7 +23,7 @@ use crate::users::tenants::{limits_json, vhost_limits_from};
 use crate::{Answer, Management, Shared, done, parse, put};
 
 const OPERATOR_POLICY: &str = "operator_policy";
-const VHOST_LIMITS: &str = "vhost-limits";
+pub(crate) const VHOST_LIMITS: &str = "vhost-limits";
 /// The only parameter of `VHOST_LIMITS`, which holds all limits of a virtual host.
 const LIMITS: &str = "limits";
 
