@@ -53,14 +53,16 @@ class Groups(Case):
 
     def test_a_move_does_not_overtake_a_rejected_message(self) -> None:
         bodies = ["a1", "a2" + "." * 1000, "a3"]
-        for source, destination in (BY_ORDER, BY_ORDER), (BY_ORDER, {}), ({}, BY_ORDER):
-            with self.subTest(source=source, destination=destination):
+        direct, routed = {"to_queue": "small"}, {"to_exchange": "amq.fanout"}
+        for source, destination, to in (BY_ORDER, BY_ORDER, direct), (BY_ORDER, {}, direct), ({}, BY_ORDER, direct), ({}, BY_ORDER, routed):
+            with self.subTest(source=source, destination=destination, to=to):
                 self.tenant = Tenant(self.cluster, self.vhost(self.cluster))
                 self.tenant.put("policies", "p", {"pattern": "^small$", "definition": {"max-length-bytes": 500, "overflow": "reject-publish"}})
                 self.tenant.declare("q", source)
                 self.tenant.declare("small", destination)
+                self.tenant.bind("small", "amq.fanout", "")
                 self.publish(*bodies)
-                self.assertRaisesRegex(AssertionError, "400.*queue limits", self.act, "move", to_queue="small")
+                self.assertRaisesRegex(AssertionError, "400.*queue limits", self.act, "move", **to)
                 self.assertEqual(self.tenant.ready("small"), 1)
                 self.assertEqual([it["payload"][:2] for it in self.listed("messages")], ["a2", "a3"])
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use holdfast_queue::codec::Message;
+use holdfast_queue::meta;
 use holdfast_queue::queue::GroupBy;
 
 use crate::answers::refusal::Refusal;
@@ -26,6 +27,8 @@ pub(super) struct MessageGroup {
 pub(super) struct GroupOrder {
     /// How each queue that the move has met groups its messages.
     queues: BTreeMap<String, Option<GroupBy>>,
+    /// For the destination exchange: one of its queues for each way in which they group messages.
+    behind_exchange: Option<Vec<String>>,
     /// The groups with a message that could not be moved.
     blocked: BTreeSet<MessageGroup>,
 }
@@ -53,6 +56,21 @@ impl GroupOrder {
         Ok(by.group_of(&message).map(|name| MessageGroup { queue: queue.to_owned(), name }))
     }
 
+    /// The queues whose groups a message to this address may join. A move has at most one destination exchange.
+    pub(super) async fn targets_of(
+        &mut self,
+        address: &Destination,
+        mover: &Mover<'_>,
+    ) -> Result<Vec<String>, Refusal> {
+        if let Some(queue) = address.queue() {
+            return Ok(vec![queue.to_owned()]);
+        }
+        if self.behind_exchange.is_none() {
+            self.behind_exchange = Some(grouped_queues_behind(&address.exchange, mover).await?);
+        }
+        Ok(self.behind_exchange.clone().unwrap_or_default())
+    }
+
     pub(super) fn block(&mut self, groups: Vec<MessageGroup>) {
         self.blocked.extend(groups);
     }
@@ -60,6 +78,31 @@ impl GroupOrder {
     pub(super) fn is_blocked(&self, groups: &[MessageGroup]) -> bool {
         groups.iter().any(|group| self.blocked.contains(group))
     }
+}
+
+/// Follows all bindings, whatever their keys. Of queues that group alike, it returns one.
+async fn grouped_queues_behind(exchange: &str, mover: &Mover<'_>) -> Result<Vec<String>, Refusal> {
+    let vhosts = mover.caller.sees(mover.vhost)?;
+    let mut bound: BTreeMap<String, Vec<meta::Destination>> = BTreeMap::new();
+    for (_, binding) in mover.management.bindings(vhosts.clone(), None).await? {
+        bound.entry(binding.source).or_default().push(binding.destination);
+    }
+    let (mut open, mut reached) = (bound.remove(exchange).unwrap_or_default(), BTreeSet::new());
+    while let Some(destination) = open.pop() {
+        match destination {
+            meta::Destination::Queue { name } => reached.extend([name]),
+            meta::Destination::Exchange { name } => open.extend(bound.remove(&name).unwrap_or_default()),
+        }
+    }
+    let (mut queues, mut seen) = (Vec::new(), Vec::new());
+    for queue in mover.management.queues(vhosts, None, false).await?.iter().filter(|it| reached.contains(&it.info.name))
+    {
+        if let Some(by) = GroupBy::of(&queue.info.arguments).filter(|by| !seen.contains(by)) {
+            seen.push(by);
+            queues.push(queue.info.name.clone());
+        }
+    }
+    Ok(queues)
 }
 
 /// Puts each message into the round after that of the last message with which it shares a group.

@@ -482,7 +482,11 @@ impl Amqp {
             };
             let old_address = Destination { exchange, routing_key };
             let mut groups = Vec::from_iter(progress.order.group_in(source, &old_address, &content, mover).await?);
-            if let Some(target) = into.as_deref().or(address.queue()) {
+            let targets = match &into {
+                Some(queue) => vec![queue.clone()],
+                None => progress.order.targets_of(&address, mover).await?,
+            };
+            for target in &targets {
                 groups.extend(progress.order.group_in(target, &address, &content, mover).await?);
             }
             transfers.push(Transfer { original: Original { delivery_tag, groups }, into, address, content });
