@@ -180,13 +180,13 @@ fn a_delivery_must_match_a_filter() {
     for (filters, key, requests, packets) in [
         ("'a/+' 01", "a.b", "", "PUBLISH1 'a/b' 0001"),
         ("'a/#' 02", "a", "", "PUBLISH1 'a' 0001"),
-        ("'a' 00", "a", "Ack 0-0", "PUBLISH0 'a'"),
+        ("'a' 00", "a", "Sent 0-0", "PUBLISH0 'a'"),
         ("'#' 00 'a' 01", "a", "", "PUBLISH1 'a' 0001"),
-        ("'a/+' 01", "a.b.c", "Ack 0-0", ""),
-        ("'a/*' 01", "a.b", "Ack 0-0", ""),
-        ("'#' 01", "$own.a", "Ack 0-0", ""),
-        ("'#' 01", "a.+", "Ack 0-0", ""),
-        ("'$SYS/x' 01", "$SYS.x", "Ack 0-0", ""),
+        ("'a/+' 01", "a.b.c", "Sent 0-0", ""),
+        ("'a/*' 01", "a.b", "Sent 0-0", ""),
+        ("'#' 01", "$own.a", "Sent 0-0", ""),
+        ("'#' 01", "a.+", "Sent 0-0", ""),
+        ("'$SYS/x' 01", "$SYS.x", "Sent 0-0", ""),
     ] {
         subscribed(V3, filters).play([(Deliver(key), requests, packets)]);
     }
@@ -198,7 +198,7 @@ fn subscription_options_shape_a_delivery() {
         ("00 't' 01", "", "PUBLISH1 't' 0001 00"),
         // Retain As Published, No Local, and a Subscription Identifier.
         ("00 't' 09", "", "PUBLISH1+RETAIN 't' 0001 00"),
-        ("00 't' 05", "Ack 0-0", ""),
+        ("00 't' 05", "Sent 0-0", ""),
         ("02 0b 07 't' 01", "", "PUBLISH1 't' 0001 02 0b 07"),
     ] {
         subscribed(V5, subscription).play([
@@ -275,9 +275,11 @@ fn an_alarm_blocks_only_what_would_take_memory() {
         (Deliver("t"), "", "PUBLISH1 't' 0001 00"),
         (Alarm(Some("low on memory")), "", ""),
         (packet("PUBLISH1+RETAIN 'old' 0006 00"), "retain 1; publish amq.topic:old", ""),
+        // An acknowledgement takes the publishes before it along.
+        (packet("PUBLISH0 'result' 00"), "", ""),
+        (packet("PUBACK 0001"), "publish amq.topic:result; Ack 0-0", ""),
         (packet("PUBLISH1+RETAIN 'a' 0007 00 6d"), "", ""),
         (packet("PUBLISH0 'b' 00"), "", ""),
-        (packet("PUBACK 0001"), "Ack 0-0", ""),
         (packet("UNSUBSCRIBE 0002 00 't'"), "unbind amq.topic:t", "UNSUBACK 0002 00 00"),
         (packet("SUBSCRIBE 0003 00 'u' 21"), "", ""),
         (packet("UNSUBSCRIBE 0004 00 'u'"), "", ""),
@@ -304,7 +306,7 @@ fn many_unreleased_exchanges_count_as_incomplete_input() {
 fn the_clients_limits_hold() {
     // Receive Maximum 1, and Maximum Packet Size 40.
     subscribed("'MQTT' 05 c2 0000 08 21 0001 27 00000028 'c'", "00 '#' 01").play([
-        (Deliver("a.topic.that.makes.the.packet.too.large"), "Ack 0-0", ""),
+        (Deliver("a.topic.that.makes.the.packet.too.large"), "Sent 0-0", ""),
         (Deliver("a"), "", "PUBLISH1 'a' 0001 00"),
         (Deliver("b"), "", ""),
         (packet("PUBACK 0009"), "", ""),
