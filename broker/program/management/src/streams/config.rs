@@ -64,7 +64,8 @@ async fn put_topic(
     let config = if body["config"].is_null() { BTreeMap::new() } else { settings_of(&body["config"])? };
     let defaults = serde_json::from_value::<Option<KafkaTopics>>(body["defaults"].clone())
         .map_err(|error| Refusal::bad(format!("defaults: {error}")))?;
-    let defaults = defaults.map(|it| it.checked("defaults")).transpose().map_err(Refusal::bad)?;
+    let defaults =
+        defaults.map(|it| it.checked("defaults")).transpose().map_err(|error| Refusal::bad(error.to_string()))?;
     let topic = WantedTopic { vhost, name, defaults, partitions, replicas, config };
     management.change(ManagementAction::PutTopic { user: caller.identity, topic }).await?;
     done()

@@ -23,6 +23,13 @@ pub struct KafkaTopics {
     max_message_bytes: Option<i64>,
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("{problem}: {remedy}")]
+pub struct InvalidDefault {
+    problem: String,
+    remedy: String,
+}
+
 impl KafkaTopics {
     pub(super) fn with_every_key() -> Self {
         Self {
@@ -35,8 +42,10 @@ impl KafkaTopics {
     }
 
     /// The defaults of a section that a request has brought in its field `place`. The error names the invalid value.
-    pub fn checked(self, place: &str) -> Result<TopicDefaults, String> {
-        self.check(place).map(|()| self.defaults()).map_err(|it| format!("{}: {}", it.problem, it.remedy))
+    pub fn checked(self, place: &str) -> Result<TopicDefaults, InvalidDefault> {
+        self.check(place)
+            .map(|()| self.defaults())
+            .map_err(|it| InvalidDefault { problem: it.problem, remedy: it.remedy })
     }
 
     fn defaults(self) -> TopicDefaults {
