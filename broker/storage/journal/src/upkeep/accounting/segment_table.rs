@@ -118,8 +118,8 @@ impl SegmentTable {
 
     /// Does nothing if the segment is known.
     pub(crate) fn add(&mut self, number: u32) {
-        if !self.segments.contains_key(&number) {
-            self.segments.insert(number, SegmentUse::default());
+        if let std::collections::btree_map::Entry::Vacant(entry) = self.segments.entry(number) {
+            entry.insert(SegmentUse::default());
             self.changed(number, None, Some(SegmentUse::default()));
         }
     }
