@@ -134,7 +134,7 @@ async fn why_it_stays(pass: &Pass<'_>, cluster: &Cluster, leaving: &Leaving<'_>)
     }
     let (title, vhost) = (object.thing.title(user), object.thing.key(user).vhost.unwrap_or_default());
     let all = cluster.get_json(pass.ctx, Listing::Permissions.path()).await;
-    let all = all.map_err(|error| cluster.refused(&format!("the deletion of {title}"), error))?;
+    let all: serde_json::Value = all.map_err(|error| cluster.refused(&format!("the deletion of {title}"), error))?;
     let has_access = all.as_array().is_none_or(|all| all.iter().any(|it| it["user"] == **user && it["vhost"] == vhost));
     Ok(has_access.then(|| format!("{title} stays, since that former user still has permissions in the virtual host")))
 }
