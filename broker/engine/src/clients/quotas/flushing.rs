@@ -43,7 +43,7 @@ impl Quotas {
     pub(crate) fn is_flushed(&self, connections: &Connections, now: Instant) -> bool {
         self.tickets.is_empty()
             && self.flushing.ticket_at.is_none_or(|at| now.since(at) >= IDLE_AFTER)
-            && !connections.connected.values().any(|client| client.has_quota_backlog(now))
+            && !connections.connected.values().any(|client| client.has_quota_backlog(now) || client.awaits_back_end())
     }
 }
 
@@ -52,5 +52,10 @@ impl Client {
     pub(in crate::clients) fn has_quota_backlog(&self, now: Instant) -> bool {
         let is_busy = |at| now.since(at) < IDLE_AFTER || self.unfinished > 0 || !self.held.is_empty();
         !self.endpoint.caller.is_link() && (!self.line.is_empty() || self.line.flushed_at.is_some_and(is_busy))
+    }
+
+    /// Whether publishes wait for a decision of the HTTP back end.
+    fn awaits_back_end(&self) -> bool {
+        self.endpoint.identity.delegation().is_some() && self.held.iter().any(|it| super::line::message_bytes(it) > 0)
     }
 }
