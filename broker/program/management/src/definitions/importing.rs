@@ -175,7 +175,7 @@ impl Import {
             }
             match kind {
                 "topic_permissions" => {
-                    imported.rejected.widen_unknown_names(&self.management).await?;
+                    imported.rejected.widen_unknown_names(definitions, &self.management).await?;
                     self.take_all("parameters", |it| is_early("parameters", it), definitions, &mut imported).await?;
                     self.take_permissions_of_users(definitions, &mut imported).await;
                 }

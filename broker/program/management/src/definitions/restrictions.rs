@@ -77,15 +77,26 @@ impl RejectedRestrictions {
         }
     }
 
-    /// A user or virtual host that does not exist may be mistyped, so its topic permission may be meant for any other.
-    pub async fn widen_unknown_names(&mut self, management: &Management) -> Result<(), Refusal> {
+    /// A name that neither the file nor the cluster has may be mistyped, so its topic permission may be meant for any other.
+    pub async fn widen_unknown_names(
+        &mut self,
+        definitions: &Definitions,
+        management: &Management,
+    ) -> Result<(), Refusal> {
+        if self.0.is_empty() {
+            return Ok(());
+        }
+        let names_in = |list| -> BTreeSet<String> {
+            definitions.batches(list, 1).flatten().filter_map(|it| it["name"].as_str().map(str::to_owned)).collect()
+        };
+        let (users, vhosts) = (names_in("users"), names_in("vhosts"));
         let mut wider = Vec::new();
         for (scope, Rejection { place, .. }) in &self.0 {
             let Scope { user: Some(user), vhost: Some(vhost) } = scope else { continue };
             let access = management.access_of(Which::named(user), Which::named(vhost)).await?;
-            let is_known = !access.users.is_empty() || self.place_of(Some(user), None).is_some();
-            let vhost = (!access.vhosts.is_empty()).then(|| vhost.clone());
-            wider.push((Scope { user: is_known.then(|| user.clone()), vhost }, Rejection::at(place)));
+            let user = (users.contains(user) || !access.users.is_empty()).then(|| user.clone());
+            let vhost = (vhosts.contains(vhost) || !access.vhosts.is_empty()).then(|| vhost.clone());
+            wider.push((Scope { user, vhost }, Rejection::at(place)));
         }
         for (scope, rejection) in wider {
             self.0.entry(scope).or_insert(rejection);
