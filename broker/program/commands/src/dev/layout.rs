@@ -1,7 +1,7 @@
 //! Ports, files and configurations of a cluster on one machine.
 
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use holdfast_server::clock::random_u64;
@@ -204,9 +204,14 @@ fn plan_members(args: &DevArgs, dir: &Path) -> Result<Vec<MemberPlan>, Failure> 
     let mut last = None;
     for step in 0..blocks {
         let first = FREE_PORTS.start + BLOCK_PORTS * (start.wrapping_add(step) % blocks) as u16;
+        // The members bind their ports later. A UDP port keeps other `dev` processes from this block until this one ends.
+        let Ok(reservation) = UdpSocket::bind((Ipv4Addr::LOCALHOST, first)) else { continue };
         match at(first) {
             Err(failure) if failure.kind == ExitKind::Unavailable => last = Some(failure),
-            planned => return planned,
+            planned => {
+                std::mem::forget(reservation);
+                return planned;
+            }
         }
     }
     Err(last.unwrap_or_else(|| Failure::new(ExitKind::Unavailable, "there are no free ports", "give one with --port")))
