@@ -8,6 +8,9 @@ use rustix::io::Errno;
 use std::io;
 use std::ops::Range;
 
+/// The size of each read.
+const PIECE_BYTES: usize = 1 << 20;
+
 pub(crate) struct WholeSegment<T> {
     pub file: T,
     /// Unreadable blocks are filled with zeros, which no checksum accepts.
@@ -17,7 +20,7 @@ pub(crate) struct WholeSegment<T> {
 }
 
 impl<T: StoredFile> WholeSegment<T> {
-    /// Reads the file, block by block if one large read fails. Returns `None` if the disk cannot open the file.
+    /// Reads the file, block by block if a large read fails. Returns `None` if the disk cannot open the file.
     pub(crate) fn read<F: FileSystem<File = T>>(
         fs: &F,
         number: u32,
@@ -28,7 +31,7 @@ impl<T: StoredFile> WholeSegment<T> {
         let len = file.len().map_err(|error| JournalError::io("read", &name, error))?;
         let mut bytes = vec![0; len as usize];
         let mut unreadable = Vec::new();
-        if file.read_at(0, &mut bytes).is_err() {
+        if read_sparsely(&file, &mut bytes).is_err() {
             let mut offset = 0;
             for chunk in bytes.chunks_mut(block_bytes as usize) {
                 let end = offset + chunk.len() as u64;
@@ -68,6 +71,18 @@ impl<T: StoredFile> WholeSegment<T> {
         };
         if self.unreadable_end() > next && is_unwritten() { self.leave_out_from(next) } else { 0 }
     }
+}
+
+/// Reads the file into zeroed memory. The unused end of a segment is not copied, so its pages stay untouched.
+fn read_sparsely(file: &impl StoredFile, zeroed: &mut [u8]) -> io::Result<()> {
+    let mut buffer = vec![0; PIECE_BYTES.min(zeroed.len())];
+    for (number, piece) in zeroed.chunks_mut(PIECE_BYTES).enumerate() {
+        let count = file.read_at((number * PIECE_BYTES) as u64, &mut buffer[..piece.len()])?;
+        if piece[..count] != buffer[..count] {
+            piece[..count].copy_from_slice(&buffer[..count]);
+        }
+    }
+    Ok(())
 }
 
 /// Returns `None` if the file's inode is damaged. Other errors, such as too many open files or a wrong owner, say

@@ -6,7 +6,7 @@ use crate::format::footer::{Footer, FooterBuilder};
 use crate::format::record::{Kind, indexes_of};
 use crate::format::segment::{SealedSegment, SegmentHeader, segment_name};
 use crate::reading::reader::ReadableSegment;
-use crate::reading::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, find_first_batch, is_torn, scan};
+use crate::reading::scan::{ScanEnd, ScanLimit, ScanPlan, Scanned, detach_payloads, find_first_batch, is_torn, scan};
 use crate::reading::whole_segment::WholeSegment;
 use crate::types::JournalError;
 use crate::upkeep::accounting::JOURNAL_KEY;
@@ -95,6 +95,7 @@ impl<F: FileSystem> Recovery<F> {
             let is_torn = is_torn(&bytes, end.cut, epoch, header.as_ref().is_none_or(|header| header.is_reused));
             let older = header.map(|header| header.older);
             let file_bytes = bytes.len() as u64;
+            detach_payloads(&mut scanned);
             return Ok(Some(Newest {
                 number,
                 epoch,
