@@ -2,46 +2,58 @@
 
 use crate::indexes::large_map::LargeMap;
 use crate::types::GroupKey;
-use std::collections::BTreeSet;
-use std::collections::btree_map::Entry;
+use std::collections::BTreeMap;
 
+/// Both maps have the same bitmaps, one for each group and block of 64 segments. Empty ones are dropped.
 #[derive(Debug, Default)]
 pub(crate) struct Presence {
-    by_segment: LargeMap<u32, BTreeSet<GroupKey>>,
-    /// A bitmap for each group and block of 64 segments. Empty blocks are dropped.
+    by_block: LargeMap<u32, BTreeMap<GroupKey, u64>>,
     by_group: LargeMap<(GroupKey, u32), u64>,
+}
+
+fn bit_of(segment: u32) -> u64 {
+    1 << (segment % 64)
 }
 
 impl Presence {
     /// Returns whether this is the group's first record in the segment.
     pub(crate) fn insert(&mut self, key: GroupKey, segment: u32) -> bool {
-        let is_first = self.by_segment.entry(segment).or_default().insert(key);
+        let bits = self.by_block.entry(segment / 64).or_default().entry(key).or_default();
+        let is_first = *bits & bit_of(segment) == 0;
         if is_first {
-            *self.by_group.entry((key, segment / 64)).or_default() |= 1 << (segment % 64);
+            *bits |= bit_of(segment);
+            self.by_group.insert((key, segment / 64), *bits);
         }
         is_first
     }
 
     /// Forgets a segment, and returns its groups.
-    pub(crate) fn remove(&mut self, segment: u32) -> BTreeSet<GroupKey> {
-        let keys = self.by_segment.remove(&segment).unwrap_or_default();
+    pub(crate) fn remove(&mut self, segment: u32) -> Vec<GroupKey> {
+        let (keys, block): (Vec<_>, _) = (self.groups_in(segment).collect(), segment / 64);
+        let groups = self.by_block.entry(block).or_default();
         for key in &keys {
-            if let Entry::Occupied(mut bits) = self.by_group.entry((*key, segment / 64)) {
-                *bits.get_mut() &= !(1 << (segment % 64));
-                if *bits.get() == 0 {
-                    bits.remove();
-                }
+            let bits = groups.remove(key).unwrap_or(0) & !bit_of(segment);
+            if bits == 0 {
+                self.by_group.remove(&(*key, block));
+            } else {
+                groups.insert(*key, bits);
+                self.by_group.insert((*key, block), bits);
             }
+        }
+        if groups.is_empty() {
+            self.by_block.remove(&block);
         }
         keys
     }
 
     pub(crate) fn contains(&self, key: GroupKey, segment: u32) -> bool {
-        self.by_segment.get(&segment).is_some_and(|keys| keys.contains(&key))
+        let bits = self.by_block.get(&(segment / 64)).and_then(|groups| groups.get(&key));
+        bits.is_some_and(|bits| bits & bit_of(segment) != 0)
     }
 
     pub(crate) fn groups_in(&self, segment: u32) -> impl Iterator<Item = GroupKey> {
-        self.by_segment.get(&segment).into_iter().flatten().copied()
+        let groups = self.by_block.get(&(segment / 64)).into_iter().flatten();
+        groups.filter(move |(_, bits)| *bits & bit_of(segment) != 0).map(|(key, _)| *key)
     }
 
     /// The group's segments that are older than `before`, oldest first.
